@@ -1,7 +1,7 @@
 // Steps that several shipped playbooks share, and that are not promised to users. Those of one command come from its
 // entry in commands.mjs.
 
-export { askToSpend } from '../../engine/play/confirm.ts'
+export { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 export { forgetLab } from '../../engine/play/forget-lab.ts'
 export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
 export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../steps/apps.ts'

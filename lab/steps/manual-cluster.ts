@@ -1,7 +1,7 @@
 // A lab with `manualCluster: true`: `up` prepares the hosts, and the cluster on them is the user's work.
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import { askToSpend } from '../../engine/play/confirm.ts'
+import { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 import { hosts, removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
 import { play } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -29,6 +29,7 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   needNoRestore(),
   askToRemoveHosts(),
   askToSpend(),
+  offerSetup(),
   needUpstream(),
   mirror(),
   hosts(),

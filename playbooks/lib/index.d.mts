@@ -2134,6 +2134,8 @@ declare function confirmName(consequence: string): Step;
  * of a script has already decided. Throws `not-confirmed`.
  */
 declare function askToSpend(): Step;
+/** Offers to run what the provider needs of an administrator. Without a terminal, or after a no, the run prints it. */
+declare function offerSetup(): Step;
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
  * provider still finds a host, unless `hostsStay` is set. The lock and the record are removed when the run ends.
@@ -2212,7 +2214,7 @@ declare function deferLoadErrors(given: OwnRoles): {
   readonly phases: Phases;
 };
 declare namespace internal_d_exports {
-  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, prepareForKubeadm, remindOfDrill, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
+  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, prepareForKubeadm, remindOfDrill, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
 }
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */

@@ -28,6 +28,7 @@ const configureHosts = ({ hosts, ownRoles, internal }) => [
   internal.storeProtection(),
   internal.askToRetire(),
   internal.askToSpend(),
+  internal.offerSetup(),
   internal.mirror(),
   hosts(),
   ownRoles.plays('Apply your roles', 'before-cluster', 'after-cluster'),

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { wrap } from '../../engine/report/text.ts'
 import { describeSetup, findSetup, type UserMachine } from './setup.ts'
 
 /** The files as Ubuntu 24.04 documents them. */
@@ -26,8 +27,8 @@ test.each([
   ['/proc/sys/user/max_user_namespaces', '0', 'user.max_user_namespaces is 0', 'user.max_user_namespaces=15000'],
   ['/proc/sys/kernel/unprivileged_userns_clone', '0', 'kernel.unprivileged_userns_clone is 0', 'userns_clone=1'],
   ['/etc/apparmor.d/rootlesskit', undefined, 'AppArmor permits RootlessKit no user namespace', 'apparmor_parser -r'],
-  ['/etc/subuid', 'other:200000:65536\n', 'ana has no subordinate uids', 'echo 1000:265536:65536 >>/etc/subuid'],
-  ['/etc/subgid', undefined, 'ana has no subordinate gids', 'echo 1000:100000:65536 >>/etc/subgid'],
+  ['/etc/subuid', 'other:200000:65536\n', 'ana has no subordinate uids', 'echo ana:265536:65536 >>/etc/subuid'],
+  ['/etc/subgid', undefined, 'ana has no subordinate gids', 'echo ana:100000:65536 >>/etc/subgid'],
 ])('%s with %j has a cause and a remedy', (path, text, cause, command) => {
   expect(setupOf({ [path]: text })).toEqual({ causes: [cause], script: expect.stringContaining(command) })
 })
@@ -41,4 +42,9 @@ test('everything comes as one sudo command', () => {
   expect(setup && describeSetup(setup).next?.split('\n').slice(1)).toEqual([
     "sudo sh -ec 'apt-get update -qq || :; apt-get install -y --no-install-recommends rootlesskit uidmap; modprobe tun || :; chmod 0666 /dev/net/tun'",
   ])
+})
+
+test('the command stays on one line of a narrow terminal, so that it can be pasted', () => {
+  const setup = setupOf({}, {}, ['rootlesskit', 'slirp4netns', 'uidmap'])
+  expect(wrap((setup && describeSetup(setup).next) ?? '', 40).at(-1)).toMatch(/^sudo sh -ec '.* uidmap'$/)
 })

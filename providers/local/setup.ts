@@ -62,8 +62,8 @@ function findMissingIds(kind: 'uid' | 'gid', { user, uid, read }: UserMachine): 
   const own = ranges.filter(([, owner]) => owner === user || owner === String(uid))
   if (own.reduce((sum, [, , , count]) => sum + Number(count), 0) >= idsPerUser) return false
   const first = Math.max(100000, ...ranges.map(([, , start, count]) => Number(start) + Number(count)))
-  // usermod refuses accounts of a campus directory.
-  return [`${user} has no subordinate ${kind}s`, `echo ${uid}:${first}:${idsPerUser} >>/etc/sub${kind}`]
+  // usermod refuses accounts of a campus directory, and RootlessKit counts a range twice if a uid names its owner.
+  return [`${user} has no subordinate ${kind}s`, `${sh`echo ${`${user}:${first}:${idsPerUser}`}`} >>/etc/sub${kind}`]
 }
 
 export const describeSetup = ({ causes, script }: Setup): Failure => ({
