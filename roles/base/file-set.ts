@@ -8,18 +8,22 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 const settingsFolder = '/etc/andamio'
 const original = '.andamio.orig'
 
-/** Any of the files may have held a password, so no plain hash is reported. */
-const hidden = new Secret('')
-
 /** Hashes by path; null for a listed file that is missing. */
 type Hashes = Readonly<Record<string, string | null>>
 
 /**
  * Files whose names depend on the inventory. The host keeps a list of them, so that those that are no longer declared
  * are removed, and no others; a file that was there before comes back.
- * `reload` runs after a change, and again if it was interrupted.
+ * `reload` runs after a change, and again if it was interrupted. `isPublic` says that no file ever has a secret.
  */
-export function fileSet(id: string, files: readonly FilePart[], reload = ':'): Resource<Hashes> {
+export function fileSet(
+  id: string,
+  files: readonly FilePart[],
+  reload = ':',
+  { isPublic = false } = {},
+): Resource<Hashes> {
+  // Any of the files may have held a password, so no plain hash is reported.
+  const hidden = isPublic ? '' : new Secret('')
   const list = `${settingsFolder}/${id}.list`
   /** Listed during an apply, and never written. */
   const unfinished = `${settingsFolder}/${id}.unfinished`

@@ -55,7 +55,7 @@ export const containerd = defineRole({
       directory({ path: certsFolder }),
       ...registries(view),
       otherRegistries(view),
-      fileSet('limits', [rootFile(limitsFile, openFiles)], reload),
+      fileSet('limits', [rootFile(limitsFile, openFiles)], reload, { isPublic: true }),
       config,
       unit,
       assertion({
