@@ -1,4 +1,4 @@
-/** Finds what a project would bring into the lab from elsewhere on this machine. It may be a stranger's project. */
+/** Finds what a project would bring into the lab from elsewhere on this machine. It may be someone else's project. */
 import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { AppEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'

@@ -31,7 +31,7 @@ export interface Student {
 }
 
 /** Without case, accents, punctuation and leading zeros. */
-const wordsOf = (text: string): readonly string[] =>
+const splitWords = (text: string): readonly string[] =>
   text
     .normalize('NFKD')
     .replace(/[\p{M}'’]/gu, '')
@@ -40,7 +40,7 @@ const wordsOf = (text: string): readonly string[] =>
     ?.map(word => word.replace(/^0+(?=\d+$)/, '')) ?? []
 
 /** Equal for `Muñoz, Ana` and `ana munoz`. The order of an address or an id counts. */
-const keyOf = (text: string): string => (/[@\d]/.test(text) ? wordsOf(text) : wordsOf(text).toSorted()).join(' ')
+const keyOf = (text: string): string => (/[@\d]/.test(text) ? splitWords(text) : splitWords(text).toSorted()).join(' ')
 
 /** By words of a column's heading, in English, Spanish, Portuguese, French and German; the first match counts. */
 const headings = {
@@ -51,7 +51,7 @@ const headings = {
 }
 
 const typeOf = (heading: string) =>
-  (['other', 'id', 'part', 'name'] as const).find(type => headings[type].test(wordsOf(heading).join(' '))) ?? 'other'
+  (['other', 'id', 'part', 'name'] as const).find(type => headings[type].test(splitWords(heading).join(' '))) ?? 'other'
 
 /** Throws a usage error. */
 export async function loadRoster(file: string): Promise<Roster> {
@@ -114,14 +114,14 @@ function parseTable(text: string, delimiter: string) {
 
 function readStudent(head: readonly string[], cells: readonly string[]): Student | undefined {
   const cellsOf = (...types: readonly string[]) =>
-    cells.filter((cell, i) => types.includes(typeOf(head[i] ?? '')) && wordsOf(cell).length > 0)
+    cells.filter((cell, i) => types.includes(typeOf(head[i] ?? '')) && splitWords(cell).length > 0)
   const [ids, parts] = [cellsOf('id'), cellsOf('part', 'name')]
   if (ids.length + parts.length === 0 || /^points possible$/i.test(parts[0] ?? '')) return undefined
   // Beside a column of surnames, Name is only the first name, unless it repeats them.
-  const words = [...new Set(parts.flatMap(wordsOf))]
+  const words = [...new Set(parts.flatMap(splitWords))]
   const names = head.some(heading => typeOf(heading) === 'part') ? [parts.join(' '), words.join(' ')] : parts
   // Canvas joins the words of a name in its files: munozana.
-  const joined = [parts, parts.toReversed()].map(ordered => ordered.flatMap(wordsOf).join(''))
+  const joined = [parts, parts.toReversed()].map(ordered => ordered.flatMap(splitWords).join(''))
   return {
     label: parts.length > 0 ? `${parts.join(' ')}${ids[0] ? ` (${ids[0]})` : ''}` : (ids[0] ?? ''),
     words,
@@ -169,7 +169,7 @@ function canBe({ platform, name, id }: Sender, student: Student): boolean {
 
 /** One of the two names is a part of the other. */
 function resembles(text: string, { words }: Student): boolean {
-  const typed = wordsOf(text)
+  const typed = splitWords(text)
   const isPart = (part: readonly string[], whole: readonly string[]) =>
     part.length > 0 && part.every(word => whole.includes(word))
   return isPart(typed, words) || isPart(words, typed)
