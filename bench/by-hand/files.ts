@@ -53,6 +53,7 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
     'flannel.yaml': manifests('flannel', { images, podSubnet, apiAddress: address('cp') }),
     'probe.yaml': manifests('probe', {
       image: () => image,
+      probe: { files: true },
       workers: given.workers.length,
       storage: { address: address('nfs'), path: '/mnt/nfs-share' },
     }),

@@ -20,13 +20,16 @@ var goodName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 type handler struct {
 	root  *os.Root
 	limit int64
+	space *space
 }
 
 func newHandler(root *os.Root, limit int64) http.Handler {
-	h := handler{root, limit}
+	h := handler{root, limit, &space{folder: root.Name()}}
 	mux := http.NewServeMux()
-	mux.HandleFunc("PUT /files/{name}", h.named(h.put))
-	mux.HandleFunc("GET /files/{name}", h.named(h.get))
+	if limit > 0 {
+		mux.HandleFunc("PUT /files/{name}", h.named(h.put))
+		mux.HandleFunc("GET /files/{name}", h.named(h.get))
+	}
 	mux.HandleFunc("GET /healthz", h.health)
 	return mux
 }
@@ -54,6 +57,8 @@ func fail(w http.ResponseWriter, err error) {
 		http.Error(w, "larger than the limit", http.StatusRequestEntityTooLarge)
 	case errors.Is(err, errDigest):
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+	case errors.Is(err, errNoSpace):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	default:
 		log.Print(err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -64,6 +69,14 @@ var errDigest = errors.New("the body does not have the Content-Digest it was sen
 
 // put writes a temporary file and renames it: a reader sees either the old file or the complete new one.
 func (h handler) put(w http.ResponseWriter, r *http.Request, name string) error {
+	expected := h.limit
+	if r.ContentLength >= 0 {
+		expected = min(expected, r.ContentLength)
+	}
+	defer h.space.pending.Add(-expected)
+	if err := h.space.check(h.space.pending.Add(expected)); err != nil {
+		return err
+	}
 	temporary := ".tmp-" + rand.Text()
 	file, err := h.root.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
@@ -78,6 +91,10 @@ func (h handler) put(w http.ResponseWriter, r *http.Request, name string) error 
 	digest := contentDigest(sum.Sum(nil))
 	if wanted := r.Header.Get("Content-Digest"); wanted != "" && wanted != digest {
 		return errDigest
+	}
+	// Other pods may have written meanwhile.
+	if err := h.space.check(0); err != nil {
+		return err
 	}
 	if err := h.root.Rename(temporary, name); err != nil {
 		return err

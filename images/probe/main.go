@@ -21,7 +21,7 @@ import (
 func main() {
 	folder := flag.String("folder", "/data", "folder that holds the files")
 	listen := flag.String("listen", ":8080", "address to listen on")
-	limit := flag.Int64("limit", 1<<30, "largest file, in bytes")
+	limit := flag.Int64("limit", 1<<30, "largest file, in bytes; 0 closes /files")
 	flag.Parse()
 
 	root, err := os.OpenRoot(*folder)

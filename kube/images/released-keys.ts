@@ -11,6 +11,9 @@ const releasedKeys: Readonly<Record<string, string>> = {
   '010b6462b44fd427': '4024289da92ff136', // volumes linux/arm64
   '80b32b51aef3bca4': '34b043bb697d0fbf', // metrics linux/amd64
   b33fdae9d0a71713: '85ba9bf393eb93e2', // metrics linux/arm64
+  // The earlier build lacks the reserve of disk space (docs/security.md), but a lab must start without a compiler.
+  '8cb86875c532fb1b': '85177da6b7b08ca1', // probe linux/amd64
+  e5abc69121071043: '73280b9229f554da', // probe linux/arm64
 }
 
 /** The key of a part of the mirror, or the tag of an image, for a hash of its inputs. */

@@ -39,7 +39,8 @@ spec:
       containers:
         - name: probe
           image: <%= it.image('probe') %>
-          args: [-folder=/data, -listen=:8080]
+          # The image of 0.5.0 keeps its routes with a limit of 0, so a closed probe also gets an empty folder.
+          args: [<%= it.probe.files ? '-folder=/data' : '-folder=/dev/shm, -limit=0' %>, -listen=:8080]
           ports:
             - containerPort: 8080
           readinessProbe:

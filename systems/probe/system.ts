@@ -12,17 +12,21 @@ const volumeBound: Check = {
   look: run => boundTo(run, probe),
 }
 
+const transferChecks = [
+  transfers(5, { bothWays: true }),
+  // Larger than every buffer on the way. One direction only, because it takes long on a small machine.
+  transfers(100, { bothWays: false }),
+]
+
 /** On every lab whose inventory does not remove it from the variables `folders` and `names`. */
 export default defineSystem({
   name: 'probe',
   summary: 'Three small servers with a shared volume, with which `verify` tests the lab itself.',
-  vars: {},
-  use: (_, view) => (view.varsOf(manifests).folders.includes(probe.folder) ? { needs: { storage: true } } : undefined),
-  checks: () => [
-    nodePorts,
-    volumeBound,
-    transfers(5, { bothWays: true }),
-    // Larger than every buffer on the way. One direction only, because it takes long on a small machine.
-    transfers(100, { bothWays: false }),
-  ],
+  vars: {
+    /** False closes the routes that read and write files without a login; `verify` then tests no transfers. */
+    files: true,
+  },
+  use: ({ files }, view) =>
+    view.varsOf(manifests).folders.includes(probe.folder) ? { needs: { storage: true }, data: { files } } : undefined,
+  checks: ({ vars }) => [nodePorts, volumeBound, ...(vars.files ? transferChecks : [])],
 })

@@ -17,6 +17,7 @@ export function own(): void {
       apiAddress: '10.0.0.10',
       apiPort: 6443,
       workers: 3,
+      probe: { files: true },
       image: (name: string) => name,
       storage,
     }
