@@ -11,7 +11,8 @@ import {
   recipeFolder,
   recipeOf,
 } from '../kube/images/base-images.ts'
-import { buildDockerfile, removeStore } from '../kube/images/dockerfile-build.ts'
+import { buildDockerfile } from '../kube/images/dockerfile-build.ts'
+import { removeStore } from '../kube/images/store.ts'
 import { versions } from '../kube/versions.ts'
 import { bootstrapDebian } from './debian-image.ts'
 import { compressLayer, configOf, type Layer, manifestOf, mediaType } from './images/image.ts'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { writeProgram } from '../../engine/testing/files.ts'
+import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { builders, findBuilder } from './build.ts'
 import { onlyPrograms } from './testing/only-programs.ts'
@@ -74,6 +74,7 @@ printf 'subprocess exited with status 3\\nError: building at STEP "RUN make it":
     scratch: bin,
     into: join(bin, 'oci'),
   }
+  write(order.dockerfile, 'FROM scratch')
   for (const program of ['buildah', 'podman']) {
     writeProgram(bin, program, `${recorded}`)
     const build = builders.find(one => one.program === program)?.build(order)

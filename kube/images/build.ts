@@ -1,4 +1,4 @@
-import { cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
+import { copyFile, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,9 +11,11 @@ import { buildOptions, withProgress } from './buildah.ts'
 import { compressed } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
-import { buildDockerfile, removeStore } from './dockerfile-build.ts'
+import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
+import { packageSources, withoutLogins } from './package-sources.ts'
 import type { GoSupply } from './program.ts'
+import { areBuildsUntrusted, openStore, removeStore } from './store.ts'
 import { askTool, runTool } from './tool.ts'
 
 /** What the builds of a run have in common. */
@@ -57,14 +59,15 @@ async function buildImage(context: ImageContext, folder: string, environment: Bu
   const [prepared, scratch, into] = [join(folder, 'context'), join(folder, 'scratch'), join(folder, 'image')]
   await mkdir(scratch)
   await prepareContext(context, prepared, environment)
-  const order = { ...context, context: prepared, scratch, into }
+  const warn = (text: string) => environment.emit?.({ type: 'notice', level: 'warning', text })
+  const order = { ...context, context: prepared, scratch, into, warn }
   await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, environment) : builder.build(order))
   return readImage(into, context.platform)
 }
 
-/** Only buildah takes base images from folders, without a change of this machine's own images. */
+/** Only buildah runs in our sandbox, and takes base images from folders without a change of this machine's own images. */
 const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment): readonly Builder[] =>
-  bases.length > 0 && baseFolder ? ownBuilder : builders
+  (bases.length > 0 && baseFolder) || areBuildsUntrusted() ? ownBuilder : builders
 
 async function buildOnBases(
   order: ImageContext & BuildOrder,
@@ -97,7 +100,7 @@ async function storeOfThisWeek(folder: string): Promise<string> {
   const week = String(Math.floor(Date.now() / (7 * 24 * 3600 * 1000)))
   await mkdir(folder, { recursive: true, mode: 0o700 })
   for (const name of await readdir(folder))
-    if (name !== week) await rm(join(folder, name), { recursive: true, force: true })
+    if (!name.startsWith(`${week}-`)) await rm(join(folder, name), { recursive: true, force: true })
   return join(folder, week)
 }
 
@@ -176,6 +179,7 @@ interface BuildOrder extends Omit<ImageBuild, 'folder'> {
   readonly scratch: string
   /** Folder to create: an OCI image layout. */
   readonly into: string
+  readonly warn?: (text: string) => void
 }
 
 interface Builder {
@@ -230,7 +234,7 @@ const podman: Builder = {
   },
 }
 
-/** Needs neither a daemon nor user namespaces with these options, and keeps its store in the scratch folder. */
+/** Needs no daemon, and keeps its store in the scratch folder. */
 const buildah: Builder = {
   program: 'buildah',
   async whyNot() {
@@ -238,15 +242,18 @@ const buildah: Builder = {
     return answer.code === 0 ? undefined : lastLine(answer.stderr)
   },
   async build(order) {
-    const { name, tag, scratch, into } = order
+    const { name, tag, context, scratch, into } = order
     const image = `localhost/andamio-build/${name}:${tag}`
-    const store = ['--root', join(scratch, 'store'), '--runroot', join(scratch, 'run'), '--storage-driver', 'vfs']
-    const options = { ...patient, env: { BUILDAH_ISOLATION: 'chroot' } }
+    const dockerfile = join(scratch, 'Containerfile')
+    await copyFile(order.dockerfile, dockerfile)
+    await mkdir(into)
+    const env = areBuildsUntrusted() ? withoutLogins(await packageSources()).proxies : {}
+    const store = await openStore(order, (program, args) => runTool(program, args, { ...patient, env }))
     // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
-    const bud = ['bud', '--layers', ...optionsOf(order, image)]
-    await runTool('buildah', [...store, ...bud], options)
-    await runTool('buildah', [...store, 'push', '--quiet', image, `oci:${into}`], options)
+    const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...order, dockerfile }, image)]
+    await store.buildah(['bud', ...options], { lent: [context, dockerfile] })
+    await store.buildah(['push', '--quiet', image, `oci:${into}`], { lent: [into] })
   },
 }
 

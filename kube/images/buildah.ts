@@ -153,6 +153,9 @@ export async function withProgress(
   }
 }
 
+/** After a failure, RootlessKit repeats the whole command. */
+export const isOwnOutput = (line: string): boolean => !/^\[rootlesskit:.* exited: /.test(line)
+
 const keptLines = 15
 
 /** Follows the output of `buildah bud`, to show progress and to name the instruction that failed. */
@@ -170,7 +173,7 @@ export function followBuild(file: string, stages: Stages, onStep: (step: BuildSt
         )
         current = { instruction, detail, count: { done: Number(step) - 1, total: Number(total), unit: 'instructions' } }
         lines.length = 0
-      } else if (step === '' && line.trim() !== '') lines.push(line)
+      } else if (step === '' && line.trim() !== '' && isOwnOutput(line)) lines.push(line)
       lines.splice(0, lines.length - keptLines)
       if (current) onStep(current)
     },

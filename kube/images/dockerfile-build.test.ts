@@ -4,7 +4,8 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { BuildStep } from './buildah.ts'
-import { buildDockerfile, type RunBuilder } from './dockerfile-build.ts'
+import { buildDockerfile } from './dockerfile-build.ts'
+import type { RunBuilder } from './store.ts'
 
 const folder = useEmptyFolder()
 beforeEach(async () => {
@@ -62,7 +63,7 @@ test('an error has the line of the instruction and the end of its output, withou
   })
   expect(steps.at(-1)).toMatchObject({ count: { done: 2, total: 4 }, detail: 'RUN apt-get install nothing' })
   expect(commands.join('\n')).not.toContain('open-sesame')
-  const pulls = commands.filter(command => command.includes(' pull '))
+  const pulls = commands.filter(command => command.includes(' pull --quiet --platform '))
   expect(pulls).toEqual([
     expect.stringMatching(/ pull --quiet --platform linux\/amd64 docker\.io\/library\/debian:12$/),
   ])
@@ -75,7 +76,7 @@ test.each([
   ['manifest unknown', 1],
 ])('a pull that fails once with "%s" is tried %i times', async (error, times) => {
   const { commands } = await failedBuild('FROM debian:12\n', [], [error])
-  expect(commands.filter(command => command.includes(' pull '))).toHaveLength(times)
+  expect(commands.filter(command => command.includes(' pull --quiet --platform '))).toHaveLength(times)
 })
 
 test('the Dockerfile stays as it is, with our variables after each FROM', async () => {

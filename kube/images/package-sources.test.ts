@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { packageSources, secretsIn } from './package-sources.ts'
+import { packageSources, secretsIn, withoutLogins } from './package-sources.ts'
 
 const home = useEmptyFolder()
 beforeEach(async () => {
@@ -48,4 +48,23 @@ test('finds passwords in addresses, npm settings and logins of apt', () => {
 machine deb.example.org login me password in-a-login
 http://me:short@example.org`
   expect(secretsIn(text)).toEqual(['in-a-url', 'in-a-token', 'in-a-login'])
+})
+
+test('without logins, the sources stay and every credential goes', async () => {
+  await writeFile(
+    join(home, '.npmrc'),
+    '@lab:registry=https://npm.example.org/\n//npm.example.org/:_password=c2VzYW1l\n',
+  )
+  const environment = {
+    PIP_INDEX_URL: 'https://token-as-user@pip.example.org/simple',
+    PIP_PROXY: 'me:sesame@proxy.example.org:3128',
+    http_proxy: 'me:pw@proxy.example.org:3128',
+    https_proxy: 'http://me:p@ss@proxy.example.org:3128',
+  }
+  const { files, proxies } = withoutLogins(await packageSources(environment, home))
+  expect(proxies).toMatchObject({ http_proxy: 'proxy.example.org:3128', https_proxy: 'http://proxy.example.org:3128' })
+  expect(files['pip.conf']).toContain('index-url = https://pip.example.org/simple\n')
+  expect(files['pip.conf']).toContain('proxy = proxy.example.org:3128\n')
+  expect(files.npmrc).toContain('@lab:registry=https://npm.example.org/\n')
+  expect(files.npmrc).not.toContain('_password')
 })

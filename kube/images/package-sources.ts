@@ -18,6 +18,8 @@ export interface PackageSources {
   readonly files: Readonly<Record<string, string>>
   /** Variables that name the files. They are in no image and contain no secret. */
   readonly variables: Readonly<Record<string, string>>
+  /** This machine's proxy variables, which buildah passes to `RUN`. */
+  readonly proxies: Readonly<Record<string, string>>
   /** Passwords and tokens in the files and in the proxies' addresses: no image may contain one. */
   readonly secrets: readonly string[]
   /** apt's source file for a release, if this machine uses other archives than the official images do. */
@@ -61,9 +63,11 @@ export async function packageSources(
     'MAMBA_SSL_VERIFY',
   ]
   const { 'ca.crt': _, ...withLogins } = files
-  const proxies = Object.entries(environment).flatMap(([name, value]) => (/_proxy$/i.test(name) && value) || [])
+  const proxies: Record<string, string> = {}
+  for (const [name, value] of Object.entries(environment)) if (/_proxy$/i.test(name) && value) proxies[name] = value
   return {
     files,
+    proxies,
     variables: {
       APT_CONFIG: at('apt.conf'),
       PIP_CONFIG_FILE: at('pip.conf'),
@@ -71,11 +75,24 @@ export async function packageSources(
       GOENV: at('go.env'),
       ...(ca && Object.fromEntries(forAuthorities.map(name => [name, ca]))),
     },
-    secrets: secretsIn([...Object.values(withLogins), ...proxies, ...archives.map(({ uri }) => uri)].join('\n')),
+    secrets: secretsIn([...Object.values({ ...withLogins, ...proxies }), ...archives.map(({ uri }) => uri)].join('\n')),
     aptSources: release => {
       const [own, official] = [archives, defaultDebianArchives].map(from => sourcesFor(from, release))
       return own === official ? undefined : own
     },
+  }
+}
+
+/** The same sources, for a build that must learn no user name, password or token. */
+export function withoutLogins(sources: PackageSources): PackageSources {
+  const strip = (text: string) => text.replace(/(:\/\/|= |^)[^\s/"]+@/g, '$1').replace(/^\/\/.*:\w+=.*\n/gm, '')
+  const stripAll = (texts: Readonly<Record<string, string>>) =>
+    Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, strip(text)]))
+  return {
+    ...sources,
+    files: { ...stripAll(sources.files), 'apt-logins': '' },
+    proxies: stripAll(sources.proxies),
+    aptSources: release => strip(sources.aptSources(release) ?? '') || undefined,
   }
 }
 

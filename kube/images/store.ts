@@ -1,0 +1,147 @@
+// buildah on this machine: its store, and the sandbox that it runs in.
+import { mkdir, rm, symlink } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { AndamioError } from '../../engine/errors.ts'
+import { runProgram } from '../../engine/process/run.ts'
+import { inNamespaces, isOwnOutput } from './buildah.ts'
+
+interface RunOptions {
+  readonly cwd?: string
+  /** Called with each line of the output. */
+  readonly onLine?: (line: string) => void
+  readonly env?: Readonly<Record<string, string>>
+}
+
+/** Runs a program to its end, and throws if it fails. */
+export type RunBuilder = (program: string, args: readonly string[], options: RunOptions) => Promise<string>
+
+export interface StoreOrder {
+  /** Empty folder for temporary files. */
+  readonly scratch: string
+  /** A store that keeps layers between builds, and the tag of this build. */
+  readonly layerCache?: { readonly folder: string; readonly tag: string } | undefined
+  readonly warn?: ((text: string) => void) | undefined
+}
+
+export interface Store {
+  /** The order's, if it is used. */
+  readonly layerCache: StoreOrder['layerCache']
+  readonly buildah: Buildah
+  /** Pulls an image into a new folder, for the transport `dir`. Not confined, because it needs the user's logins. */
+  download(reference: string, platform: string, into: string): Promise<void>
+}
+
+/** `lent` are the only paths that a confined command sees. They must be copies, because it can change them. */
+type Buildah = (
+  args: readonly string[],
+  options?: RunOptions & { readonly lent?: readonly string[] },
+) => Promise<string>
+
+/** Whether the Dockerfiles of this run are someone else's, such as a student's submission. */
+export const areBuildsUntrusted = (): boolean => !['', '0'].includes(process.env.ANDAMIO_UNTRUSTED_BUILDS ?? '')
+
+const isRoot = (): boolean => process.getuid?.() === 0
+const sandbox = fileURLToPath(new URL('./sandbox.sh', import.meta.url))
+
+/** Those of sandbox.sh, or no sandbox. */
+type Mode = 'confined' | 'isolated' | 'none'
+
+/**
+ * Returns the best store that works on this machine. The driver `overlay` needs a suitable file system; `vfs` copies the
+ * whole image for each container. Throws `no-image-builder` if an untrusted build cannot be confined.
+ */
+export async function openStore({ scratch, layerCache, warn }: StoreOrder, run: RunBuilder): Promise<Store> {
+  // buildah refuses to start without netavark, which Debian only recommends, though a build in a chroot never runs it.
+  await mkdir(join(scratch, 'run'))
+  await symlink('/bin/false', join(scratch, 'run', 'netavark'))
+
+  let cause = ''
+  async function tryStore(...choice: Choice): Promise<Store | undefined> {
+    const store = createStore(scratch, run, ...choice)
+    try {
+      await store.buildah(['containers'])
+      return store
+    } catch (error) {
+      if (!(error instanceof AndamioError)) throw error
+      cause = error.failure.stderr?.[0] ?? error.message
+      await removeStore(join(scratch, 'store'))
+      return undefined
+    }
+  }
+
+  // An ordinary user could not delete a lasting store with `rm -r`, and an untrusted build could change it.
+  const cache = isRoot() && !areBuildsUntrusted() ? layerCache : undefined
+  const mode = areBuildsUntrusted() ? 'isolated' : 'confined'
+  const confined = (await tryStore(mode, 'overlay', cache)) ?? (await tryStore(mode, 'vfs'))
+  if (confined) return confined
+  const next = 'Install rootlesskit, uidmap and slirp4netns, and permit user namespaces: docs/guides/local.md.'
+  if (areBuildsUntrusted())
+    throw new AndamioError({
+      code: 'no-image-builder',
+      message: 'Builds cannot be confined on this machine',
+      cause,
+      next,
+    })
+  warn?.(`Builds are not confined, so a Dockerfile's RUN can reach your files (${cause}). ${next}`)
+  return (isRoot() && (await tryStore('none', 'overlay', cache))) || createStore(scratch, run, 'none', 'vfs')
+}
+
+type Choice = [mode: Mode, driver: 'overlay' | 'vfs', cache?: Store['layerCache']]
+
+function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]: Choice): Store {
+  // With and without the sandbox, a store's files have different owners.
+  const folder = cache ? `${cache.folder}-${mode}` : join(scratch, 'store')
+  const runtime = join(scratch, 'run')
+  const runIn =
+    (mode: Mode, data: string): Buildah =>
+    (args, { lent = [], ...options } = {}) => {
+      const [program = '', ...rest] = [
+        ...enterSandbox(mode, data, [runtime, ...lent]),
+        ...['env', 'BUILDAH_ISOLATION=chroot', `CONTAINERS_HELPER_BINARY_DIR=${runtime}`],
+        ...[
+          'buildah',
+          '--root',
+          join(data, driver),
+          '--runroot',
+          join(runtime, basename(data)),
+          '--storage-driver',
+          driver,
+          ...args,
+        ],
+      ]
+      return run(program, rest, options).catch(error => Promise.reject(blameBuildah(error, args)))
+    }
+  return {
+    layerCache: cache && { folder, tag: cache.tag },
+    buildah: runIn(mode, join(folder, 'buildah')),
+    async download(reference, platform, into) {
+      const buildah = runIn('none', join(scratch, 'store', 'downloads'))
+      const id = await buildah(['pull', '--quiet', '--platform', platform, reference])
+      await buildah(['push', '--quiet', '--disable-compression', id.trim(), `dir:${into}`])
+    },
+  }
+}
+
+/** Names buildah's command in a failure, in place of the programs that have started it. */
+function blameBuildah(error: unknown, args: readonly string[]): unknown {
+  if (!(error instanceof AndamioError) || error.failure.code !== 'image-build-failed') return error
+  return new AndamioError({
+    code: 'image-build-failed',
+    message: `buildah ${args[0]} failed`,
+    place: `buildah ${args.join(' ')}`,
+    stderr: error.failure.stderr?.filter(isOwnOutput) ?? [],
+    next: 'Fix the error above and run up again.',
+  })
+}
+
+function enterSandbox(mode: Mode, store: string, lent: readonly string[]): readonly string[] {
+  if (mode === 'none') return isRoot() ? inNamespaces : []
+  return [...(isRoot() ? inNamespaces : ['rootlesskit', '--pidns']), 'bash', sandbox, mode, store, ...lent, '--']
+}
+
+/** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */
+export async function removeStore(folder: string): Promise<void> {
+  const remove = () => rm(folder, { recursive: true, force: true })
+  await remove().catch(() => runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder]).then(remove))
+}
