@@ -89,6 +89,15 @@ export const images = {
 } as const
 
 /**
+ * Flannel 0.28.4 panics, and restarts, if its link is deleted (flannel-io/flannel#2433). The mirror keeps that version, so
+ * that labs and archives of earlier releases need no compiler.
+ */
+export const upstreamFlannel = '0.28.5'
+
+export const imagesOf = (source: 'mirror' | 'upstream'): Readonly<Record<keyof typeof images, string>> =>
+  source === 'mirror' ? images : { ...images, flannel: `ghcr.io/flannel-io/flannel:v${upstreamFlannel}` }
+
+/**
  * Official images of other projects' programs, by the folder in images/ that builds the same version for the mirror.
  * Both take the same arguments. All exist for amd64 and arm64.
  */

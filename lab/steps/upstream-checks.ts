@@ -37,7 +37,14 @@ import {
 } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { laterKeyUrls, renewalDays } from '../../kube/upstream-keys.ts'
-import { companionsOf, corednsImage, etcdImage, images, kubernetesImages, officialImages } from '../../kube/versions.ts'
+import {
+  companionsOf,
+  corednsImage,
+  etcdImage,
+  imagesOf,
+  kubernetesImages,
+  officialImages,
+} from '../../kube/versions.ts'
 import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../roles/images/role.ts'
 import { buildEnvironmentOf } from './mirror.ts'
@@ -189,7 +196,12 @@ function findPinned({ kubernetes: list }: Offer, pinned: string, architecture: s
  */
 function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, boolean> {
   const { etcd, coredns } = companionsOf(version)
-  const cluster = { ...images, ...kubernetesImages(version), etcd: etcdImage(etcd), coredns: corednsImage(coredns) }
+  const cluster = {
+    ...imagesOf('upstream'),
+    ...kubernetesImages(version),
+    etcd: etcdImage(etcd),
+    coredns: corednsImage(coredns),
+  }
   const systems = systemsOf(view)
   const official = systemImages(systems, platformOf(view))
     .map(({ context }) => referenceOf(view, context))

@@ -14,7 +14,7 @@ import { redact } from '../../engine/shell/redact.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { outsideRegistry } from '../../kube/registry/outside.ts'
-import { images } from '../../kube/versions.ts'
+import { images, imagesOf } from '../../kube/versions.ts'
 import { openApi } from '../../providers/ec2/api.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { inProcess } from '../testing/in-process.ts'
@@ -181,7 +181,7 @@ test.each([
 test('doctor lists what a healthy upstream offers', async () => {
   const { exit, text } = await run('doctor')
   expect(text).toContain('kubeadm 1.36.3, kubernetes-cni 1.9.1, containerd.io 2.3.6')
-  for (const image of Object.values(images)) expect(text).toContain(`ok ${image}: arm64`)
+  for (const image of Object.values(imagesOf('upstream'))) expect(text).toContain(`ok ${image}: arm64`)
   expect(text).toMatch(/ok docker.io\/library\/golang:\S+ arm64/)
   expect(exit).toBe(0)
 })

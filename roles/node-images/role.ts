@@ -1,15 +1,14 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { kubernetesImage } from '../../kube/source.ts'
-import { images } from '../../kube/versions.ts'
-
-const { pause, flannelCniPlugin, flannel } = images
+import { imagesOf } from '../../kube/versions.ts'
 
 export const nodeImages = defineRole({
   name: 'node-images',
   summary: 'Pulls the images that every node runs before it joins, so that joining does not wait for them.',
   vars: {},
-  resources: (_, view) => [
-    imagesPulled('of every node', [pause, kubernetesImage(view, 'proxy'), flannelCniPlugin, flannel]),
-  ],
+  resources(_, view) {
+    const { pause, flannelCniPlugin, flannel } = imagesOf(view.lab.source)
+    return [imagesPulled('of every node', [pause, kubernetesImage(view, 'proxy'), flannelCniPlugin, flannel])]
+  },
 })

@@ -12,7 +12,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { images } from '../../kube/versions.ts'
+import { imagesOf } from '../../kube/versions.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { labEndpoint } from '../../providers/shared/keys.ts'
 import { libvirtBox } from '../support/libvirt/box.ts'
@@ -129,7 +129,7 @@ step('containerd runs a pod under AppArmor, which writes to an NFS volume', asyn
   }
   const container = {
     name: 'writer',
-    image: images.flannel,
+    image: imagesOf('upstream').flannel,
     command: ['cp', '/proc/self/attr/current', '/shared/profile'],
     volumeMounts: [{ name: 'shared', mountPath: '/shared' }],
   }

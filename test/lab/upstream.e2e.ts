@@ -15,7 +15,7 @@ import { redact } from '../../engine/shell/redact.ts'
 import { addressIn, readRecord, switchNumber } from '../../engine/state/subnet.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { put } from '../../kube/images/buildah.ts'
-import { images } from '../../kube/versions.ts'
+import { images, imagesOf } from '../../kube/versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { smallHosts } from '../support/lab.ts'
@@ -116,7 +116,8 @@ step('before the lab: up names what this machine lacks, and creates no host', as
 let predicted: readonly string[] = []
 step('before the lab: doctor and the plan name the newest patches', async () => {
   const { stderr } = await run('doctor', 0)
-  for (const name of ['containerd.io 2.3.6', images.flannel, privateRegistry]) expect(stderr).toContain(name)
+  for (const name of ['containerd.io 2.3.6', imagesOf('upstream').flannel, privateRegistry])
+    expect(stderr).toContain(name)
   expect(stderr).not.toContain('Cannot')
   const check = await run('up --check --diff', 2)
   expect(packagesOf(check, 'worker1').get('kubelet'), 'version of the kubelet').toEqual(newestKubernetes)

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { sh } from '../../../engine/shell/sh.ts'
+import { upstreamFlannel, versions } from '../../../kube/versions.ts'
 import { runHere } from '../../../providers/local/command.ts'
 
 /** A package of the mirror, and the versions that its publisher has. */
@@ -58,7 +59,7 @@ done`
 }
 
 /**
- * Gives the images of the mirror's Kubernetes the tag of another version, in a store of their own with the same blobs.
+ * Gives the images of the mirror's Kubernetes and Flannel the tags of other versions, in a store of their own with the same blobs.
  */
 export async function retag(store: string, folder: string, from: string, to: string): Promise<void> {
   const below = join('docker', 'registry', 'v2')
@@ -66,6 +67,8 @@ export async function retag(store: string, folder: string, from: string, to: str
 mkdir -p ${join(folder, below)}
 cp -a ${join(store, below, 'repositories')} ${join(folder, below)}/
 cp -Rs --remove-destination ${join(store, below, 'blobs')} ${join(folder, below)}/
-for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done`
+for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done
+cd ${join(folder, below, 'repositories')}/flannel-io/flannel/_manifests/tags
+cp -aT v${versions.flannel.version} v${upstreamFlannel}`
   await runHere(`tagging images as ${to}`, script, { timeoutSeconds: 60 })
 }
