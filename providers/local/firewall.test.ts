@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { labOf } from '../../engine/play/testing/lab.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { labPorts } from '../../lab/inventory/lab-ports.ts'
 import { parseFirewall, removeFirewall, showFirewall } from './firewall.ts'
 import { labNames } from './names.ts'
 import { makeNetwork, removeNetwork } from './network.ts'
@@ -26,21 +28,36 @@ it('does not mistake a held lock of iptables for a missing rule', async () => {
 describe('with real packets', () => {
   suiteNeeds('root', 'ip', 'nft', 'iptables', 'ethtool')
 
+  const mirrorPorts = [5040, 8040]
+  const vars = {
+    monitoring: { installed: true },
+    'load-balancer': { installed: true },
+    'name-server': { installed: true },
+  }
+  const table = labPorts({ ...labOf(['cp']), vars })
+  /** Of a range, the first port and the last. */
+  const portsOf = (protocol: string) => [
+    ...new Set([...table.flatMap(row => (row.protocol === protocol ? row.ports : [])), ...mirrorPorts]),
+  ]
+
   /** A server, or a client that prints the paths on which a response arrives. */
   const probe = `
 import { createSocket } from 'node:dgram'
 import { connect, createServer } from 'node:net'
 const [mode, ...paths] = process.argv.slice(2)
 if (mode === 'serve') {
-  for (const port of [5040, 30080]) createServer(socket => socket.on('error', () => {}).end()).listen(port, '0.0.0.0')
-  const udp = createSocket('udp4').on('message', (_, { port, address }) => udp.send('', port, address))
-  udp.bind(8472, () => console.log('ready'))
+  for (const port of ${JSON.stringify(portsOf('tcp'))}) createServer(socket => socket.on('error', () => {}).end()).listen(port, '0.0.0.0')
+  for (const port of ${JSON.stringify(portsOf('udp'))}) {
+    const udp = createSocket('udp4').on('message', (_, { port, address }) => udp.send('', port, address))
+    await new Promise(resolve => udp.bind(port, resolve))
+  }
+  console.log('ready')
 } else {
   const answers = paths.map(path => new Promise(resolve => {
-    const [address, port] = path.split(':')
+    const [address, port, protocol] = path.split(':')
     setTimeout(setImmediate, 2500, resolve, false)
-    if (port !== '8472') return connect(port, address, () => resolve(true)).on('error', () => resolve(false))
-    createSocket('udp4').on('message', () => resolve(true)).send('', 8472, address)
+    if (protocol !== 'udp') return connect(port, address, () => resolve(true)).on('error', () => resolve(false))
+    createSocket('udp4').on('message', () => resolve(true)).send('', Number(port), address)
   }))
   console.log(mode, ...(await Promise.all(answers)).flatMap((ok, index) => ok ? paths[index] : []))
   process.exit()
@@ -57,7 +74,12 @@ for pair in neighbour:192.0.2 vpn:198.51.100; do
   ip -n $name addr add $net.2/24 dev eth0; ip -n $name link set eth0 up; ip -n $name route add default via $net.1
 done`
 
-  const [hostTcp, hostUdp, mirror, vpn] = ['10.77.0.2:30080', '10.77.0.2:8472', '10.77.0.1:5040', '198.51.100.2:30080']
+  const [hostTcp, hostUdp] = ['tcp', 'udp'].map(protocol =>
+    portsOf(protocol)
+      .map(port => `10.77.0.2:${port}:${protocol}`)
+      .join(' '),
+  )
+  const [mirror, vpn] = [mirrorPorts.map(port => `10.77.0.1:${port}`).join(' '), '198.51.100.2:30000']
 
   /** Runs in namespaces of its own, whose processes end with it. */
   async function runOnLaptop(script: string): Promise<string> {
