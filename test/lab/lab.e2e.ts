@@ -1,6 +1,7 @@
 /**
  * The life of a lab on this machine: check, up, up again, verify, a backup, a student's slips, a worker that dies, a worker
- * that is added and removed, down, nothing left. Needs root. With the argument `trixie`, the hosts run Debian 13.
+ * that is added and removed, down, nothing left. The test needs root, and the lab is an ordinary user's, who builds only its
+ * images. With the argument `root`, it is root's; with `trixie`, the hosts run Debian 13.
  */
 
 import assert from 'node:assert'
@@ -8,18 +9,23 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runTool } from '../../kube/images/tool.ts'
+import { stepsForBase } from '../../mirror/base-images.ts'
 import { stepsToBuild } from '../../mirror/build-mirror.ts'
+import { debianGo } from '../../mirror/go-toolchain.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
 import { readExecLog } from '../support/exec-log.ts'
 import { smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure } from '../support/log.ts'
+import { useOrdinaryUser } from '../support/ordinary-user.ts'
 import { changedIds, type PlaybookResult, secondsOfPlay } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const isTrixie = process.argv.includes('trixie')
-const lab = useNewLab({ name: 'e2e', from: 'local', inventory: isTrixie ? { local: { release: 'trixie' } } : {} })
+const built = [...mirrorSteps, debianGo, ...stepsForBase('docker.io/library/node:24-trixie-slim')]
+const user = process.argv.includes('root') ? undefined : useOrdinaryUser(built)
+const lab = useNewLab({ name: 'e2e', from: 'local', user, inventory: isTrixie ? { local: { release: 'trixie' } } : {} })
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const up = (...args: readonly string[]): Promise<PlaybookResult> => lab.run('up', ...args)
 
@@ -148,4 +154,7 @@ step('a worker can be removed again', async () => {
   figure('changes of the next up', changedIds(await up()).length, { atMost: 0 }, 'changes')
 })
 
-step('down leaves nothing', () => lab.down())
+step('down leaves nothing', async () => {
+  await lab.down()
+  await expect.poll(() => user?.listProcesses() ?? []).toEqual([])
+})

@@ -56,6 +56,8 @@ export interface LabOptions {
   readonly ownCache?: boolean
   /** Goes on with the lab in this folder, and keeps it at the end. */
   readonly folder?: string | undefined
+  /** The lab is this user's, and not root's. */
+  readonly user?: { readonly home: string; readonly within: readonly string[] } | undefined
 }
 
 /** A lab of local hosts for tests and benchmarks. Its state, credentials and backups are separate from the user's. */
@@ -67,12 +69,13 @@ export class TestLab {
   /** Folder of its own cache, if it has one. */
   readonly cacheHome: string
   readonly env: { readonly XDG_STATE_HOME: string; readonly XDG_CONFIG_HOME: string; readonly XDG_DATA_HOME: string }
+  readonly #user: LabOptions['user']
   readonly #original: Inventory
   readonly #isKept: boolean
   readonly #running = new Set<RunningPlaybook>()
 
-  constructor({ name, from, inventory, ownCache, folder }: LabOptions) {
-    this.folder = folder ?? mkdtempSync(join(tmpdir(), `andamio-${name}-`))
+  constructor({ name, from, inventory, ownCache, folder, user }: LabOptions) {
+    this.folder = user ? join(user.home, name) : (folder ?? mkdtempSync(join(tmpdir(), `andamio-${name}-`)))
     this.#isKept = folder !== undefined
     mkdirSync(this.folder, { recursive: true })
     const at = (path: string) => join(this.folder, path)
@@ -85,10 +88,16 @@ export class TestLab {
     const GOCACHE = process.env.GOCACHE ?? join(dirname(cacheFolder()), 'go-build')
     const cache = ownCache ? { XDG_CACHE_HOME: this.cacheHome, GOCACHE } : {}
     this.env = { ...cache, XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config'), XDG_DATA_HOME: at('data') }
+    this.#user = user
     const down = { inventory: this.inventory, env: this.env }
     if (!process.env.KEEP_LAB) recordStarted(this.name, { name: this.name, stateFolder: this.stateFolder, down })
     this.#original = { ...(from ? read(join(project, `inventory/${from}.yaml`)) : small), ...inventory, lab: this.name }
     writeFileSync(this.inventory, stringify(this.#original))
+  }
+
+  /** Prefix of a command that runs as the lab's owner, with its variables. */
+  get within(): readonly string[] {
+    return [...(this.#user?.within ?? []), 'env', ...Object.entries(this.env).map(pair => pair.join('='))]
   }
 
   /** Writes the original inventory with these keys replaced. */
@@ -104,7 +113,7 @@ export class TestLab {
   }
 
   start(playbook: string, ...args: readonly string[]): RunningPlaybook {
-    const running = startPlaybook(playbook, ['--inventory', this.inventory, ...args], this.env)
+    const running = startPlaybook(playbook, ['--inventory', this.inventory, ...args], {}, this.within)
     this.#running.add(running)
     void running.done.finally(() => this.#running.delete(running))
     return running
@@ -126,7 +135,7 @@ export class TestLab {
 
   /** A plan names its inventory itself. */
   applyPlan(plan: string): Promise<PlaybookResult> {
-    return runPlaybook('up', ['--yes', '--plan', plan], this.env)
+    return runPlaybook('up', ['--yes', '--plan', plan], {}, this.within)
   }
 
   /**

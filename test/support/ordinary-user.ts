@@ -54,7 +54,7 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
 
   beforeAll(async () => {
     await raiseSetting(basename(folder), mappingsFor([]), mappings)
-    if (existsSync(home)) return
+    if (existsSync(join(folder, 'subuid'))) return
     await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
     const parts = await Promise.all(compiled.map(step => folderOf(cacheFolder(), step)))
     const copies = parts.map(part => {
@@ -67,7 +67,7 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
 { cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
     await runHere('creating the user', [...copies, script].join('\n'))
     setSubordinateIds(65536)
-  }, 60 * 60_000)
+  }, 90 * 60_000)
 
   afterAll(async () => {
     if (KEEP_LAB) return
@@ -85,14 +85,16 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
     killAll,
     run: (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
       startCommand(playbook, [...within, 'npx', 'zx', `playbooks/${playbook}.mjs`, '--json', ...args]).done,
-    /** Returns the script's output; throws if it fails. */
-    async sh(script: string): Promise<string> {
-      const [program = '', ...args] = [...within, 'sh', '-euc', script]
-      const { exit, stdout, stderr } = await runForText(program, args, { timeoutSeconds: 600 })
-      if (exit !== 0) throw new Error(`status ${exit}: ${stdout}${stderr}`)
-      return stdout.trim()
-    },
+    sh: (script: string) => runScript(within, script),
   }
+}
+
+/** Runs a script behind the prefix `within`, and returns its output. Throws if it fails. */
+export async function runScript(within: readonly string[], script: string): Promise<string> {
+  const [program = '', ...args] = [...within, 'sh', '-euc', script]
+  const { exit, stdout, stderr } = await runForText(program, args, { timeoutSeconds: 900 })
+  if (exit !== 0) throw new Error(`status ${exit}: ${stdout}${stderr}`)
+  return stdout.trim()
 }
 
 function readOrEmpty(path: string): string {

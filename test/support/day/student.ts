@@ -7,8 +7,10 @@ import { labLayout } from '../../../engine/state/layout.ts'
 import { runTool } from '../../../kube/images/tool.ts'
 import type { Cause } from '../../../lab/commands/status/causes.ts'
 import { findHost } from '../../../providers/local/host.ts'
+import { findNamespace } from '../../../providers/local/namespaces.ts'
 import type { TestLab } from '../lab.ts'
 import { say } from '../log.ts'
+import { runScript } from '../ordinary-user.ts'
 import { type PlaybookResult, project } from '../run-playbook.ts'
 
 export async function addressOf(lab: TestLab, host: string): Promise<string> {
@@ -30,8 +32,7 @@ export async function followNext(lab: TestLab, first: PlaybookResult): Promise<v
     const next = causesIn(status).find(({ isWarning }) => !isWarning)?.next ?? status.end?.failure?.next ?? ''
     const commands = next.match(/npx .*/g) ?? expect.unreachable(`no command in the advice: ${next}`)
     say(`following: ${next}`)
-    for (const command of commands)
-      await runTool('sh', ['-c', command], { cwd: project, env: lab.env, timeoutSeconds: 900 })
+    for (const command of commands) await runScript(lab.within, command)
     status = await lab.run('status')
   }
   expect(status.exit, 'exit status of status, after its advice').toBe(0)
@@ -69,7 +70,13 @@ export class FileUser {
     await mkdir(cwd, { recursive: true })
     await prepare?.(cwd)
     const node = await addressOf(this.#lab, 'worker3')
-    await runTool(process.execPath, [client, '--lab', name, node, ...words], { cwd, env, timeoutSeconds: 120 })
+    // The addresses of a user's lab exist only in its namespace.
+    const { pid } = (await findNamespace(labLayout(this.#lab.stateFolder))) ?? process
+    await runTool('nsenter', [`--target=${pid}`, '--net', process.execPath, client, '--lab', name, node, ...words], {
+      cwd,
+      env,
+      timeoutSeconds: 120,
+    })
     return cwd
   }
 }
