@@ -248,11 +248,11 @@ const buildah: Builder = {
     await copyFile(order.dockerfile, dockerfile)
     await mkdir(into)
     const env = areBuildsUntrusted() ? withoutLogins(await packageSources()).proxies : {}
-    const store = await openStore(order, (program, args) => runTool(program, args, { ...patient, env }))
+    const store = await openStore(order, (program, args, options) => runTool(program, args, { ...patient, ...options }))
     // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
     const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...order, dockerfile }, image)]
-    await store.buildah(['bud', ...options], { lent: [context, dockerfile] })
+    await store.buildah(['bud', ...options], { lent: [context, dockerfile], env })
     await store.buildah(['push', '--quiet', image, `oci:${into}`], { lent: [into] })
   },
 }

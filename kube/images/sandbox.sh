@@ -60,7 +60,7 @@ change_root() {
 
 drop_variables() {
   for name in $(compgen -e); do [[ ${name,,} =~ ^(https?|ftp|all|no)_proxy$ ]] || export -n "${name?}"; done
-  export PATH HOME=/run
+  export PATH HOME=/run BUILDAH_ISOLATION CONTAINERS_HELPER_BINARY_DIR
 }
 
 network=()

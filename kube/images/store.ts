@@ -44,8 +44,8 @@ export const areBuildsUntrusted = (): boolean => !['', '0'].includes(process.env
 const isRoot = (): boolean => process.getuid?.() === 0
 const sandbox = fileURLToPath(new URL('./sandbox.sh', import.meta.url))
 
-/** Those of sandbox.sh, or no sandbox. */
-type Mode = 'confined' | 'isolated' | 'none'
+/** Those of sandbox.sh; root's namespaces that only clean up after a kill; or buildah alone. */
+type Mode = 'confined' | 'isolated' | 'unshared' | 'none'
 
 /**
  * Returns the best store that works on this machine. The driver `overlay` needs a suitable file system; `vfs` copies the
@@ -72,8 +72,8 @@ export async function openStore({ scratch, layerCache, warn }: StoreOrder, run: 
 
   // An ordinary user could not delete a lasting store with `rm -r`, and an untrusted build could change it.
   const cache = isRoot() && !areBuildsUntrusted() ? layerCache : undefined
-  const mode = areBuildsUntrusted() ? 'isolated' : 'confined'
-  const confined = (await tryStore(mode, 'overlay', cache)) ?? (await tryStore(mode, 'vfs'))
+  const tryDrivers = async (mode: Mode) => (await tryStore(mode, 'overlay', cache)) ?? tryStore(mode, 'vfs')
+  const confined = await tryDrivers(areBuildsUntrusted() ? 'isolated' : 'confined')
   if (confined) return confined
   const next = 'Install rootlesskit, uidmap and slirp4netns, and permit user namespaces: docs/guides/local.md.'
   if (areBuildsUntrusted())
@@ -84,7 +84,7 @@ export async function openStore({ scratch, layerCache, warn }: StoreOrder, run: 
       next,
     })
   warn?.(`Builds are not confined, so a Dockerfile's RUN can reach your files (${cause}). ${next}`)
-  return (isRoot() && (await tryStore('none', 'overlay', cache))) || createStore(scratch, run, 'none', 'vfs')
+  return (isRoot() && (await tryDrivers('unshared'))) || createStore(scratch, run, 'none', 'vfs')
 }
 
 type Choice = [mode: Mode, driver: 'overlay' | 'vfs', cache?: Store['layerCache']]
@@ -96,27 +96,23 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
   const runIn =
     (mode: Mode, data: string): Buildah =>
     (args, { lent = [], ...options } = {}) => {
-      const [program = '', ...rest] = [
-        ...enterSandbox(mode, data, [runtime, ...lent]),
-        ...['env', 'BUILDAH_ISOLATION=chroot', `CONTAINERS_HELPER_BINARY_DIR=${runtime}`],
-        ...[
-          'buildah',
-          '--root',
-          join(data, driver),
-          '--runroot',
-          join(runtime, basename(data)),
-          '--storage-driver',
-          driver,
-          ...args,
-        ],
+      const store = [
+        '--root',
+        join(data, driver),
+        '--runroot',
+        join(runtime, basename(data)),
+        '--storage-driver',
+        driver,
       ]
-      return run(program, rest, options).catch(error => Promise.reject(blameBuildah(error, args)))
+      const [program = '', ...rest] = [...enterSandbox(mode, data, [runtime, ...lent]), 'buildah', ...store, ...args]
+      const env = { ...options.env, BUILDAH_ISOLATION: 'chroot', CONTAINERS_HELPER_BINARY_DIR: runtime }
+      return run(program, rest, { ...options, env }).catch(error => Promise.reject(blameBuildah(error, args)))
     }
   return {
     layerCache: cache && { folder, tag: cache.tag },
     buildah: runIn(mode, join(folder, 'buildah')),
     async download(reference, platform, into) {
-      const buildah = runIn('none', join(scratch, 'store', 'downloads'))
+      const buildah = runIn(isRoot() && mode !== 'none' ? 'unshared' : 'none', join(scratch, 'store', 'downloads'))
       const id = await buildah(['pull', '--quiet', '--platform', platform, reference])
       await buildah(['push', '--quiet', '--disable-compression', id.trim(), `dir:${into}`])
     },
@@ -136,7 +132,8 @@ function blameBuildah(error: unknown, args: readonly string[]): unknown {
 }
 
 function enterSandbox(mode: Mode, store: string, lent: readonly string[]): readonly string[] {
-  if (mode === 'none') return isRoot() ? inNamespaces : []
+  if (mode === 'none') return []
+  if (mode === 'unshared') return inNamespaces
   return [...(isRoot() ? inNamespaces : ['rootlesskit', '--pidns']), 'bash', sandbox, mode, store, ...lent, '--']
 }
 

@@ -9,22 +9,19 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runTool } from '../../kube/images/tool.ts'
-import { stepsForBase } from '../../mirror/base-images.ts'
 import { stepsToBuild } from '../../mirror/build-mirror.ts'
-import { debianGo } from '../../mirror/go-toolchain.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
 import { readExecLog } from '../support/exec-log.ts'
 import { smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure } from '../support/log.ts'
-import { useOrdinaryUser } from '../support/ordinary-user.ts'
+import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
 import { changedIds, type PlaybookResult, secondsOfPlay } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const isTrixie = process.argv.includes('trixie')
-const built = [...mirrorSteps, debianGo, ...stepsForBase('docker.io/library/node:24-trixie-slim')]
-const user = process.argv.includes('root') ? undefined : useOrdinaryUser(built)
+const user = process.argv.includes('root') ? undefined : useOrdinaryUser(wholeMirror)
 const lab = useNewLab({ name: 'e2e', from: 'local', user, inventory: isTrixie ? { local: { release: 'trixie' } } : {} })
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const up = (...args: readonly string[]): Promise<PlaybookResult> => lab.run('up', ...args)

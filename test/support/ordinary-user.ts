@@ -6,17 +6,34 @@ import { afterAll, beforeAll } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
+import { debianGo } from '../../mirror/go-toolchain.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
+import { mirrorSteps } from '../../mirror/steps.ts'
 import { runHere } from '../../providers/local/command.ts'
 import { mappings, mappingsFor, raiseSetting, releaseSetting } from '../../providers/local/machine-setting.ts'
 import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
 
 const [uid, firstSubordinate] = [61500, 0x60000000]
 
-/** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */
 export function useOrdinaryUser(compiled: readonly MirrorStep[]) {
+  const user = defineOrdinaryUser(compiled)
+  beforeAll(user.create, 90 * 60_000)
+  afterAll(user.remove)
+  return user
+}
+
+/** All of the mirror that the default lab uses. */
+export const wholeMirror: readonly MirrorStep[] = [
+  ...mirrorSteps,
+  debianGo,
+  ...stepsForBase('docker.io/library/node:24-trixie-slim'),
+]
+
+/** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */
+export function defineOrdinaryUser(compiled: readonly MirrorStep[]) {
   const { KEEP_LAB } = process.env
   const folder = KEEP_LAB ? resolve(KEEP_LAB, 'user') : mkdtempSync(join(tmpdir(), 'andamio-user-'))
   const home = join(folder, 'home')
@@ -52,7 +69,7 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
   }
   const killAll = () => runHere("ending the user's processes", sh`kill -KILL ${listProcesses()} 2>/dev/null || :`)
 
-  beforeAll(async () => {
+  async function create(): Promise<void> {
     await raiseSetting(basename(folder), mappingsFor([]), mappings)
     if (existsSync(join(folder, 'subuid'))) return
     await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
@@ -67,16 +84,18 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
 { cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
     await runHere('creating the user', [...copies, script].join('\n'))
     setSubordinateIds(65536)
-  }, 90 * 60_000)
+  }
 
-  afterAll(async () => {
+  async function remove(): Promise<void> {
     if (KEEP_LAB) return
     await killAll()
     await releaseSetting(basename(folder), mappings)
     rmSync(folder, { recursive: true })
-  })
+  }
 
   return {
+    create,
+    remove,
     home,
     within,
     setSubordinateIds,

@@ -24,12 +24,12 @@ export interface Place {
 export const onNode: Place = { name: 'on-node', host: 'worker1', folder: '/srv/volumes/on-node', nodePort: 30432 }
 export const onNfs: Place = { name: 'on-nfs', host: 'nfs', folder: '/mnt/nfs-share/on-nfs', nodePort: 30433 }
 
-/** Writes the project of an app with both databases. */
-export async function writeDatabases(folder: string, nfsAddress: string): Promise<void> {
+/** Writes the project of an app with both databases, or without an address only that on a node. */
+export async function writeDatabases(folder: string, nfsAddress?: string): Promise<void> {
   await cp(new URL('./database', import.meta.url), join(folder, 'database'), { recursive: true })
   const objects = [
     ...objectsOf(onNode, { hostPath: { path: onNode.folder } }, onNode.host),
-    ...objectsOf(onNfs, { nfs: { server: nfsAddress, path: onNfs.folder } }, 'worker2'),
+    ...(nfsAddress ? objectsOf(onNfs, { nfs: { server: nfsAddress, path: onNfs.folder } }, 'worker2') : []),
   ]
   await writeFile(join(folder, 'databases.yaml'), objects.map(object => stringify(object)).join('---\n'))
 }

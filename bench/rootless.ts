@@ -1,0 +1,81 @@
+/**
+ * An ordinary user's lab beside root's lab of a release, in three pairs: a new lab of one host, and a converged `up`.
+ * Needs root and an idle machine; 10 minutes.
+ *
+ *   npx tsx bench/rootless.ts RELEASE_FOLDER     a checkout after `npm ci`
+ */
+import assert from 'node:assert'
+import { join, resolve } from 'node:path'
+import { cacheFolder } from '../engine/play/folders.ts'
+import { sh } from '../engine/shell/sh.ts'
+import { withBuiltImage } from '../kube/images/build.ts'
+import { imageContext } from '../kube/images/context.ts'
+import { buildEnvironmentOf } from '../lab/steps/mirror.ts'
+import { mirrorSteps } from '../mirror/steps.ts'
+import { TestLab } from '../test/support/lab.ts'
+import { defineOrdinaryUser, runScript } from '../test/support/ordinary-user.ts'
+import { changedIds, runPlaybook } from '../test/support/run-playbook.ts'
+import { writePerformancePage } from './performance-page.ts'
+import { machineSeconds } from './processor.ts'
+import { commitNow, enoughRounds, keep, medianSeconds, type Sample } from './results.ts'
+
+const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
+const user = defineOrdinaryUser(mirrorSteps)
+const inventory = {
+  hosts: { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 2 } },
+}
+
+const defineRow = (cell: string, title: string) => ({
+  cell,
+  title,
+  commit: commitNow(),
+  samples: { andamio: [] as Sample[], release: [] as Sample[] },
+})
+const [first, converged] = [defineRow('rootless-new', 'a new lab'), defineRow('rootless-up', 'a converged `up`')]
+
+async function measureLab(version: 'andamio' | 'release'): Promise<void> {
+  const lab = new TestLab({ name: 'bench', inventory, user: version === 'andamio' ? user : undefined })
+  const within = [...lab.within, ...(version === 'release' ? ['env', '-C', resolve(release)] : [])]
+  const up = (...args: readonly string[]) => runPlaybook('up', ['--inventory', lab.inventory, ...args], {}, within)
+  try {
+    await runScript([], sh`chown -R --reference ${version === 'andamio' ? user.home : '/'} ${lab.folder}`)
+    // Bundles the sources.
+    await up('--check')
+    for (const row of [first, converged, converged]) {
+      const before = machineSeconds()
+      const result = await up()
+      assert.equal(result.exit, 0, `exit status of up by ${version}`)
+      if (row === converged) assert.deepEqual(changedIds(result), [])
+      row.samples[version].push({ seconds: result.seconds, cpuSeconds: machineSeconds() - before })
+    }
+  } finally {
+    await lab.end()
+  }
+}
+
+/** So that neither lab builds it. */
+async function shareProbeImage(): Promise<void> {
+  const environment = buildEnvironmentOf({ lab: { source: 'mirror' }, emit() {}, signal: new AbortController().signal })
+  await withBuiltImage(imageContext('probe', 'linux/amd64'), async () => undefined, environment)
+  const cache = join(user.home, '.cache/andamio')
+  await runScript(
+    [],
+    sh`cp -r ${join(cacheFolder(), 'images')} ${cache}; chown -R --reference ${cache} ${cache}/images`,
+  )
+}
+
+await user.create()
+try {
+  await shareProbeImage()
+  for (let pair = 0; pair < enoughRounds; pair++)
+    for (const version of pair % 2 ? (['release', 'andamio'] as const) : (['andamio', 'release'] as const))
+      await measureLab(version)
+} finally {
+  await user.remove()
+}
+for (const { title, samples } of [first, converged]) {
+  const [ours, theirs] = [medianSeconds(samples.andamio), medianSeconds(samples.release)]
+  console.log(`${title}: ${ours.toFixed(1)} s, ${(ours / theirs).toFixed(2)} times the release`)
+}
+await keep({ cells: [first, converged] })
+await writePerformancePage()
