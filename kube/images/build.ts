@@ -190,7 +190,8 @@ interface Builder {
 }
 
 const quick = { timeoutSeconds: 20 }
-const patient = { timeoutSeconds: 1800 }
+/** `unshare` ignores TERM. */
+const patient = { timeoutSeconds: 1800, graceSeconds: 5 }
 
 const optionsOf = (order: BuildOrder, image: string): readonly string[] => [
   ...['--platform', order.platform, '--tag', image, '--file', order.dockerfile],

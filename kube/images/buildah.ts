@@ -31,6 +31,8 @@ interface Source {
   readonly context: string
   /** For builds with a layer cache: changes with every file of the context. */
   readonly cacheKey?: string | undefined
+  /** Other names for the base images of the `FROM` instructions on these lines. */
+  readonly aliases?: readonly { readonly line: number; readonly alias: string }[]
 }
 
 /** Instructions by stage, as buildah counts them; undefined for those that we have added. */
@@ -65,7 +67,11 @@ export async function adaptDockerfile(
     from = last
     const overlooked = source.cacheKey && overlookedByCache(instruction, source.cacheKey)
     if (overlooked) add(`LABEL andamio.cache=${sha256(overlooked)}`)
-    add(withoutNewOptions(name, text), instruction)
+    const alias = name === 'FROM' && source.aliases?.find(({ line }) => line === instruction.line)?.alias
+    add(
+      alias ? `FROM ${instruction.text.replace(/(?<!\S)(?!--)\S+/, alias)}` : withoutNewOptions(name, text),
+      instruction,
+    )
     if (name === 'FROM' && variables.length > 0) add(`ARG ${variables.join(' ')}`)
   }
   return { text: `${written.join('\n')}\n`, stages }

@@ -86,6 +86,15 @@ test('the Dockerfile stays as it is, with our variables after each FROM', async 
   )
 })
 
+test('an image that is pinned by its digest is pulled by it, and built under an alias', async () => {
+  const digest = 'a'.repeat(64)
+  const [pinned, alias] = [`docker.io/library/debian:12@sha256:${digest}`, `localhost/andamio-base:${digest}`]
+  const { written, commands } = await failedBuild(`ARG BASE=${pinned}\nFROM --platform=linux/amd64 $BASE AS one\n`)
+  expect(written).toContain(`FROM --platform=linux/amd64 ${alias} AS one\n`)
+  expect(commands.find(command => command.includes(' pull '))).toContain(pinned)
+  expect(commands.find(command => command.includes(' tag '))).toContain(alias)
+})
+
 test('heredocs become arguments of the shell, or files', async () => {
   const { written } = await failedBuild(`FROM debian:12
 RUN <<EOF

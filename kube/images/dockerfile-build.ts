@@ -73,6 +73,10 @@ async function takeBases(store: Store, images: readonly BaseImage[], order: Dock
   }
 }
 
+/** A copy of an image has another digest, so one that is pinned by its digest needs another name in the store. */
+const isPinned = ({ reference }: BaseImage): boolean => reference.includes('@')
+const aliasOf = ({ reference }: BaseImage): string => `localhost/andamio-base:${reference.slice(-64)}`
+
 /** Folder in a store that says where its base images came from. */
 const baseRecords = 'andamio-bases'
 
@@ -98,7 +102,7 @@ async function takeBase(
     })
   // buildah makes a name from the path, and refuses a path with capitals or `/.`.
   const id = await buildah(['pull', '--quiet', folder ? 'oci:base' : 'dir:base'], { cwd: scratch, lent: [copy] })
-  await buildah(['tag', id.trim(), reference])
+  await buildah(['tag', id.trim(), isPinned(base) ? aliasOf(base) : reference])
   await rm(copy, { recursive: true, force: true })
 }
 
@@ -110,7 +114,8 @@ async function build(
 ): Promise<void> {
   const { file, context, platform, scratch, args, target } = order
   const cacheKey = store.layerCache?.tag
-  const { text, stages } = await adaptDockerfile({ ...order, cacheKey }, Object.keys(sources.variables))
+  const aliases = images.filter(isPinned).map(image => ({ ...image, alias: aliasOf(image) }))
+  const { text, stages } = await adaptDockerfile({ ...order, cacheKey, aliases }, Object.keys(sources.variables))
   const dockerfile = join(scratch, 'Dockerfile')
   await put(dockerfile, text)
   const settings = join(scratch, 'settings')
@@ -129,6 +134,8 @@ async function build(
     ],
     ...['--ignorefile', '/dev/null'],
     ...buildOptions({ target, args: { ...sources.variables, ...args } }),
+    // For `COPY --from`. buildah compares these names before it replaces the variables of a `FROM`.
+    ...aliases.flatMap(({ written, alias }) => ['--build-context', `${written}=container-image://${alias}`]),
     ...mounts.flatMap(mount => ['--volume', mount]),
   ]
   const log = followBuild(file, stages, onStep)

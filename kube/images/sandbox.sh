@@ -87,4 +87,6 @@ drop_variables
 # A session of its own has no terminal. The last variable keeps buildah from creating a user namespace itself.
 TMPDIR=$store _CONTAINERS_USERNS_CONFIGURED='done' \
   nsenter --target "$keeper" --user "${network[@]}" \
-  unshare --mount --ipc --pid --fork --mount-proc setsid "$@" 3>&-
+  unshare --mount --ipc --pid --kill-child --mount-proc setsid "$@" 3>&- &
+trap 'kill -KILL $!' HUP INT TERM
+wait $!

@@ -7,6 +7,8 @@ import { runProgram } from '../../engine/process/run.ts'
 
 export interface ToolOptions {
   readonly timeoutSeconds: number
+  /** Time between TERM and KILL. */
+  readonly graceSeconds?: number
   readonly cwd?: string
   readonly env?: Readonly<Record<string, string>>
   /** Called with every complete line of its output, for progress. */
