@@ -50,6 +50,7 @@ function stepFor(image: MadeImage, below: MirrorStep | undefined): MirrorStep {
     needs: below ? [below] : [],
     debianPackages: below ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
     usesGo: image.kind === 'golang',
+    usesMicromamba: image.kind === 'node' || image.kind === 'micromamba',
     coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image)],
     build: work => (image.on && below ? buildOn(image, image.on, work.of(below), work) : bootstrap(image, work)),
@@ -103,10 +104,9 @@ async function writeLayout(out: string, { reference }: MadeImage, layer: Layer):
 
 async function buildOn(image: MadeImage, below: MadeImage, folder: string, work: StepWork): Promise<void> {
   const [context, scratch] = ['context', 'build'].map(name => join(work.scratch, name)) as [string, string]
-  for (const path of [context, scratch]) {
-    await removeStore(path)
-    await mkdir(path)
-  }
+  const clear = () => Promise.all([context, scratch].map(removeStore))
+  await clear()
+  for (const path of [context, scratch]) await mkdir(path)
   if (image.kind === 'node') await gatherNode(image, context, work)
   if (image.kind === 'golang') await gatherGo(context, work)
   if (image.kind === 'micromamba')
@@ -122,10 +122,11 @@ async function buildOn(image: MadeImage, below: MadeImage, folder: string, work:
       into: join(scratch, 'image'),
       args: { ...image.args, BASE: below.reference },
       bases: new Map([[below.reference, folder]]),
+      warn: text => work.say(text, 'warning'),
     },
     work.run,
     ({ detail, count }) => work.progress(detail, count),
-  )
+  ).catch(error => clear().then(() => Promise.reject(error)))
   await cp(join(scratch, 'image'), work.out, { recursive: true })
 }
 

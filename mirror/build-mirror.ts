@@ -10,6 +10,7 @@ import { checkCacheFolder } from './cache-folder.ts'
 import { type CommandOptions, runCommand } from './command.ts'
 import { checkMachine, requireRoot } from './debian.ts'
 import { debianGo, fetchGo, findGo } from './go-toolchain.ts'
+import { findMicromamba } from './micromamba.ts'
 import { trackBuild } from './progress.ts'
 import type { MirrorStep } from './step.ts'
 import { isBuilt } from './step-key.ts'
@@ -46,6 +47,13 @@ export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): 
   checkCacheFolder(options.cacheFolder, steps)
   await preparePackages(steps, options)
   const env = steps.some(({ usesGo }) => usesGo) ? await provideGo(options) : {}
+  // Its steps come last, and a network may block its download.
+  if (steps.some(({ usesMicromamba }) => usesMicromamba))
+    await findMicromamba({
+      ...options,
+      run: readOutput,
+      progress: text => options.emit({ type: 'notice', level: 'info', text }),
+    })
   const progress = trackBuild(steps, options.emit)
   try {
     await buildSteps(steps, { ...options, env, emit: progress.emit })
@@ -56,6 +64,8 @@ export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): 
   }
 }
 
+const readOutput: Run = async (program, args) => (await runProgram(program, args)).stdout.toString()
+
 /** The Debian packages that building these steps would install. `more` count too, unless everything is built. */
 export async function listMissingPackages(
   cacheFolder: string,
@@ -64,8 +74,7 @@ export async function listMissingPackages(
 ): Promise<readonly string[]> {
   const steps = await findMissingWithNeeds(cacheFolder, wanted)
   if (steps.length === 0) return []
-  const run: Run = async (program, args) => (await runProgram(program, args)).stdout.toString()
-  return missingPackages([...steps.flatMap(step => step.debianPackages), ...more], run)
+  return missingPackages([...steps.flatMap(step => step.debianPackages), ...more], readOutput)
 }
 
 async function provideGo(options: BuildOptions): Promise<GoVariables> {

@@ -32,10 +32,9 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
   const since = Date.now()
   const tell: Tell = fields =>
     emit({ type: 'progress', task: step.name, seconds: (Date.now() - since) / 1000, ...fields })
-  const say: ChoiceWork['say'] = (text, level = 'info') => emit({ type: 'notice', level, text })
   try {
     const choice = join(cacheFolder, 'mirror', step.name, 'choice')
-    if (step.choose) await alone(choice, step, options, tell, async work => step.choose?.({ ...work, say }))
+    if (step.choose) await alone(choice, step, options, tell, async work => step.choose?.(work))
     const folder = await folderOf(cacheFolder, step)
     await alone(folder, step, options, tell, work => build(folder, step, work, tell))
     if (step.choose) await rm(`${choice}.scratch`, { recursive: true, force: true })
@@ -47,17 +46,15 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
   }
 }
 
-type Work = Omit<StepWork, 'out' | 'of'>
-
 /**
  * Does a part of the work under the step's lock. Does nothing if another process has built the step in the meantime.
  */
 async function alone(
   path: string,
   step: MirrorStep,
-  { cacheFolder, signal, env }: BuildOptions,
+  { cacheFolder, emit, signal, env }: BuildOptions,
   tell: Tell,
-  use: (work: Work) => Promise<void>,
+  use: (work: ChoiceWork) => Promise<void>,
 ): Promise<void> {
   const [scratch, logFile] = [`${path}.scratch`, `${path}.log`]
   await mkdir(dirname(path), { recursive: true })
@@ -80,6 +77,7 @@ async function alone(
       signal,
       run: (program, args, more) =>
         runCommand(program, args, { step: step.name, logFile, signal, lock: lock.descriptor, env }, more),
+      say: (text, level = 'info') => emit({ type: 'notice', level, text }),
       progress: throttled(tell),
     })
   } finally {
@@ -87,7 +85,7 @@ async function alone(
   }
 }
 
-async function build(folder: string, step: MirrorStep, work: Work, tell: Tell): Promise<void> {
+async function build(folder: string, step: MirrorStep, work: ChoiceWork, tell: Tell): Promise<void> {
   const { cacheFolder, scratch, signal } = work
   tell({ detail: step.summary })
   const out = `${folder}.out`

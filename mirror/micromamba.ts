@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
@@ -11,12 +11,14 @@ const release = {
   digest: 'sha256:366cd9cd8be14df1ab8ed50352a82111082a36686b2d389fdb79a92c3fafb3e3',
 }
 
-type Work = Pick<StepWork, 'run' | 'scratch' | 'signal' | 'progress'>
+type Work = Pick<StepWork, 'run' | 'cacheFolder' | 'signal' | 'progress'>
 
 /** The path of micromamba, the client of conda-forge: this machine's, or else a download of the pinned release. */
 export async function findMicromamba(work: Work, { url, digest } = release): Promise<string> {
   const installed = (await work.run('sh', ['-c', 'command -v micromamba || :'])).trim()
   if (installed !== '') return installed
+  const file = join(work.cacheFolder, 'micromamba')
+  if (sha256(await readFile(file).catch(() => '')) === digest) return file
   work.progress('downloading micromamba')
   const fail = (code: string, cause: string) =>
     new AndamioError({
@@ -30,7 +32,6 @@ export async function findMicromamba(work: Work, { url, digest } = release): Pro
     throw fail('tool-missing', error.cause instanceof Error ? error.cause.message : error.message)
   })
   if (sha256(program) !== digest) throw fail('package-altered', `${sha256(program)} instead of ${digest}`)
-  const file = join(work.scratch, 'micromamba')
   await writeFile(file, program, { mode: 0o755 })
   return file
 }

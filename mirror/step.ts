@@ -16,6 +16,8 @@ export interface MirrorStep {
   readonly debianPackages: readonly string[]
   /** Whether `build` runs `go`. */
   readonly usesGo?: boolean
+  /** Whether `build` runs `micromamba`. */
+  readonly usesMicromamba?: boolean
   /** Its tools, make or apt, split a path at spaces and give characters like `:` and `$` a meaning. */
   readonly needsPlainPath?: boolean
   /** Its share of a first build on 2 cores, in seconds, for the time left; the longest steps start first. */
@@ -35,10 +37,7 @@ export interface MirrorStep {
   build(work: StepWork): Promise<void>
 }
 
-export interface ChoiceWork extends Omit<StepWork, 'out' | 'of'> {
-  /** Prints a message once. */
-  say(text: string, level?: 'info' | 'warning'): void
-}
+export type ChoiceWork = Omit<StepWork, 'out' | 'of'>
 
 export interface StepWork {
   /** Empty at the start; renamed to the step's folder after `build`. */
@@ -57,6 +56,8 @@ export interface StepWork {
    * lines.
    */
   run(program: string, args: readonly string[], options?: CommandOptions): Promise<string>
+  /** Prints a message once. */
+  say(text: string, level?: 'info' | 'warning'): void
   /** `detail` describes the current task: `linking kubelet`. */
   progress(detail: string, count?: { readonly done: number; readonly total?: number; readonly unit: string }): void
 }
