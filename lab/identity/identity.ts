@@ -10,7 +10,7 @@ import { lockLab } from '../../engine/play/lab-lock.ts'
 import { ask, isYes } from '../../engine/play/prompt.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { recordName } from '../../engine/state/layout.ts'
+import { labLayout, recordName } from '../../engine/state/layout.ts'
 import {
   describeLab,
   findFreeKey,
@@ -58,11 +58,23 @@ export async function identifyLab(search: Search): Promise<Identity> {
     if (mode === 'exact' || !(error instanceof AndamioError)) throw error
   }
   if (found === undefined) return { name, provider, region, key: findFreeKey(name, provider), isNew: true }
+  refuseSudo(stateFolder(found.key))
   if (!candidates.includes(found)) return separate({ name, provider, region, key: found.key }, emit)
   const record = join(stateFolder(found.key), recordName)
   if (existsSync(record) && !readLabRecord(stateFolder(found.key)))
     emit({ type: 'notice', level: 'warning', text: `${record} is damaged. The next up writes it again.` })
   return { ...found, region }
+}
+
+/** With `sudo -E`, root finds a user's local lab, and would leave files there that its owner cannot read. */
+function refuseSudo(folder: string): void {
+  if (process.getuid?.() !== 0 || !existsSync(labLayout(folder).uplink)) return
+  throw new AndamioError({
+    code: 'local-hosts-impossible',
+    message: "This is an ordinary user's lab",
+    place: folder,
+    next: 'Run the same command without sudo.',
+  })
 }
 
 /** Evidence outranks the record: old folders have none, and one Docker daemon can have several addresses. */

@@ -24,7 +24,12 @@ const programs: Readonly<Record<string, string>> = {
   flock: 'util-linux',
 }
 
-const programsOfUsers = { rootlesskit: 'rootlesskit', slirp4netns: 'slirp4netns', newuidmap: 'uidmap' }
+const programsOfUsers = {
+  rootlesskit: 'rootlesskit',
+  slirp4netns: 'slirp4netns',
+  newuidmap: 'uidmap',
+  ssh: 'openssh-client',
+}
 
 /** Checks that this machine can run local hosts. As root, installs the few missing packages, and reports it. */
 export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {

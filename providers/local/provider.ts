@@ -126,7 +126,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
         await findSettingBlocker(1, forwarding),
         await findSettingBlocker(mappingsFor(hosts), mappings),
         await findNetworkBlocker(network),
-        rootless ? findRootlessBlocker(stateFolder, clients) : undefined,
+        rootless ? findRootlessBlocker(clients) : undefined,
         setup && describeSetup(setup),
         await lackOfRoom(
           coming.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
@@ -216,13 +216,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
   }
 }
 
-function findRootlessBlocker(stateFolder: string, clients: readonly string[]): Failure | undefined {
-  if (isRoot())
-    return {
-      ...notHere("this is an ordinary user's lab"),
-      place: stateFolder,
-      next: 'Run the same command without sudo.',
-    }
+function findRootlessBlocker(clients: readonly string[]): Failure | undefined {
   if (clients.length === 0) return undefined
   return {
     ...notHere('local.clients admits other machines, and a lab without root has no address that they could reach'),

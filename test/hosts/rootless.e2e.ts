@@ -12,11 +12,12 @@ import { findPublished, stopUplink, uplinkGateway } from '../../providers/local/
 import { warningsIn } from '../support/day/student.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { machineState } from '../support/machine-state.ts'
-import { useOrdinaryUser } from '../support/ordinary-user.ts'
+import { runScript, useOrdinaryUser } from '../support/ordinary-user.ts'
 import { attributes, changedIds, failures, runPlaybook } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const user = useOrdinaryUser([kernel])
+const neighbour = useOrdinaryUser([kernel], 'neighbour')
 const name = nameOfThisRun('user')
 const inventory = join(user.home, 'lab.yaml')
 const stateHome = join(user.home, '.local/state')
@@ -82,9 +83,25 @@ step(
 
 step('root changes nothing in the lab', async () => {
   const before = readFileSync(layout.network, 'utf8')
-  const result = await runPlaybook('up', ['--inventory', inventory], { XDG_STATE_HOME: stateHome })
-  expect([failures(result), changedIds(result)]).toEqual([['local-hosts-impossible'], []])
+  for (const [playbook = '', ...flags] of [['up'], ['stop'], ['backup'], ['down', '--yes']]) {
+    const result = await runPlaybook(playbook, ['--inventory', inventory, ...flags], { XDG_STATE_HOME: stateHome })
+    expect([failures(result), changedIds(result)], playbook).toEqual([['local-hosts-impossible'], []])
+  }
   expect(await user.sh(sh`cat ${layout.network}; find ${stateHome} ! -user andamio-user`)).toBe(before.trim())
+})
+
+step('another user has a lab of the same name and subnet, and removes only that', async () => {
+  const boot = await readBootId()
+  await runScript(
+    [],
+    sh`cp -r ${inventory} ${join(user.home, '.cache')} ${neighbour.home}; chown -R --reference ${neighbour.home} ${neighbour.home}`,
+  )
+  for (const playbook of ['up', 'down'])
+    expect(
+      (await neighbour.run(playbook, '--yes', '--inventory', join(neighbour.home, 'lab.yaml'))).exit,
+      playbook,
+    ).toBe(0)
+  expect(await readBootId()).toBe(boot)
 })
 
 step('after a clean stop without an uplink, the disk grows and keeps its files and its journal', async () => {

@@ -21,7 +21,7 @@ import { changedIds, type PlaybookResult, secondsOfPlay } from '../support/run-p
 import { step } from '../support/step.ts'
 
 const isTrixie = process.argv.includes('trixie')
-const user = process.argv.includes('root') ? undefined : useOrdinaryUser(wholeMirror)
+const user = process.argv.includes('root') ? undefined : useOrdinaryUser(wholeMirror, 'student')
 const lab = useNewLab({ name: 'e2e', from: 'local', user, inventory: isTrixie ? { local: { release: 'trixie' } } : {} })
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const up = (...args: readonly string[]): Promise<PlaybookResult> => lab.run('up', ...args)
@@ -44,6 +44,7 @@ step(
     const first = await up()
     expect(first.exit, 'exit status').toBe(0)
     expect.soft(changedIds(first), 'actual and predicted changes').toEqual(predicted)
+    expect.soft(warningsIn(first).join('\n')).not.toContain('not confined')
     const mirror = secondsOfPlay(first, 'Build the mirror')
     figure(`mirror, ${missing.length} of ${mirrorSteps.length} steps to build`, mirror / 60, { atMost: 30 }, 'min')
     figure('first up, mirror built', (first.seconds - mirror) / 60, { atMost: 15 }, 'min')

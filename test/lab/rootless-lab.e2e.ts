@@ -91,7 +91,7 @@ step('an app with a Dockerfile runs, and a closed probe serves no file', async (
   await laptop.sh(sh`git checkout inventory; echo ${additions} >>inventory/local.yaml`)
   expect(warningsIn(await succeed('up')).join('\n')).not.toContain('not confined')
   expect(await kubectl('exec deployment/notes -- cat /note')).toBe('built')
-  const put = "curl -so /dev/null -w '%{http_code}' -T /etc/hostname http://worker1:30080/files/name"
+  const put = "curl -so /dev/null -w '%{http_code}' -T /etc/hostname http://cp:30080/files/name"
   expect(await laptop.sh(sh`npx andamio ssh cp -- ${put}`)).toBe('404')
 })
 

@@ -10,7 +10,7 @@ import { inNamespaces } from '../../kube/images/buildah.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
 import { useOrdinaryUser } from '../support/ordinary-user.ts'
 
-const user = useOrdinaryUser([])
+const user = useOrdinaryUser([], 'builder')
 const [context, marker, npmrc] = [join(user.home, 'context'), join(user.home, 'marker'), join(user.home, 'npmrc')]
 const logins = [`NPM_CONFIG_USERCONFIG=${npmrc}`, 'ftp_proxy=http://me:open-sesame@127.0.0.1:9', 'TOKEN=open-sesame']
 

@@ -6,6 +6,7 @@ import { afterAll, beforeAll } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { hashOf } from '../../engine/state/hash.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { debianGo } from '../../mirror/go-toolchain.ts'
@@ -16,10 +17,8 @@ import { runHere } from '../../providers/local/command.ts'
 import { mappings, mappingsFor, raiseSetting, releaseSetting } from '../../providers/local/machine-setting.ts'
 import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
 
-const [uid, firstSubordinate] = [61500, 0x60000000]
-
-export function useOrdinaryUser(compiled: readonly MirrorStep[]) {
-  const user = defineOrdinaryUser(compiled)
+export function useOrdinaryUser(compiled: readonly MirrorStep[], name?: string) {
+  const user = defineOrdinaryUser(compiled, name)
   beforeAll(user.create, 90 * 60_000)
   afterAll(user.remove)
   return user
@@ -33,9 +32,12 @@ export const wholeMirror: readonly MirrorStep[] = [
 ]
 
 /** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */
-export function defineOrdinaryUser(compiled: readonly MirrorStep[]) {
+export function defineOrdinaryUser(compiled: readonly MirrorStep[], name = 'user') {
   const { KEEP_LAB } = process.env
-  const folder = KEEP_LAB ? resolve(KEEP_LAB, 'user') : mkdtempSync(join(tmpdir(), 'andamio-user-'))
+  const folder = KEEP_LAB ? resolve(KEEP_LAB, name) : mkdtempSync(join(tmpdir(), 'andamio-user-'))
+  // Each has its own ids, because all processes of a user are ended at once.
+  const number = Number.parseInt(hashOf([folder]).slice(0, 3), 16)
+  const [uid, firstSubordinate] = [61000 + number, 0x60000000 + number * 65536]
   const home = join(folder, 'home')
   const checkout = join(home, 'Prácticas de SD', 'andamio')
   const enter = sh`cd ${folder}
