@@ -1,4 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { type Options, optionsOf } from '../engine/play/options.ts'
 import type { Read } from '../engine/play/read-arguments.mjs'
@@ -10,11 +11,13 @@ import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
 import type { Graded } from '../lab/commands/grade/marks.ts'
 import * as results from '../lab/commands/grade/result.ts'
 import { loadRoster } from '../lab/commands/grade/roster.ts'
-import { loadRubric, namespacePattern, type Rubric } from '../lab/commands/grade/rubric.ts'
+import { listShippedRubrics, loadRubric, namespacePattern, type Rubric } from '../lab/commands/grade/rubric.ts'
 import type { About } from '../lab/program/about.ts'
 import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors, statusOf } from '../lab/program/playbook.ts'
 import type { ProgramSurroundings } from '../lab/program/run-playbook.ts'
+
+const defaultMinutes = 30
 
 const about: About = {
   summary: describeCommand('grade', 'Writes a self-reported result to hand in.'),
@@ -24,7 +27,7 @@ const about: About = {
   ],
   extraOptions: [
     { flags: '--student <name>', help: 'your name or id, for the result' },
-    { flags: '--out <file>', help: 'write the result as JSON; with --collect, the CSV' },
+    { flags: '--out <file>', help: 'write the result as JSON; with --collect, the CSV; with --submissions, a folder' },
     { flags: '--html <file>', help: 'write the result as a page' },
     { flags: '--junit <file>', help: 'write the result as a JUnit report' },
     { flags: '--disturb', help: 'include the checks that change the lab; asks first' },
@@ -32,7 +35,12 @@ const about: About = {
     { flags: '--context <name>', help: 'with --kubeconfig: another than its current context' },
     { flags: '--namespace <name>', help: "grade this namespace, in place of the rubric's or default" },
     { flags: '--collect <folder>', help: 'join the results in a folder or ZIP into one CSV' },
-    { flags: '--roster <file>', help: 'with --collect: a CSV of the class; each of its students gets a row' },
+    { flags: '--submissions <folder>', help: 'run and grade each project in a folder or ZIP, on a new lab' },
+    { flags: '--time-limit <minutes>', help: `with --submissions: for each one (default: ${defaultMinutes})` },
+    {
+      flags: '--roster <file>',
+      help: 'with --collect or --submissions: a CSV of the class; each of its students gets a row',
+    },
     { flags: '--column <name>', help: 'with --roster: write only the points, into this column, for an import' },
   ],
   examples: [
@@ -40,6 +48,7 @@ const about: About = {
     'task.yaml --student Ana --out result.json      a result to hand in',
     'task.yaml --kubeconfig ~/.kube/config          on kind or minikube',
     'task.yaml --collect handed-in --out class.csv  a row for each result',
+    'task.yaml --submissions handed-in --inventory single --out marks  a lab for each project',
   ],
   exits: [0, 3, 64, 69, 70, 75, 130],
   readOnly: true,
@@ -62,6 +71,7 @@ export async function gradeProgram(
     refuseContradictions(read)
     const rubric = options.args.rubric ? await loadRubric(options.args.rubric) : undefined
     if (options.values.collect) return await collect(options.values.collect, rubric, options, surroundings)
+    if (rubric && options.values.submissions !== undefined) return await gradeSubmissions(rubric, options, surroundings)
     if (rubric) return await grade(rubric, read, options, surroundings)
     throw usageError({
       message: 'There is no rubric to grade',
@@ -71,21 +81,40 @@ export async function gradeProgram(
 }
 
 const excluded = {
+  submissions: ['collect', 'kubeconfig', 'student', 'html', 'junit'],
   collect: ['inventory', 'kubeconfig', 'disturb', 'student', 'html', 'junit', 'namespace'],
   kubeconfig: ['inventory', 'disturb'],
 }
 
-const required = { context: 'kubeconfig', roster: 'collect', column: 'roster' }
+/** A flag, and those of which it needs one. */
+const required = [
+  ['context', 'kubeconfig'],
+  ['roster', 'collect', 'submissions'],
+  ['column', 'roster'],
+  ['time-limit', 'submissions'],
+  ['submissions', 'inventory'],
+  ['submissions', 'out'],
+] as const
 
 function refuseContradictions(read: Read): void {
-  const has = (flag: string): boolean => 'values' in read && flag in read.values
+  const has = (flag: string): boolean =>
+    'values' in read && flag.replace(/-(.)/, (_, letter) => letter.toUpperCase()) in read.values
   for (const [flag, others] of Object.entries(excluded)) {
     const other = has(flag) && others.find(has)
     if (other) throw usageError({ message: `--${flag} and --${other} exclude each other`, next: 'Leave out one.' })
   }
-  for (const [flag, other] of Object.entries(required))
-    if (has(flag) && !has(other))
-      throw usageError({ message: `--${flag} goes with --${other}`, next: `Add --${other}.` })
+  for (const [flag, ...others] of required)
+    if (has(flag) && !others.some(has))
+      throw usageError({ message: `--${flag} goes with --${others.join(' or --')}`, next: `Add --${others[0]}.` })
+}
+
+function withNamespace(rubric: Rubric, namespace: string | undefined): Rubric {
+  if (namespace === undefined) return rubric
+  if (namespacePattern.test(namespace)) return { ...rubric, namespace }
+  throw usageError({
+    message: `--namespace ${namespace} is not the name of a namespace`,
+    next: 'Write lower-case letters, digits and dashes.',
+  })
 }
 
 async function grade(
@@ -96,12 +125,7 @@ async function grade(
 ): Promise<ExitCode> {
   const { argv, env, stdout, stderr } = surroundings
   const { namespace } = values
-  if (namespace !== undefined && !namespacePattern.test(namespace))
-    throw usageError({
-      message: `--namespace ${namespace} is not the name of a namespace`,
-      next: 'Write lower-case letters, digits and dashes.',
-    })
-  const rubric = { ...given, namespace: namespace ?? given.namespace }
+  const rubric = withNamespace(given, namespace)
   await results.refuseResultFiles(values)
   let graded: Graded | undefined
   if (values.kubeconfig) graded = await gradeCluster(rubric, values.kubeconfig, values.context)
@@ -123,6 +147,57 @@ async function grade(
   if (kept.length > 0) stderr.write(`Nothing could be graded, so the earlier result stays in ${kept.join(', ')}.\n`)
   else if (values.out && !values.student) stderr.write('The result has no name: add --student NAME.\n')
   return results.exitOfResult(result)
+}
+
+async function gradeSubmissions(
+  rubric: Rubric,
+  { values, extra, inventory, args: { rubric: rubricFile = '' } }: Options,
+  { stdout, stderr }: ProgramSurroundings,
+): Promise<ExitCode> {
+  const { submissions = '', out = '', roster, column, namespace, timeLimit = defaultMinutes } = values
+  const minutes = Number(timeLimit)
+  if (!(minutes > 0 && minutes <= 24 * 60))
+    throw usageError({ message: `--time-limit ${timeLimit} is not a number of minutes`, next: 'Give 1 to 1440.' })
+  const { gradeClass, tableName } = await import('../lab/commands/grade/class/class.ts')
+  const { runCommand } = await import('../lab/commands/grade/class/commands.ts')
+  const options = {
+    submissions,
+    inventory,
+    out,
+    column,
+    rubric: withNamespace(rubric, namespace),
+    roster: roster === undefined ? undefined : await loadRoster(roster),
+    ownFiles: [rubricFile, inventory, roster ?? []].flat(),
+    gradeArgs: [
+      listShippedRubrics().includes(rubricFile) ? rubricFile : resolve(rubricFile),
+      ...(namespace ? ['--namespace', namespace] : []),
+      ...(extra.disturb ? ['--disturb'] : []),
+    ],
+    limitSeconds: minutes * 60,
+    run: runCommand,
+    progress: (text: string) => stderr.write(`${text}\n`),
+  }
+  const stop = new AbortController()
+  function interrupt(): void {
+    stop.abort()
+    options.progress('Interrupted. Removing the lab first.')
+  }
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
+  for (const name of signals) process.on(name, interrupt)
+  const { lines, incomplete, leftOut, unmarked, warnings } = await gradeClass({
+    ...options,
+    signal: stop.signal,
+  }).finally(() => {
+    for (const name of signals) process.off(name, interrupt)
+  })
+  stdout.write(`\n${lines.join('\n')}\n`)
+  if (!stop.signal.aborted) for (const line of [...leftOut, ...unmarked, ...warnings]) stdout.write(`  ${line}\n`)
+  stdout.write(
+    `${lines.length - incomplete} of ${counted(lines.length, 'submission')} graded: ${join(out, tableName)}\n`,
+  )
+  if (incomplete > 0) stdout.write(`The same command continues with the rest. Each has its log.txt in ${out}.\n`)
+  if (stop.signal.aborted) return exitCode.interrupted
+  return incomplete + leftOut.length + unmarked.length > 0 ? exitCode.unknownsFound : exitCode.done
 }
 
 async function collect(

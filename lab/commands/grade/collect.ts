@@ -50,21 +50,42 @@ export async function collectResults(
   rubric?: Rubric,
   options: CollectOptions = {},
 ): Promise<Collection> {
-  const { roster, column, ownFiles = [] } = options
-  const submissions = await readSubmissions(folder, ownFiles)
+  const submissions = await readSubmissions(folder, options.ownFiles ?? [])
   const results = submissions.flatMap(submission => submission.results)
-  const unreadable = submissions.flatMap(({ problems }) => problems.map(({ file, why }) => `${file}: ${why}`))
   const edition = rubric ? { rubric, checks: rubric.checks } : await findMostCommon(results)
   if (edition === undefined || results.length === 0)
     throw usageError({
       code: 'no-results',
       message: `${folder} has no result of grade`,
-      cause: shortened(unreadable, 10).map(cleanText).join('\n'),
+      cause: shortened(listProblems(submissions), 10).map(cleanText).join('\n'),
       next: 'Name the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
     })
+  return tabulateResults(submissions, edition, { ...options, rubric, total: 'self-reported points' })
+}
+
+const listProblems = (submissions: readonly Submission[]): readonly string[] =>
+  submissions.flatMap(({ problems }) => problems.map(({ file, why }) => `${file}: ${why}`))
+
+/** `total` is the heading of the points, and `rubric` the one that the teacher has named. */
+export function tabulateResults(
+  submissions: readonly Submission[],
+  edition: Edition,
+  { roster, column, rubric, total }: CollectOptions & { readonly rubric: Rubric | undefined; readonly total: string },
+): Collection {
+  const results = submissions.flatMap(submission => submission.results)
   const rows = listRows(submissions, edition)
   const others = rows.filter(({ result, counts }) => result && !counts)
-  const head = [...resultHead, ...edition.checks.map(({ id }) => id)]
+  const head = [
+    'student',
+    'file',
+    'time',
+    'note',
+    'lab',
+    total,
+    'possible',
+    'not graded',
+    ...edition.checks.map(({ id }) => id),
+  ]
   const table = roster ? joinRoster(roster, rows, head, column) : undefined
   const otherVersions = others.flatMap(({ result }) =>
     result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(edition)
@@ -76,7 +97,7 @@ export async function collectResults(
     count: rows.filter(({ counts }) => counts).length,
     leftOut: [
       ...others.map(({ file, notes }) => `${file}: ${notes[0]}`),
-      ...unreadable,
+      ...listProblems(submissions),
       ...(table?.unmatched ?? []),
     ].map(cleanText),
     unmarked: table?.unmarked.map(cleanText) ?? [],
@@ -128,6 +149,7 @@ function listRows(submissions: readonly Submission[], edition: Edition): readonl
       const notes = [
         describeVersion(result),
         describeEdit(result),
+        result.submission?.note ?? '',
         length > 1 ? `${length} results of this student` : '',
       ]
       const student = result.student || submission.sender?.name || ''
@@ -147,8 +169,6 @@ function listRows(submissions: readonly Submission[], edition: Edition): readonl
     })
   return [...graded, ...empty]
 }
-
-const resultHead = ['student', 'file', 'time', 'note', 'lab', 'self-reported points', 'possible', 'not graded']
 
 function cellsOf({ student, file, result, counts, notes }: Omit<Row, 'submission'>): readonly Cell[] {
   const about = [student, file, result?.time ?? '', notes.filter(Boolean).join('; '), result?.target ?? '']

@@ -16,8 +16,8 @@ export const resultFormat = 'andamio-result/1'
 /** The file of `--out`. Fields are only ever added. */
 export interface Result {
   readonly format: typeof resultFormat
-  /** Not verified: the owner of the cluster or of the file can change every field. */
-  readonly selfReported: true
+  /** False from `--submissions`. Not verified: the owner of the file can change every field. */
+  readonly selfReported: boolean
   readonly student?: string | undefined
   readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256' | 'scoring'>
   readonly target: string
@@ -27,6 +27,14 @@ export interface Result {
   readonly version: string
   readonly total: Total
   readonly checks: readonly Mark[]
+  /** From `--submissions`. */
+  readonly submission?: {
+    /** Of its files and the rubric's checks. */
+    readonly hash: string | undefined
+    readonly note: string
+    /** Of each command, and of `all`. */
+    readonly seconds: Readonly<Record<string, number>>
+  }
 }
 
 const readBeside = (path: string): Promise<string> => readFile(new URL(path, import.meta.url), 'utf8')
@@ -54,7 +62,7 @@ export function exitOfResult({ checks }: Result): ExitCode {
 const showPoints = ({ outcome, points }: Mark): string =>
   `${{ passed: points, failed: 0, 'not-graded': '-' }[outcome]}/${points}`
 
-const showTotal = ({ earned, possible, notGraded }: Total): string =>
+export const showTotal = ({ earned, possible, notGraded }: Total): string =>
   `${earned} of ${possible} points${notGraded > 0 ? `; ${notGraded} not graded` : ''}`
 
 export function formatResult({ rubric, target, checks, total }: Result, stream: Output): string {

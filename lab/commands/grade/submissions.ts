@@ -18,6 +18,7 @@ const resultShape = z.object({
   student: z.string().default('').transform(cleanText),
   rubric: z.object({ name: z.string(), sha256: z.string(), scoring: z.string().optional() }),
   target: z.string().default(''),
+  submission: z.object({ note: z.string() }).optional().catch(undefined),
   time: z.iso.datetime(),
   total: z.object({ earned: z.number() }).optional().catch(undefined),
   checks: z.array(z.object({ id: z.string(), points: z.number().min(0), outcome: z.enum(outcomes) })).min(1),
@@ -90,13 +91,13 @@ const isTeachers = (entry: Entry): boolean =>
   !senderOf(entry) &&
   /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods|md|ya?ml|log))$/i.test(basename(entry.path))
 
-const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
-const zipName = /\.zip$/i
+export const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
+export const zipName = /\.zip$/i
 const jsonName = /\.json(\.txt)?$/i
 /** Of a ZIP file, and of all that is unpacked from it. */
 const maxZipBytes = 200e6
 /** The platform's export, a student's ZIP in it, and one more. */
-const maxZipDepth = 3
+export const maxZipDepth = 3
 
 /** Undefined for a file that is not read. Mail programs and editors rename result.json to result.txt, or result. */
 function limitFor(file: string): number | undefined {
@@ -162,7 +163,7 @@ function parseZip(path: string, bytes: Uint8Array, allowance: Allowance): Entry 
 }
 
 /** Windows PowerShell 5 writes backslashes. */
-const splitZipPath = (name: string): readonly string[] =>
+export const splitZipPath = (name: string): readonly string[] =>
   name.split(/[\\/]/).filter(part => part !== '' && part !== '.')
 
 /** The tree of entries whose paths are below `path`. */
@@ -203,7 +204,7 @@ const exportNames = {
   canvas: /^([^_\s]+)_(?:LATE_|late_)?(\d+)_(?:\d+_.|(?:text|link)\.html$)/,
 }
 
-function senderOf({ path }: Entry): Sender | undefined {
+export function senderOf({ path }: Entry): Sender | undefined {
   for (const platform of ['moodle', 'canvas'] as const) {
     const [, name, id] = exportNames[platform].exec(basename(path)) ?? []
     if (name && id) return { platform, name, id }
@@ -215,7 +216,9 @@ function senderOf({ path }: Entry): Sender | undefined {
 const withoutExtension = ({ path, children }: Entry): string =>
   children && !zipName.test(path) ? path : path.replace(/\.\w+(\.txt|\.gz)?$/, '')
 
-function ownerOf(entry: Entry): string {
+export const nameOf = (entry: Entry): string => senderOf(entry)?.name ?? basename(withoutExtension(entry))
+
+export function ownerOf(entry: Entry): string {
   const sender = senderOf(entry)
   return sender ? JSON.stringify(sender) : withoutExtension(entry).replaceAll(/\.zip\//gi, '/')
 }
@@ -232,5 +235,5 @@ function toSubmission(entries: readonly Entry[]): Submission {
     .filter(({ problem }) => problem !== otherFormat || results.length === 0)
     .flatMap(({ path, problem }) => (problem ? [{ file: path, why: problem }] : []))
   if (results.length + problems.length === 0) problems.push({ file: first.path, why: 'there is no result as JSON' })
-  return { path: first.path, name: sender?.name ?? basename(withoutExtension(first)), sender, results, problems }
+  return { path: first.path, name: nameOf(first), sender, results, problems }
 }

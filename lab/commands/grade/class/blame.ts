@@ -1,0 +1,77 @@
+// Decides whether a failure is the submission's. Whatever is not known to be so costs no points.
+import type { Event, Failure } from '../../../../engine/report/events.ts'
+
+/**
+ * - `rejected`: its files or builds have a mistake, so nothing of it runs.
+ * - `partial`: it is applied, but a workload does not get ready.
+ * - `unknown`: it may be the lab, the network or this machine.
+ */
+export type Blame = 'rejected' | 'partial' | 'unknown'
+
+const mistakesInFiles = [
+  'app-invalid',
+  'compose-invalid',
+  'dockerfile-invalid',
+  'image-folder',
+  'manifest-folder',
+  'manifest-invalid',
+  'manifest-render',
+]
+
+/** As Go, curl, apt, pip, npm and the kubelet report a failing network, registry, disk or memory. */
+const outage =
+  /dial tcp|no such host|TLS handshake|x509: |certificate verif|proxy(connect|error| auth)|connection (reset|refused|timed out)|timed? ?out|ended after|(could not|unable to) (resolve|connect)|failed to (connect|fetch|establish)|temporary (failure|error)|unreachable|download failed|ENOTFOUND|EAI_AGAIN|ECONN|too ?many ?requests|unauthorized|forbidden|\bE?(40[137]|429|50[0234])\b|bad gateway|service unavailable|no space left|ENOSPC|quota exceeded|input\/output error|out of memory|cannot allocate|killed|status 137|not permitted/i
+
+/** A pod's own log and probes may say anything, so only the kubelet's and the scheduler's reasons count. */
+const podOutage = /Evicted|(disk|memory|pid)-?pressure|Insufficient|PodSandBox|no space left/i
+const failedPull = /ErrImagePull|ImagePullBackOff/
+
+const detailsOf = ({ cause, stderr = [], next }: Failure): string => [cause, ...stderr, next].join('\n')
+
+/** `root` is the submission's folder, and `apps` are the names of its entries. */
+export function blameFailure(failure: Failure, root: string, apps: readonly string[]): Blame {
+  const { code, message, place = '' } = failure
+  const details = detailsOf(failure)
+  // Commands run in the folder above it.
+  const isOwn = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
+  if (code === 'manifest-invalid' && isOwn) return 'rejected'
+  if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
+    return isOwn && !outage.test(details) ? 'rejected' : 'unknown'
+  if (podOutage.test(details)) return 'unknown'
+  if (code === 'workload-failed') return isOwn ? 'partial' : 'unknown'
+  // An image that does not exist ends the wait early, as `workload-failed`.
+  const isAwaited = code === 'wait-timeout' && apps.some(app => message.includes(`waiting for ${app} `))
+  return isAwaited && !failedPull.test(details) ? 'partial' : 'unknown'
+}
+
+/** What the events of `status` say against the lab itself. Its exit status also counts the submission's pods. */
+export function findLabTrouble(events: readonly Event[]): string | undefined {
+  const lines = events.filter(event => event.type === 'notice')
+  if (!lines.some(({ data }) => data?.cluster === 'present')) return 'its cluster does not answer'
+  return lines.find(({ data = {} }) => {
+    const { is = 'running', node, namespace, trouble, firewall, cause } = data as StatusLine
+    const isLabsCause = cause && !cause.isWarning && /^(the|host|Node) | on /.test(cause.part)
+    return (
+      is !== 'running' || node?.ready === false || namespace?.startsWith('kube-') || trouble || firewall || isLabsCause
+    )
+  })?.text
+}
+
+/** Whether the events of `status` have a pod that may still get ready. */
+export const hasStartingPod = (events: readonly Event[]): boolean =>
+  events.some(
+    event =>
+      event.type === 'notice' &&
+      event.data?.pod !== undefined &&
+      !/Err|BackOff|Invalid|Unschedulable|OOM|Completed/.test(String(event.data.reason)),
+  )
+
+interface StatusLine {
+  readonly is?: string
+  readonly node?: { readonly ready?: boolean }
+  /** Of a pod that is not ready. */
+  readonly namespace?: string
+  readonly trouble?: string
+  readonly firewall?: object
+  readonly cause?: { readonly part: string; readonly isWarning?: true }
+}

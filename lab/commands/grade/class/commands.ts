@@ -1,0 +1,97 @@
+// Runs andamio's own commands for a submission, without the teacher's logins.
+import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { cacheFolder } from '../../../../engine/play/folders.ts'
+import { runProgram } from '../../../../engine/process/run.ts'
+import type { Event, Failure } from '../../../../engine/report/events.ts'
+import { printable } from '../../../../engine/report/text.ts'
+
+export interface Call {
+  readonly cwd: string
+  readonly env: NodeJS.ProcessEnv
+  /** The file to which its output is appended. */
+  readonly log: string
+  readonly signal?: AbortSignal | undefined
+  readonly onEvent?: (event: Event) => void
+}
+
+export interface Ending {
+  readonly exit: number | null
+  /** With `--json`. */
+  readonly events: readonly Event[]
+  /** At least one, unless it has exited with 0. */
+  readonly failures: readonly Failure[]
+}
+
+export type RunCommand = (args: readonly string[], call: Call) => Promise<Ending>
+
+const cli = fileURLToPath(new URL('../../../../playbooks/lib/cli.mjs', import.meta.url))
+
+/** Ctrl-C does not reach the command, so that `down` can finish. */
+export const runCommand: RunCommand = async (args, { log, onEvent, ...options }) => {
+  const isEvent = (line: string) => args.includes('--json') && /^\{"(at|type)":.*\}$/.test(line)
+  const events: Event[] = []
+  function onLine(line: string): void {
+    try {
+      if (isEvent(line)) {
+        const event: Event = JSON.parse(line)
+        events.push(event)
+        onEvent?.(event)
+      } else appendFileSync(log, `${printable(line)}\n`)
+    } catch {
+      // A full disk must not end this process while it has a lab.
+    }
+  }
+  onLine(`\n$ andamio ${args.join(' ')}`)
+  const ended = await runProgram(process.execPath, [cli, ...args], {
+    ...options,
+    onLine,
+    ownGroup: true,
+    graceSeconds: 30,
+  })
+  const failures = events.flatMap(event => ('failure' in event && event.failure) || [])
+  if (ended.code !== 0 && failures.length === 0)
+    failures.push(parseFailure(ended.stderr, `${args[0]} ended with ${ended.code ?? ended.signal}`))
+  return { exit: ended.code, events, failures }
+}
+
+/** For commands without `--json`. */
+function parseFailure(stderr: string, otherwise: string): Failure {
+  const field = (name: string) => new RegExp(`^  ${name} +(.*)`, 'm').exec(stderr)?.[1]
+  return {
+    code: field('code')?.split(' ')[0] ?? 'command-failed',
+    message: field('error') ?? otherwise,
+    place: field('place') ?? '',
+    stderr: stderr.split('\n'),
+  }
+}
+
+/** Creates a home folder without logins, and returns the variables for `init` and for the commands on a lab. */
+export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.ProcessEnv> {
+  const { DOCKER_CONFIG = join(homedir(), '.docker') } = process.env
+  const noLogins = join(home, 'config.json')
+  mkdirSync(home, { recursive: true })
+  // Without any entry, Helm would ask the system's keychain.
+  writeFileSync(noLogins, '{ "auths": { "none.invalid": {} } }')
+  // Compose may be installed there.
+  symlinkSync(join(DOCKER_CONFIG, 'cli-plugins'), join(home, 'cli-plugins'))
+  const anonymous = {
+    DOCKER_CONFIG: home,
+    REGISTRY_AUTH_FILE: noLogins,
+    HELM_REGISTRY_CONFIG: noLogins,
+    HELM_REPOSITORY_CONFIG: join(home, 'repositories.yaml'),
+  }
+  // A Compose file can copy any variable into a manifest. A proxy's address with `@` has a password.
+  const harmless = Object.entries(process.env).filter(
+    ([name, value = '']) =>
+      /^(PATH|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS)$/.test(name) ||
+      (/^(https?|no)_proxy$/i.test(name) && !value.includes('@')),
+  )
+  return {
+    init: { ...Object.fromEntries(harmless), ...anonymous, HOME: home, XDG_CACHE_HOME: dirname(cacheFolder()) },
+    // The provider needs the teacher's variables. Helm and kustomize pass none on.
+    lab: { ...process.env, ...anonymous, ANDAMIO_UNTRUSTED_BUILDS: '1' },
+  }
+}

@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest'
+import type { Files } from '../../../../engine/testing/files.ts'
+import { writeFolder } from '../../../../engine/testing/scratch.ts'
+import { confineApps, refuseOutsideSources } from './confinement.ts'
+
+const service = (fields: string) => `services: { web: { ${fields} } }`
+const compose = (text: string): Files => ({ 'compose.yaml': text })
+const kustomization = (text: string): Files => ({ 'k8s/kustomization.yaml': text })
+
+test.each<[Files, string]>([
+  [compose(service('env_file: ../teacher.env')), 'compose.yaml names ../teacher.env'],
+  [compose(service('env_file: [{ path: ~/.env }]')), '~/.env'],
+  [compose(service('env_file: $UP/.env')), '$UP/.env'],
+  [compose(service('label_file: /teacher')), '/teacher'],
+  [compose(service('build: ..')), 'names ..'],
+  [compose(service('build: { context: a, dockerfile: ../b }')), '../b'],
+  [compose(service('extends: { file: ../ana/compose.yaml, service: web }')), '../ana'],
+  [compose(`x-a: &a { env_file: ../a }\n${service('<<: *a')}`), '../a'],
+  [compose('secrets: { a: { file: ../a } }'), '../a'],
+  [compose('include: [{ path: a/b.yaml, project_directory: . }]'), 'uses include.project_directory'],
+  [compose('include: [{ path: [a.yaml, b/c.yaml] }]'), 'nests or merges'],
+  [{ ...compose('include: [a/part]'), 'a/part': service('env_file: ../../a') }, 'a/part names ../../a'],
+  [{ ...compose('include: [a/part]'), 'a/part': 'include: [../b]' }, 'nests or merges'],
+  [compose(service('env_file: !!binary Li4vYQ==')), 'has the tag'],
+  [compose('# a\u2028include: [../a]'), 'unusual line breaks'],
+  [kustomization('resources: [../../ana]'), '../../ana'],
+  [kustomization('Components: [../../ana]'), '../../ana'],
+  [kustomization('resources: ["git@example.invalid:teacher/solution"]'), 'teacher/solution'],
+  [kustomization('configMapGenerator: [{ name: a, files: ["a=http://example.invalid/a"] }]'), 'example.invalid'],
+  [kustomization('helmGlobals: { chartHome: /teacher }'), 'uses helmGlobals'],
+  [kustomization('resources: [a]\nresources: [b]'), 'not valid YAML'],
+  [kustomization('resources: [a]\n<<: { resources: [../../ana] }'), 'merge key'],
+  [{ '.a/Chart.yaml': 'dependencies: [{ name: a, repository: "file://../../ana" }]' }, '../../ana'],
+  [{ 'values.schema.json': '{ "$ref": "file:///teacher.json" }' }, 'teacher.json'],
+])('refuses %j', (files, why) => {
+  expect(() => refuseOutsideSources(writeFolder(files))).toThrow(why)
+})
+
+test('accepts paths inside, and values that are no paths', () => {
+  const root = writeFolder({
+    'deploy/compose.yaml': `include: [compose.yaml]\n${service('build: .., env_file: ../.env, ports: !reset [], volumes: ["/etc/localtime:/etc/localtime"]')}`,
+    ...kustomization('resources: [../base]\npatches: [{ patch: "[{ op: remove, path: /spec }]" }]'),
+    'web/Chart.yaml': 'dependencies: [{ repository: "file://../db" }, { repository: "https://example.invalid" }]',
+  })
+  expect(() => refuseOutsideSources(root)).not.toThrow()
+})
+
+test.each<[object, string]>([
+  [{ manifests: ['./ana/k8s', './ben'] }, 'it reads /work/ben'],
+  [{ images: { web: '..' } }, 'it reads /,'],
+  [{ images: { web: { context: './ana', dockerfile: '../a' } } }, 'it reads /work/a,'],
+  [{ configMaps: { a: { files: { key: './a' } } } }, 'it reads /work/a,'],
+  [{ secrets: { a: { files: './ana/secrets.age#a' } } }, 'with your key'],
+  [{ loadRestrictor: 'LoadRestrictionsNone' }, 'cannot be confined'],
+])('refuses the entry %j', (app, why) => {
+  expect(() => confineApps({ app }, '/work', '/work/ana')).toThrow(why)
+})

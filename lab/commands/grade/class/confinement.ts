@@ -1,0 +1,147 @@
+// Keeps a submission to its own folder. Its copy has no links, so a path is inside if it looks so.
+import { existsSync, readdirSync } from 'node:fs'
+import { basename, dirname, join, relative, resolve } from 'node:path'
+import { parseAllDocuments, visit } from 'yaml'
+import * as z from 'zod'
+import { isFolder } from '../../../../kube/images/context.ts'
+import { kustomizationNames, readText } from '../../../../kube/manifest/read/files.ts'
+import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
+import { isInside } from '../../../apps/project.ts'
+import { NotGraded } from '../marks.ts'
+
+/** What makes a tool read other files. A field is written in lower case and without indexes: `services/web/env_file`. */
+interface Format {
+  /** The path or address in a value, if it has one. */
+  pathIn(field: string, value: string): string | undefined
+  /** Fields whose files have the same format. */
+  readonly includes?: RegExp
+  /** Fields whose paths cannot be followed. */
+  readonly refused?: RegExp
+}
+
+const composeIncludes = /^(include(\/path)?|services\/.+\/extends\/file)$/
+const composePaths =
+  /^(include\/env_file|(secrets|configs)\/.+\/file|services\/[^/]+\/(env_file(\/path)?|label_file|build(\/context|\/dockerfile)?))$/
+
+/** `init` reads no mounted file from outside, so those are left to `confineApps`. */
+const compose: Format = {
+  pathIn: (field, value) => (composeIncludes.test(field) || composePaths.test(field) ? value : undefined),
+  includes: composeIncludes,
+  refused: /^include\/project_directory$/,
+}
+
+const kustomizePaths =
+  /^(resources|bases|components|crds|configurations|(patches|patchesjson6902|replacements|openapi)\/path|\w+generator\/(files|envs?))$/
+
+const kustomization: Format = {
+  pathIn(field, value) {
+    if (field === 'patchesstrategicmerge') return /\n|^\{/.test(value) ? undefined : value
+    if (!kustomizePaths.test(field)) return undefined
+    return field.endsWith('/files') ? value.replace(/^[^=]*=/, '') : value
+  },
+  refused: /^(helm\w+|generators|transformers|validators)\b/,
+}
+
+/** A chart from a repository is downloaded, as an image is. */
+const chart: Format = {
+  pathIn: (field, value) => (field === 'dependencies/repository' ? /^file:\/\/(.*)/s.exec(value)?.[1] : undefined),
+}
+
+const valuesSchema: Format = {
+  pathIn: (field, value) => (/\$\w*ref$/.test(field) && !/^(#|https:)/.test(value) ? value : undefined),
+}
+
+function formatOf(file: string): Format | undefined {
+  const name = basename(file).toLowerCase()
+  if (/^(docker-)?compose([.-].+)?\.ya?ml$/.test(name)) return compose
+  if (kustomizationNames.some(each => each.toLowerCase() === name)) return kustomization
+  if (name === 'values.schema.json') return valuesSchema
+  return /^(chart|requirements)\.yaml$/.test(name) ? chart : undefined
+}
+
+/** An address, a home folder, a variable or an escape: the tool decides where that leads. */
+const notPlain = /^[~/]|[:@$%\\]|^github\.com/i
+
+/** Call it before any tool reads the project. Throws `NotGraded`. */
+export function refuseOutsideSources(root: string): void {
+  const included = new Set<string>()
+  function check(file: string, format: Format, project = dirname(file)): void {
+    const refuse = (why: string) => new NotGraded(`${relative(root, file)} ${why}`)
+    visitLeaves(readStrictly(file, refuse), (leaf, keys) => {
+      // Go matches keys in any case.
+      const names = keys.filter(key => typeof key === 'string')
+      const field = names.join('/').toUpperCase().toLowerCase()
+      if (format.refused?.test(field)) throw refuse(`uses ${names.join('.')}, which could read any file`)
+      const written = format.pathIn(field, String(leaf))
+      if (written === undefined) return
+      const path = resolve(dirname(file), written)
+      // A Dockerfile is relative to its context, which another file may override.
+      const leavesContext = field.endsWith('/dockerfile') && written.split('/').includes('..')
+      if (notPlain.test(written) || leavesContext || !isInside(path, root))
+        throw refuse(`names ${written}, which is not a plain path inside the submission`)
+      if (!format.includes?.test(field)) return
+      // Paths would then be relative to another folder than that of their file.
+      if (dirname(file) !== project || (field === 'include/path' && Number(keys.at(-1)) > 0))
+        throw refuse('nests or merges included files')
+      if (included.has(`${project}:${path}`) || !existsSync(path)) return
+      included.add(`${project}:${path}`)
+      check(path, format, project)
+    })
+  }
+  for (const path of readdirSync(root, { recursive: true, encoding: 'utf8' })) {
+    const [file, format] = [join(root, path), formatOf(path)]
+    if (format && !isFolder(file)) check(file, format)
+  }
+}
+
+/** Refuses YAML that Go's parsers might read differently: with mistakes, tags, or the line breaks of YAML 1.1. */
+function readStrictly(file: string, refuse: (why: string) => Error): readonly unknown[] {
+  const text = readText(file)
+  if (/[\u0085\u2028\u2029]|\r(?!\n)/.test(text)) throw refuse('has unusual line breaks')
+  return parseAllDocuments(text, { merge: true, logLevel: 'silent' }).map(document => {
+    const [error] = document.errors
+    if (error) throw refuse(`is not valid YAML: ${error.message.split(':\n')[0]}`)
+    visit(document, {
+      Node(_, { tag }) {
+        if (tag && !/^!(reset|override)$|:str$/.test(tag)) throw refuse(`has the tag ${tag}`)
+      },
+      // Parsers disagree on whether a merge overrides the keys before it.
+      Map(_, { items }) {
+        const merge = items.findIndex(({ key }) => String(key).includes('<<'))
+        if (merge > 0 && formatOf(file) === kustomization) throw refuse('has a merge key below other keys')
+      },
+    })
+    return document.toJS()
+  })
+}
+
+/** The `apps` that `init` has written in the folder `base`, with absolute paths, all in `root`. Throws `NotGraded`. */
+export function confineApps(apps: unknown, base: string, root: string): Readonly<Record<string, object>> {
+  function confine(written: string, from = base): string {
+    const path = resolve(from, written)
+    if (!isInside(path, root)) throw new NotGraded(`it reads ${path}, outside of its folder`)
+    if (path.includes('.age#')) throw new NotGraded(`${relative(root, path)} would be decrypted with your key`)
+    return path
+  }
+  const path = z.string().transform(written => confine(written))
+  const paths = z.union([path, z.array(path)])
+  const byName = <Value extends z.ZodType>(value: Value) => z.record(z.string(), value)
+  const data = z.strictObject({ envFile: paths, files: z.union([paths, byName(path)]) }).partial()
+  const build = z
+    .strictObject({ context: path, dockerfile: z.string(), target: z.string(), args: byName(z.string()) })
+    .partial()
+    .transform(image => ({ ...image, dockerfile: confine(image.dockerfile ?? 'Dockerfile', image.context) }))
+  const entry = z.strictObject({
+    folder: path,
+    manifests: paths,
+    chart: path,
+    images: byName(z.union([path, build])),
+    secrets: byName(z.union([path, data])),
+    configMaps: byName(z.union([path, data])),
+    pull: z.array(z.string()),
+    ingress: z.string(),
+  })
+  const { data: confined, error } = byName(entry.partial()).safeParse(apps)
+  if (error) throw new NotGraded(`init wrote an entry that cannot be confined: ${z.prettifyError(error)}`)
+  return confined
+}

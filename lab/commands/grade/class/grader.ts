@@ -1,0 +1,178 @@
+// Takes one submission at a time through `init`, `up`, `grade` and `down`.
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { parse } from 'yaml'
+import { AndamioError, exitCode, usageError } from '../../../../engine/errors.ts'
+import { commandFor } from '../../../../engine/inventory/command-for.ts'
+import { notYet, pollUntil } from '../../../../engine/process/poll.ts'
+import type { Failure } from '../../../../engine/report/events.ts'
+import { duration } from '../../../../engine/report/text.ts'
+import { readJson } from '../../../../engine/state/atomic.ts'
+import { listLabsNamed } from '../../../identity/record.ts'
+import { type Mark, NotGraded } from '../marks.ts'
+import type { Result } from '../result.ts'
+import type { Rubric } from '../rubric.ts'
+import { blameFailure, findLabTrouble, hasStartingPod } from './blame.ts'
+import { createEnvironments, type Ending, type RunCommand } from './commands.ts'
+import { confineApps, refuseOutsideSources } from './confinement.ts'
+import type { FileTree } from './files.ts'
+import type { LabInventory } from './inventory.ts'
+import { findWrapper } from './projects.ts'
+
+export interface Setup {
+  readonly rubric: Rubric
+  /** The rubric's file, and flags. */
+  readonly gradeArgs: readonly string[]
+  readonly inventory: LabInventory
+  /** For `init`, `up` and `grade` together. */
+  readonly limitSeconds: number
+  /** It is emptied. */
+  readonly scratch: string
+  readonly signal: AbortSignal
+  readonly run: RunCommand
+  progress(text: string): void
+}
+
+export interface Verdict {
+  readonly marks: readonly Mark[]
+  readonly notes: readonly string[]
+}
+
+/** One outcome for all checks. */
+export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: string): Verdict => ({
+  marks: checks.map(({ id, title, points }) => ({ id, title, points, outcome, saw })),
+  notes: [saw],
+})
+
+const settleSeconds = 120
+
+export class Grader {
+  /** Of each command that has run. */
+  readonly seconds: Record<string, number> = {}
+  readonly #setup: Setup
+  readonly #log: string
+  readonly #cwd: string
+  readonly #env: ReturnType<typeof createEnvironments>
+  readonly #deadline: AbortSignal
+
+  constructor(setup: Setup, log: string) {
+    this.#setup = setup
+    this.#log = log
+    this.#cwd = join(setup.scratch, 'files')
+    rmSync(setup.scratch, { recursive: true, force: true })
+    mkdirSync(this.#cwd, { recursive: true })
+    this.#env = createEnvironments(join(setup.scratch, 'home'))
+    this.#deadline = AbortSignal.timeout(Math.ceil(setup.limitSeconds * 1000))
+  }
+
+  /** Throws the mistakes of the teacher's inventory, which would fail every submission. */
+  async checkInventory(): Promise<void> {
+    this.#setup.inventory.write()
+    const { exit, failures } = await this.#run(['up', '--check', ...this.#labFlags], this.#setup.signal)
+    if (exit === exitCode.usage && failures[0]) throw usageError(failures[0])
+  }
+
+  /** Leaves the lab to `removeLab`. Throws `NotGraded`. */
+  async grade(tree: FileTree): Promise<Verdict> {
+    const { rubric, inventory, scratch } = this.#setup
+    const wrapper = findWrapper(tree)
+    const root = join(this.#cwd, wrapper ?? rubric.name)
+    tree.write(wrapper ? dirname(root) : root)
+    refuseOutsideSources(root)
+
+    const draftFile = join(scratch, 'draft.yaml')
+    const init = await this.#runInTime(['init', root, '--from', 'single', '--out', draftFile])
+    if (init.exit !== exitCode.done) return markAll(rubric, 'failed', this.#blame(init, root, []).note)
+    const draft = readFileSync(draftFile, 'utf8')
+    const found = confineApps(parse(draft).apps, scratch, root)
+    // The name of an app is that of its Helm release, and so a part of the names that the rubric asks for.
+    const apps = Object.keys(found).length === 1 ? { app: Object.values(found)[0] } : found
+    const notes = /^ +# (or|left out:) /m.test(draft) ? ['init chose among its files'] : []
+    inventory.write(apps)
+
+    const up = await this.#runInTime(['up', '--yes', ...this.#labFlags])
+    if (up.exit !== exitCode.done) {
+      const { isRejected, note } = this.#blame(up, root, Object.keys(apps))
+      notes.push(note)
+      if (isRejected) return { ...markAll(rubric, 'failed', note), notes }
+      // `up` has not waited for the other workloads after one has failed.
+      await this.#requireSoundLab(up.failures.some(({ code }) => code === 'workload-failed') ? settleSeconds : 0)
+    }
+    return { marks: await this.#mark(), notes }
+  }
+
+  /** Also one that a killed run has left. Throws `lab-remains`: the next student must not get it. */
+  async removeLab(): Promise<void> {
+    const { inventory } = this.#setup
+    for (const stored of listLabsNamed(inventory.lab)) {
+      const file = stored.inventory && existsSync(stored.inventory) ? stored.inventory : inventory.file
+      if (!existsSync(file)) inventory.write()
+      const { exit, failures } = await this.#run(['down', '--yes', '--json', '--inventory', file])
+      if (exit !== exitCode.done || listLabsNamed(inventory.lab).some(({ key }) => key === stored.key))
+        throw new AndamioError({
+          code: 'lab-remains',
+          message: `The lab ${inventory.lab} could not be removed, so no other submission was graded`,
+          place: this.#log,
+          ...(failures[0] && { cause: failures[0].message }),
+          next: `Run the same command again, or first: ${commandFor({ asked: { inventory: file } }, 'down')}`,
+        })
+    }
+    inventory.remove()
+  }
+
+  get #labFlags(): readonly string[] {
+    return ['--json', '--inventory', this.#setup.inventory.file]
+  }
+
+  async #mark(): Promise<readonly Mark[]> {
+    const { gradeArgs, inventory, scratch } = this.#setup
+    const out = join(scratch, 'result.json')
+    const ending = await this.#runInTime(['grade', ...gradeArgs, '--yes', '--inventory', inventory.file, '--out', out])
+    const result = readJson<Result>(out)
+    if (result === undefined) throw new NotGraded(ending.failures[0]?.message)
+    return result.checks
+  }
+
+  async #requireSoundLab(secondsForPods: number): Promise<void> {
+    const events = await pollUntil({ limitSeconds: secondsForPods, everySeconds: 5 }, async () => {
+      const { events } = await this.#runInTime(['status', ...this.#labFlags])
+      return hasStartingPod(events) ? notYet(events) : events
+    })
+    const trouble = findLabTrouble(events)
+    if (trouble) throw new NotGraded(`the lab has failed: ${trouble}`)
+  }
+
+  /** Throws `NotGraded` unless all failures are the submission's. */
+  #blame({ failures }: Ending, root: string, apps: readonly string[]) {
+    const blames = failures.map(failure => blameFailure(failure, root, apps))
+    const { place, message } = (failures[blames.indexOf('unknown')] ?? failures[0]) as Failure
+    const note = [place?.replace(`${this.#cwd}/`, ''), message].filter(Boolean).join(': ')
+    if (blames.includes('unknown')) throw new NotGraded(note)
+    return { isRejected: blames.includes('rejected'), note }
+  }
+
+  async #runInTime(args: readonly string[]): Promise<Ending> {
+    const { signal, limitSeconds } = this.#setup
+    const ending = await this.#run(args, AbortSignal.any([signal, this.#deadline]))
+    if (signal.aborted) throw new NotGraded('interrupted')
+    if (this.#deadline.aborted) throw new NotGraded(`${args[0]} ran past the --time-limit of ${duration(limitSeconds)}`)
+    return ending
+  }
+
+  async #run(args: readonly string[], signal?: AbortSignal): Promise<Ending> {
+    const { run, progress } = this.#setup
+    const [command = ''] = args
+    const began = performance.now()
+    const isPlan = args.includes('--check')
+    if (!isPlan) progress(command)
+    const ending = await run(args, {
+      cwd: this.#cwd,
+      env: command === 'init' ? this.#env.init : this.#env.lab,
+      log: this.#log,
+      signal,
+      onEvent: event => command === 'up' && !isPlan && event.type === 'play.start' && progress(`up: ${event.play}`),
+    })
+    this.seconds[command] = Math.round(performance.now() - began) / 1000
+    return ending
+  }
+}

@@ -1,0 +1,65 @@
+// The teacher's inventory, as the pattern for the lab of each submission.
+import { rmSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { parseDocument } from 'yaml'
+import { usageError } from '../../../../engine/errors.ts'
+import { openInventory } from '../../../../engine/inventory/load.ts'
+import { hashOf } from '../../../../engine/state/hash.ts'
+import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
+
+export interface LabInventory {
+  /** It follows from the folder of the marks, so the next run finds a lab that a killed one has left. */
+  readonly lab: string
+  readonly file: string
+  write(apps?: object): void
+  remove(): void
+}
+
+const builtinFolder = fileURLToPath(new URL('../../../../inventory', import.meta.url))
+
+/** By `FIELD=VALUE`. */
+const obstacles: readonly (readonly [RegExp, string])[] = [
+  [/^provider=static$|^vagrant\.folder=/, "its hosts outlive the lab, and with them a student's files"],
+  [/^provider=docker$/, 'a privileged pod on a Docker host is root on this machine'],
+  [/^apps\./, 'every student would get points for its apps'],
+  [/^protect=true$/, 'a protected lab cannot be removed'],
+  [/^manualCluster=true$/, 'it founds no cluster'],
+  [/\.passwordFile=.|\.secret=.|\.images\.registry=./, "a student's pod could read that login on its host"],
+]
+
+/** `marks` is a real path. Throws a usage error. */
+export async function openLabInventory(given: string, marks: string): Promise<LabInventory> {
+  const { text } = await openInventory(given, { cwd: process.cwd(), builtinFolder })
+  const document = parseDocument(text, { merge: true })
+  const unfit = (cause: string) =>
+    usageError({
+      code: 'inventory-invalid',
+      message: 'Submissions cannot be graded on this inventory',
+      place: given,
+      cause,
+      next: 'Change that in a copy of it, or use --inventory single.',
+    })
+  if (document.errors[0] || !document.has('hosts')) throw unfit(document.errors[0]?.message ?? 'it has no hosts')
+  visitLeaves(document.toJS(), (value, path) => {
+    const [, why] = obstacles.find(([pattern]) => pattern.test(`${path.join('.')}=${value}`)) ?? []
+    if (why) throw unfit(`${path.join('.')}: ${why}`)
+  })
+  const lab = `grade-${hashOf([hostname(), marks]).slice(0, 8)}`
+  document.set('lab', lab)
+  // The sample application is the solution of a shipped rubric.
+  if (document.hasIn(['vars', 'file-manager'])) document.deleteIn(['vars', 'file-manager'])
+  // The paths in an inventory are relative to it. A shipped one has none.
+  const file = join(/[/\\.]/.test(given) ? dirname(resolve(given)) : marks, `.${lab}.yaml`)
+  return {
+    lab,
+    file,
+    write(apps) {
+      const copy = document.clone()
+      if (apps) copy.set('apps', apps)
+      writeFileSync(file, copy.toString({ lineWidth: 0 }), { mode: 0o600 })
+    },
+    remove: () => rmSync(file, { force: true }),
+  }
+}

@@ -1,0 +1,108 @@
+// Finds each student's project in a folder or a platform's export.
+import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { usageError } from '../../../../engine/errors.ts'
+import { shortened } from '../../../../engine/report/text.ts'
+import { indexBy } from '../../../../kube/manifest/catalog.ts'
+import { NotGraded } from '../marks.ts'
+import { clutter, maxZipDepth, nameOf, ownerOf, type Submission, senderOf, zipName } from '../submissions.ts'
+import { FileTree, type Limits } from './files.ts'
+
+export interface Project extends Pick<Submission, 'path' | 'name' | 'sender'> {
+  /** Absolute paths of its files and folders. */
+  readonly sources: readonly string[]
+}
+
+const projectLimits: Limits = { bytes: 200e6, files: 20_000 }
+const exportLimits: Limits = { bytes: 2e9, files: 200_000 }
+
+const teachersFile = /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods))$/i
+
+/** A ZIP is unpacked into `scratch`. `ownFiles` are real paths of the teacher's. Throws `no-submissions`. */
+export function listProjects(given: string, scratch: string, ownFiles: readonly string[]): readonly Project[] {
+  try {
+    const isExport = !statSync(given).isDirectory()
+    const root = isExport ? unpackExport(given, scratch) : realpathSync(given)
+    const entries = listEntries(root, '', ownFiles)
+    if (entries.length === 0) throw new Error('it is empty')
+    return [...indexBy(entries, entry => [ownerOf(entry)]).values()].map(group => {
+      const first = group[0] as Entry
+      const sources = group.map(({ path }) => join(root, path))
+      return { path: first.path, name: nameOf(first), sender: senderOf(first), sources }
+    })
+  } catch (error) {
+    throw usageError({
+      code: 'no-submissions',
+      message: `${given} has no submissions that can be read`,
+      cause: (error as Error).message,
+      next: 'Name a folder with a folder or a ZIP for each student, or the ZIP that Moodle or Canvas exports.',
+    })
+  }
+}
+
+/** A link becomes a file with the name of its target. */
+function unpackExport(zip: string, folder: string): string {
+  const tree = new FileTree(exportLimits)
+  tree.read(realpathSync(zip), basename(zip))
+  tree.unpack(basename(zip))
+  tree.write(folder)
+  const wrapper = findWrapper(tree)
+  return wrapper && !senderOf({ path: wrapper }) ? join(folder, wrapper) : folder
+}
+
+interface Entry {
+  readonly path: string
+  readonly children?: readonly Entry[]
+}
+
+/** The folder of an assignment or a group in an export stands for its entries. */
+function listEntries(root: string, parent: string, ownFiles: readonly string[]): readonly Entry[] {
+  return readdirSync(join(root, parent))
+    .sort()
+    .flatMap(name => {
+      const [path, source] = [join(parent, name), join(root, parent, name)]
+      if (clutter.test(name) || ownFiles.includes(source)) return []
+      const isSent = senderOf({ path }) !== undefined
+      if (!lstatSync(source).isDirectory()) return isSent || !teachersFile.test(name) ? { path } : []
+      return !isSent && isExportFolder(source) ? listEntries(root, path, ownFiles) : { path, children: [] }
+    })
+}
+
+/** One file of a student's, such as lab_1_2_web.yaml, may look like Canvas's. */
+function isExportFolder(folder: string): boolean {
+  const names = readdirSync(folder).filter(name => !clutter.test(name) && !teachersFile.test(name))
+  const senders = names.flatMap(path => senderOf({ path }) ?? [])
+  return senders.some(({ platform, name }) => platform === 'moodle' || name !== senders[0]?.name)
+}
+
+/** The folder that has all files, as most ZIPs have one. */
+export function findWrapper({ paths }: FileTree): string | undefined {
+  const [first] = paths[0]?.split('/') ?? []
+  return paths.every(path => path.startsWith(`${first}/`)) ? first : undefined
+}
+
+/** What Moodle and Canvas put before the name of a file in a flat export. */
+const senderPrefix = /^.+?_\d+_assignsubmission_[a-z]+_(?=.)|^[^_]+_(?:LATE_|late_)?\d+_\d+_/
+const archiveName = /\.(zip|tar|t?gz|xz|bz2|rar|7z)$/i
+
+/** A ZIP beside YAML files is a part of the project, and stays as it is. Throws `NotGraded`. */
+export function readProject({ sources, sender }: Project): { tree: FileTree; notes: readonly string[] } {
+  const tree = new FileTree(projectLimits)
+  for (const source of sources) {
+    const name = sender ? basename(source).replace(senderPrefix, '') : basename(source)
+    const stats = lstatSync(source)
+    if (!stats.isFile() && !stats.isDirectory()) throw new NotGraded('it is a link or a special file')
+    tree.read(source, stats.isDirectory() ? '' : name)
+    if (stats.isFile() && zipName.test(name)) tree.unpack(name)
+  }
+  const find = (pattern: RegExp) => tree.paths.filter(path => pattern.test(path))
+  const hasYaml = () => find(/\.ya?ml$/i).length > 0
+  for (let depth = 1; depth < maxZipDepth && !hasYaml(); depth++) for (const zip of find(zipName)) tree.unpack(zip)
+  const links = tree.replaceLinks()
+  const archives = find(archiveName).filter(path => !/(^|\/)charts\//.test(path))
+  const list = (title: string, paths: readonly string[]) =>
+    paths.length > 0 ? [`${title}: ${shortened(paths, 3).join(', ')}`] : []
+  const notes = [...list('links left out', links), ...list('not unpacked', archives)]
+  if (notes.length > 0 && !hasYaml()) throw new NotGraded(notes.join('; '))
+  return { tree, notes }
+}
