@@ -215,6 +215,18 @@ test.each([
   expect(judge(`expect: { ${fields} }`, [stored])).not.toContain('hunter')
 })
 
+test.each([
+  ['/work: { container: fetch, claim: data }', /^passed/],
+  ['/work: { claim: data }', /nothing is mounted at \/work/],
+  ['/data: { readOnly: true }', /^passed/],
+  ['/data: { readOnly: false }', /readOnly is true/],
+])('with an init container and a read-only claim, the mount %s', (mount, saw) => {
+  const container = (name: string, mountPath: string) => [{ name, volumeMounts: [{ name: 'files', mountPath }] }]
+  const volumes = [{ name: 'files', persistentVolumeClaim: { claimName: 'data', readOnly: true } }]
+  const spec = { initContainers: container('fetch', '/work'), containers: container('web', '/data'), volumes }
+  expect(judge(`mounts: { ${mount} }`, [{ metadata: { name: 'web' }, spec }])).toMatch(saw)
+})
+
 test('a StatefulSet mounts the claims of its templates, whatever a volume of that name says', () => {
   const spec = { template: stored, volumeClaimTemplates: [{ metadata: { name: 'private' } }] }
   const check = 'mounts: { /files/: { claim: private, readOnly: false }, /data: { claim: data } }'

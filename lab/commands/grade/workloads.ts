@@ -5,7 +5,7 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/reading.ts'
 import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { statusOf } from '../../../kube/manifest/status.ts'
-import { compare, type Fields } from './expectations.ts'
+import { compare, type Fields, listPaths } from './expectations.ts'
 import { normalizePath } from './fields.ts'
 import { NotGraded } from './marks.ts'
 
@@ -23,7 +23,7 @@ export function judgeRollout(object: AnyObject): string {
 
 /** `claims` are the names of those that exist in the workload's namespace. Returns what it saw. */
 export function judgeMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
-  const all = listMounts(object)
+  const all = listMounts(object, listPaths(wanted).includes('container'))
   const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))
   const elsewhere = [...new Set(all.map(({ mountPath }) => mountPath))].join(', ')
   expect(mounts.length > 0, `nothing is mounted at ${path}${elsewhere && `, only at ${elsewhere}`}`)
@@ -40,13 +40,15 @@ export function judgeMount(object: AnyObject, path: string, wanted: Fields, clai
 }
 
 /** Each has the fields of the volumeMount and of its volume, and the names of `container` and `claim`. */
-function listMounts(object: AnyObject): readonly Mapping[] {
+function listMounts(object: AnyObject, withInitContainers: boolean): readonly Mapping[] {
   const pod = podSpecOf(object)
   if (pod === undefined) throw new NotGraded(`a ${object.kind} mounts nothing; name a Pod or a workload`)
   const volumes = valuesAt(pod, 'volumes').filter(isMapping)
   const templates = stringsAt(object, 'spec.volumeClaimTemplates.metadata.name')
-  const sidecars = valuesAt(pod, 'initContainers').filter(one => fieldAt(one, ['restartPolicy']) === 'Always')
-  return [...valuesAt(pod, 'containers'), ...sidecars].filter(isMapping).flatMap(container =>
+  const others = valuesAt(pod, 'initContainers').filter(
+    one => withInitContainers || fieldAt(one, ['restartPolicy']) === 'Always',
+  )
+  return [...valuesAt(pod, 'containers'), ...others].filter(isMapping).flatMap(container =>
     valuesAt(container, 'volumeMounts')
       .filter(isMapping)
       .map(mount => {
@@ -54,7 +56,8 @@ function listMounts(object: AnyObject): readonly Mapping[] {
         const template = templates.find(name => name === mount.name)
         const volume = template ? undefined : volumes.find(({ name }) => name === mount.name)
         const claim = template ?? fieldAt(volume, ['persistentVolumeClaim', 'claimName']) ?? null
-        return { ...volume, ...mount, container: container.name ?? null, claim }
+        const isReadOnly = Object.values(volume ?? {}).some(source => fieldAt(source, ['readOnly']) === true)
+        return { ...volume, ...mount, ...(isReadOnly && { readOnly: true }), container: container.name ?? null, claim }
       }),
   )
 }
