@@ -1,17 +1,18 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { unreachable } from '../connection/failures.ts'
 import { connectLocal } from '../connection/local.ts'
 import { AndamioError } from '../errors.ts'
+import type { Serial } from '../inventory/lab.ts'
 import type { ResourceEnd } from '../report/events.ts'
 import type { ResourceList } from '../resource/resource.ts'
 import { resources } from '../resources/catalogue.ts'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
-import { play } from './play.ts'
+import { inOrder, play, readingAhead } from './play.ts'
 import { defineRole, type RoleView } from './role.ts'
 import { playAssigned } from './role-entries.ts'
 import type { RunOptions } from './run-parts.ts'
@@ -28,7 +29,7 @@ const at = (name: string) => join(folder, name)
 const cat = (name: string) => readFileSync(at(name), 'utf8')
 const role = (name: string, declare: (view: RoleView) => ResourceList) =>
   defineRole({ name, summary: '', resources: (_, view) => declare(view) })
-const on = (group: string, declare: (view: RoleView) => ResourceList, serial?: number) =>
+const on = (group: string, declare: (view: RoleView) => ResourceList, serial?: Serial) =>
   play('Play', { on: group, roles: [role('own', declare)], ...(serial && { serial }) })
 
 interface World extends Partial<RunOptions> {
@@ -128,6 +129,63 @@ describe('readFrom', () => {
     })
   })
 
+  const peers = (hosts: (view: RoleView) => readonly string[], options = {}) =>
+    on('a', view => [
+      readFrom(hosts(view), { id: 'key', script: 'echo key', ...options }, keys => [
+        file({ path: at('peers'), content: Object.keys(keys).join() }),
+      ]),
+    ])
+
+  it('keeps the peers if their group is misspelled, unless no host is allowed', async () => {
+    writeFileSync(at('peers'), 'b')
+    const { exit, failure } = await run(peers(({ lab }) => lab.hostsOf('webs')))
+    expect([exit, failure?.message, cat('peers')]).toEqual([70, expect.stringContaining('no host'), 'b'])
+    expect([(await run(peers(() => [], { allowEmpty: true }))).exit, cat('peers')]).toEqual([0, ''])
+  })
+
+  it.each([true, false])('refuses a group in place of a host (check: %s)', async check => {
+    const { failure } = await run(
+      peers(() => ['web']),
+      { check },
+    )
+    expect(failure?.next).toContain("lab.hostsOf('web')")
+  })
+
+  it.each([
+    ['returns nothing', () => undefined as never],
+    ['[object Object]', (keys: object) => [file({ path: at('peers'), content: `key=${keys}` })]],
+  ])('refuses a function with this slip: %s', async (message, then) => {
+    const { failure } = await run(on('a', () => [readFrom(['b'], { id: 'key', script: 'echo key' }, then)]))
+    expect([failure?.message, readdirSync(folder)]).toEqual([expect.stringContaining(message), []])
+  })
+
+  it('says that a value has changed in the play that read it', async () => {
+    writeFileSync(at('token'), 'old')
+    const rotate = (content: string, mode: string) =>
+      on(
+        'web',
+        ({ host }) => [
+          host === 'a'
+            ? readFrom('b', { id: 'token', script: sh`cat ${at('token')}` }, () => [])
+            : file({ path: at('token'), content, mode }),
+        ],
+        1,
+      )
+    expect((await run(rotate('old', '0640'))).notices).toEqual([])
+    expect((await run(rotate('new', '0640'))).notices).toEqual([expect.stringMatching(/^token of b changed after/)])
+  })
+
+  it('is unknown after a change, also if the plays read ahead', async () => {
+    writeFileSync(at('token'), 'old')
+    const rotate = play('Rotate', {
+      on: 'lb',
+      roles: [role('rotate', () => [file({ path: at('token'), content: 'new' })])],
+    })
+    const steps = readingAhead(rotate, copying({ script: sh`cat ${at('token')}` }))
+    const connect = play('Connect', { on: 'all', roles: [role('none', () => [])] })
+    expect((await run(inOrder(connect, steps), { check: true })).unknown).toEqual(['a token of lb'])
+  })
+
   it('keeps a secret out of diffs and errors', async () => {
     const print = 'echo aHVudGVyMjI= | base64 -d'
     const failed = await run(copying({ script: `${print} >&2; ${print}; false`, secret: true }))
@@ -145,7 +203,7 @@ describe('around', () => {
       want,
       run: sh`echo ${want} >${at(`${host}.state`)}`,
     })
-  const drained = (host: string, list: ResourceList, lb = 'lb') =>
+  const drained = (host: string, list: ResourceList, lb: string | readonly string[] = 'lb') =>
     around(list, { on: lb, before: [state(host, 'drain')], afterwards: [state(host, 'ready')] })
   const release = (host: string, content: string) => file({ path: at(host), content })
   const health = (host: string) =>
@@ -228,6 +286,31 @@ describe('around', () => {
     expect((await run(deploy)).changed).toEqual(['a drain alerts', ...stepsOf('a'), 'a ready alerts'])
   })
 
+  it('changes nothing without a host to drain at', async () => {
+    const deploy = on('a', ({ host, lab }) => drained(host, [release(host, '1')], lab.hostsOf('balancers')))
+    expect([(await run(deploy)).failure?.message, readdirSync(folder)]).toEqual([
+      expect.stringContaining('no host'),
+      [],
+    ])
+  })
+
+  it('drains all hosts at once only if serial says so', async () => {
+    const declare = ({ host }: RoleView) => drained(host, [release(host, '1')])
+    const entry = { stage: 'after-cluster', place: '', index: 0, role: role('own', declare), on: ['web'] } as const
+    for (const step of [on('web', declare), playAssigned('Apply', [entry])])
+      for (const check of [true, false]) expect((await run(step, { check })).failure?.next).toContain('serial: 1')
+    expect(readdirSync(folder)).toEqual([])
+    expect((await run(on('web', declare, '100%'))).changed).toHaveLength(6)
+  })
+
+  it('refuses a command that would enable the host only after its first update', () => {
+    const page = release('a', '1')
+    for (const freshAfter of [[], [page]]) {
+      const afterwards = [command({ id: 'enable', run: 'true', freshAfter })]
+      expect(() => around([page], { on: 'lb', before: [], afterwards })).toThrow('would run only once')
+    }
+  })
+
   it('refuses a group for its host, and an attempt around it', async () => {
     const { failure } = await run(on('a', ({ host }) => drained(host, [release(host, '1')], 'web')))
     expect([failure?.next, readdirSync(folder)]).toEqual([expect.stringContaining("lab.hostsOf('web')"), []])
@@ -275,6 +358,11 @@ describe('fetchFile', () => {
     expect(() => fetchFile({ from: '/etc/x', into: at('got'), name })).toThrow('leads out of')
   })
 
+  it('takes ~ for the home folder', () => {
+    vi.stubEnv('HOME', folder)
+    expect(fetchFile({ from: '/etc/x', into: '~/got' }).id).toBe(at('got/x'))
+  })
+
   it('is what a read of bytes advises', async () => {
     const { notices } = await run(on('a', () => [read({ id: 'dump', script: "printf '\\377'" }, () => [])]))
     expect(notices).toEqual([expect.stringContaining('fetchFile copies bytes')])
@@ -286,6 +374,11 @@ it('firstSelected is the first host of a group within --limit', async () => {
     host === lab.firstSelected('web') && file({ path: at(host), content: '' }),
   ])
   expect([(await run(once, { limit: ['b'] })).changed, (await run(once)).changed]).toEqual([['b b'], ['a a']])
+})
+
+it('firstSelected refuses a misspelled group, where nothing would run', async () => {
+  const once = on('a', ({ host, lab }) => [host === lab.firstSelected('webs') && file({ path: at(host), content: '' })])
+  expect((await run(once)).failure?.next).toBe('Did you mean web?')
 })
 
 it('refuses a firewall that would replace the one of other roles', () => {

@@ -1,4 +1,5 @@
-import type { Answer, HostValues, Ref } from '../resource/probe.ts'
+import type { Outcome } from '../report/events.ts'
+import type { Answer, HostValue, HostValues, Ref } from '../resource/probe.ts'
 import { unknown } from '../resource/resource.ts'
 import { failureOf } from './stop.ts'
 
@@ -7,36 +8,47 @@ type Read = HostValues['read']
 /** The values that hosts read from each other: each is read once in a play, however many hosts use it. */
 export class SharedValues implements HostValues {
   readonly #read: Read
-  readonly #answers = new Map<string, Promise<Answer<string>>>()
+  readonly #readings = new Map<string, { readonly value: HostValue; readonly answer: Promise<Answer<string>> }>()
   readonly #pending = new Map<string, readonly Ref[]>()
+  readonly #changedHosts = new Set<string>()
   #ofThisPlay: (readonly [host: string, resource: Ref])[] = []
 
   constructor(read: Read) {
-    this.#read = read
+    this.#read = value => read(value).catch(error => unknown(failureOf(error).message))
   }
 
   /** The plays so far may have changed every value. */
   beginPlay(): void {
-    this.#answers.clear()
+    this.#readings.clear()
+    this.#changedHosts.clear()
     for (const [host, resource] of this.#ofThisPlay) this.#pending.set(host, [...this.pendingOn(host), resource])
     this.#ofThisPlay = []
   }
 
-  /** Records what check mode has found to change, or cannot know. It counts from the next play on. */
-  expectChange(host: string, { kind, id }: Ref): void {
-    this.#ofThisPlay.push([host, { kind, id }])
+  /** What check mode has found to change, or cannot know, is pending from the next play on. */
+  record(host: string, { kind, id }: Ref, outcome: Outcome): void {
+    if (outcome === 'changed') this.#changedHosts.add(host)
+    if (outcome === 'would-change' || outcome === 'unknown') this.#ofThisPlay.push([host, { kind, id }])
   }
 
   pendingOn(host: string): readonly Ref[] {
     return this.#pending.get(host) ?? []
   }
 
-  read(host: string, script: string, timeoutSeconds: number): Promise<Answer<string>> {
-    const key = `${host}\0${script}`
-    const answer =
-      this.#answers.get(key) ??
-      this.#read(host, script, timeoutSeconds).catch(error => unknown(failureOf(error).message))
-    this.#answers.set(key, answer)
-    return answer
+  read(value: HostValue): Promise<Answer<string>> {
+    const key = `${value.host}\0${value.script}`
+    const reading = this.#readings.get(key) ?? { value, answer: this.#read(value) }
+    this.#readings.set(key, reading)
+    return reading.answer
+  }
+
+  /** Reads the values of the hosts that this play has changed once more, and returns those that differ now. */
+  async findOutdated(): Promise<readonly HostValue[]> {
+    const suspects = [...this.#readings.values()].filter(({ value }) => this.#changedHosts.has(value.host))
+    const outdated = suspects.map(async ({ value, answer }) => {
+      const [used, now] = await Promise.all([answer, this.#read(value)])
+      return used.is === 'present' && now.is === 'present' && used.state !== now.state ? [value] : []
+    })
+    return (await Promise.all(outdated)).flat()
   }
 }

@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
 import { createRequire, register as registerHooks } from 'node:module'
-import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AndamioError, usageError } from '../errors.ts'
 import { strictly } from '../shell/placeholder.ts'
+import { expandHome } from '../state/home.ts'
 import { playbookFailure, rolePackages } from './playbook-error.ts'
 import { type AnyRole, isDefinedRole } from './role.ts'
 
@@ -23,7 +23,7 @@ export async function loadRole(
 ): Promise<{ readonly role: AnyRole; readonly file: string }> {
   const invalid = (cause: string, next: string, at = place) =>
     usageError({ code: 'role-invalid', message: `The role ${name} cannot be loaded`, place: at, cause, next })
-  const path = resolve(folder, name.replace(/^~(?=\/)/, homedir()))
+  const path = resolve(folder, expandHome(name))
   const file = findFile(path) ?? findPackage(name, folder)
   if (file === undefined && isAnsibleRole(path))
     throw invalid(

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { AndamioError } from '../errors.ts'
@@ -66,6 +66,40 @@ test('a failure shows its output without secrets, and stops the run', async () =
   const { exit, ends } = await run([step, build()])
   expect([exit, existsSync(join(cwd, 'dist'))]).toEqual([70, false])
   expect(ends[0]?.failure).toMatchObject({ cause: 'a command ended with status 3', stderr: ['bad token ***'] })
+})
+
+test('what a failed step has left does not count as its result', async () => {
+  const step = local('Build', { cwd, creates: 'dist' }, $ => $`mkdir -p dist; cp page dist`)
+  const outcomes = async () => (await run([step])).outcomes
+  expect([await outcomes(), await outcomes()]).toEqual(['failed', 'failed'])
+  writeFiles(cwd, { page: '' })
+  expect([await outcomes(), await outcomes()]).toEqual(['changed', 'ok'])
+})
+
+test('a result that was made by hand after a failure stays', async () => {
+  const step = local('Make a key', { cwd, creates: 'key' }, $ => $`false`)
+  await run([step])
+  writeFiles(cwd, { key: '' })
+  expect((await run([step])).outcomes).toBe('ok')
+})
+
+test('its result may lie within its sources', async () => {
+  const step = local('Build', { cwd, sources: ['src'], creates: 'src/out' }, $ => $`cp src/a/page src/out`)
+  expect([(await run([step])).outcomes, (await run([step])).outcomes]).toEqual(['changed', 'ok'])
+})
+
+test('follows links among its sources, also broken and circular ones', async () => {
+  writeFiles(cwd, { 'shared/style': 'one' })
+  for (const [name, to] of Object.entries({ shared: '../shared', broken: 'nowhere', circle: '.' }))
+    symlinkSync(to, join(cwd, 'src', name))
+  await run([build()])
+  writeFiles(cwd, { 'shared/style': 'two' })
+  expect([(await run([build()])).outcomes, (await run([build()])).outcomes]).toEqual(['changed', 'ok'])
+})
+
+test('a pattern among its sources is explained', async () => {
+  const { ends } = await run([local('Build', { cwd, sources: ['src/*.c'], creates: 'dist' }, $ => $`touch dist`)])
+  expect(ends[0]?.failure?.cause).toContain('not patterns')
 })
 
 test('a command that is not awaited is no success', async () => {

@@ -1,7 +1,7 @@
 /** A step that runs commands on this machine with zx, such as a build. It is a resource, so check mode never runs it. */
 import { createHash } from 'node:crypto'
 import { createReadStream, existsSync } from 'node:fs'
-import { lstat, mkdir, readdir, readFile, readlink, realpath, rm, writeFile } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { lastLines } from '../connection/failures.ts'
@@ -10,6 +10,7 @@ import { onOperator, present, type Resource } from '../resource/resource.ts'
 import { compare, sha256 } from '../resources/content.ts'
 import { refusePlaceholders } from '../shell/placeholder.ts'
 import { Secret } from '../shell/secret.ts'
+import { expandHome } from '../state/home.ts'
 import { didYouMean } from '../suggest.ts'
 import { cacheFolder } from './folders.ts'
 import { sharedTarget } from './hosts.ts'
@@ -97,34 +98,46 @@ function validate(title: unknown, options: LocalOptions | undefined, work: unkno
 }
 
 async function isSatisfied(title: string, options: LocalOptions, work: Work): Promise<boolean> {
-  const { creates, sources, done, cwd = '.' } = options
-  if (creates !== undefined && !existsSync(resolve(cwd, creates))) return false
-  if (sources) {
-    const [now, recorded] = await Promise.all([
-      hashInputs(options, work),
-      readFile(recordOf(title, options), 'utf8').catch(() => ''),
-    ])
-    if (now !== recorded) return false
-  }
+  const { creates, sources, done } = options
+  const inputs = sources && (await hashInputs(options, work))
+  if (creates !== undefined && !hasResult(options)) return false
+  const recorded = await readFile(recordOf(title, options), 'utf8').catch(() => '')
+  if (recorded === unfinished || (inputs && inputs !== recorded)) return false
   const answer = done ? await done(await shellFor(options, () => undefined)) : true
   if (typeof answer !== 'boolean') throw new Error('done must return true or false')
   return answer
 }
 
-/** The hash of the inputs at the last success. It belongs to the project, and not to a lab. */
-const recordOf = (title: string, { cwd = '.' }: LocalOptions): string =>
-  join(cacheFolder(), 'local-steps', sha256(`${resolve(cwd)}\0${title}`).slice(-32))
+const pathIn = ({ cwd = '.' }: LocalOptions, path = '.'): string => resolve(expandHome(cwd), expandHome(path))
+
+const hasResult = (options: LocalOptions): boolean =>
+  options.creates !== undefined && existsSync(pathIn(options, options.creates))
+
+/** Holds the hash of the inputs at the last success, or `unfinished`. It belongs to the project, and not to a lab. */
+const recordOf = (title: string, options: LocalOptions): string =>
+  join(cacheFolder(), 'local-steps', sha256(`${pathIn(options)}\0${title}\0${options.creates ?? ''}`).slice(-32))
+
+/** The step has failed or was killed, so what it has created may be incomplete. */
+const unfinished = 'unfinished'
 
 async function hashInputs(options: LocalOptions, work: Work): Promise<string> {
   const hash = createHash('sha256').update(JSON.stringify([String(work), variablesOf(options)]))
+  // Its own result is no input, and links may form a circle.
+  const skipped = new Set(hasResult(options) ? [await realpath(pathIn(options, options.creates))] : [])
   async function add(path: string): Promise<void> {
-    const found = await lstat(path)
+    const target = await realpath(path).catch(() => path)
+    if (skipped.has(target)) return
+    const found = await lstat(target)
     hash.update(`\0${path}\0${found.mode}\0`)
-    if (found.isSymbolicLink()) hash.update(await readlink(path))
-    else if (found.isFile()) for await (const chunk of createReadStream(path)) hash.update(chunk)
-    else if (found.isDirectory()) for (const name of (await readdir(path)).sort()) await add(join(path, name))
+    if (found.isFile()) for await (const chunk of createReadStream(target)) hash.update(chunk)
+    if (!found.isDirectory()) return
+    skipped.add(target)
+    for (const name of (await readdir(target)).sort()) await add(join(path, name))
   }
-  for (const source of options.sources ?? []) await add(await realpath(resolve(options.cwd ?? '.', source)))
+  for (const path of (options.sources ?? []).map(source => pathIn(options, source))) {
+    if (!existsSync(path)) throw new Error(`${path} does not exist; sources are files and folders, not patterns`)
+    await add(path)
+  }
   return hash.digest('hex')
 }
 
@@ -137,7 +150,8 @@ const variablesOf = ({ env = {} }: LocalOptions): Readonly<Record<string, string
 async function execute(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
   // Hash the inputs first: a change during the build was not read by it.
   const [record, inputs] = [recordOf(title, options), options.sources && (await hashInputs(options, work))]
-  await rm(record, { force: true })
+  await mkdir(dirname(record), { recursive: true })
+  await writeFile(record, unfinished, { mode: 0o600 })
   const chunks: Buffer[] = []
   const output = () => Buffer.concat(chunks).toString().trimEnd()
   try {
@@ -147,6 +161,7 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
     await setImmediate()
     if (running.size > 0) throw new Error('its function returned while a command was running: await each command')
   } catch (error) {
+    if (!hasResult(options)) await rm(record, { force: true })
     throw new AndamioError({
       code: 'command-failed',
       message: `${title} failed on this machine`,
@@ -156,10 +171,7 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
       next: 'Fix the error above, then run the same command again.',
     })
   }
-  if (inputs) {
-    await mkdir(dirname(record), { recursive: true })
-    await writeFile(record, inputs, { mode: 0o600 })
-  }
+  await (inputs ? writeFile(record, inputs) : rm(record, { force: true }))
   return output()
 }
 
@@ -180,7 +192,7 @@ async function shellFor(
   const name: string = 'zx'
   const { $, quote }: typeof import('zx') = await import(name)
   return $({
-    cwd: resolve(options.cwd ?? '.'),
+    cwd: pathIn(options),
     env: { ...process.env, ...variablesOf(options) },
     timeout: (options.timeoutSeconds ?? 1800) * 1000,
     quote(word) {

@@ -1,8 +1,8 @@
 import { readFileSync, statSync } from 'node:fs'
-import { homedir } from 'node:os'
-import { isAbsolute, join } from 'node:path'
+import { isAbsolute } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
+import { expandHome } from '../state/home.ts'
 import { answerTo } from './prompt.ts'
 import { RunStopped } from './stop.ts'
 
@@ -12,7 +12,7 @@ import { RunStopped } from './stop.ts'
  * others.
  */
 export function secretFile(path: string): Secret {
-  const file = path.startsWith('~/') ? join(homedir(), path.slice(2)) : path
+  const file = expandHome(path)
   try {
     if (!isAbsolute(file)) throw new Error('its path is relative: give an absolute path, or one that starts with ~/')
     if ((statSync(file).mode & 0o077) !== 0) throw new Error('others may read it: chmod 600 it')

@@ -13,6 +13,7 @@ import {
   type Ref,
   unknown,
 } from '../resource/resource.ts'
+import { refuseDrainOfAll, refuseSharedFetch, refuseUnknownHosts } from './across-hosts.ts'
 import { evaluateRoles, mergeDuplicates, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
 import { declaredAt, PlaybookError, playbookFailure, reportSlips } from './playbook-error.ts'
 import type { Reading } from './read-ahead.ts'
@@ -30,8 +31,9 @@ export async function playRoles(
   target: string,
   isHost: boolean,
   roles: readonly AnyRole[],
+  options?: ListOptions,
 ): Promise<void> {
-  await playList(run, play, target, isHost, () => evaluateRoles(run, target, roles))
+  await playList(run, play, target, isHost, () => evaluateRoles(run, target, roles), options)
 }
 
 /** Reads the state of the roles' resources on one target. */
@@ -53,30 +55,41 @@ const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Sou
   ...(isHost ? { host: await hostSource(run, target) } : {}),
 })
 
-/**
- * Converges a list of resources on one target and reports each resource, and the failure that ended the list. One that
- * `surrounds` the changes of another host is permitted by the plan that permits those.
- */
+interface ListOptions {
+  /** The list surrounds the changes of another host, and is permitted by the plan that permits those. */
+  readonly surrounds?: boolean
+  /** Whether several hosts play this role, without `serial`. */
+  readonly isUnbatched?: (role: string) => boolean
+}
+
+/** Converges a list of resources on one target and reports each resource, and the failure that ended the list. */
 export async function playList(
   run: Run,
   play: string,
   target: string,
   isHost: boolean,
   makeList: () => Promise<readonly Wanted[]>,
-  { surrounds = false } = {},
+  { surrounds = false, isUnbatched }: ListOptions = {},
 ): Promise<void> {
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
   const roleOf = new Map<AnyResource, string>()
   const parentOf = new Map<AnyResource, AnyResource>()
   const naming = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
+  function refuseMistakes(resource: AnyResource, role: string): void {
+    refuseUnknownHosts(run, resource)
+    refuseSharedFetch(run, target, resource)
+    if (resource.around && isUnbatched?.(role)) refuseDrainOfAll(target, resource)
+  }
   try {
     const early = surrounds ? undefined : await run.ahead.take(play, target)
     for (const { resource, role } of early?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     reportSlips(run)
     refuseUnseenChanges(list)
-    refuseSharedFetches(run, target, list)
+    for (const [resource, role] of roleOf) refuseMistakes(resource, role)
+    // What was read ahead does not know what the plays since then would change on other hosts.
+    const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : early?.answers
     const sources = await sourcesOf(run, target, isHost)
     const consent = (changes: readonly Change[]): Promise<void> =>
       run.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
@@ -90,7 +103,7 @@ export async function playList(
         ask: async resources => {
           const began = performance.now()
           const answers =
-            early && resources === list ? early.answers : await askSettled(run, target, resources, sources)
+            readAhead && resources === list ? readAhead : await askSettled(run, target, resources, sources)
           const seconds = (performance.now() - began) / 1000
           // Requests made during an apply count toward that resource.
           if (!current && resources.length > 0)
@@ -108,8 +121,8 @@ export async function playList(
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
           reportSlips(run)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
-          refuseSharedFetches(run, target, admitted)
           for (const child of admitted) {
+            refuseMistakes(child, role)
             roleOf.set(child, role)
             parentOf.set(child, parent)
           }
@@ -153,7 +166,7 @@ export async function playList(
             run.emit({ type: 'notice', level: 'warning', text })
           }
           run.count(target, verdict.outcome)
-          if (['would-change', 'unknown'].includes(verdict.outcome)) run.values.expectChange(target, resource)
+          run.values.record(target, resource, verdict.outcome)
           if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
@@ -175,6 +188,8 @@ export async function playList(
     // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host. The
     // failure of a surrounding host has been reported as its own.
     if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
+    // A slip, such as a misspelled group, may be why a role has thrown.
+    reportSlips(run)
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
     const failure = locate(failureOf(blameRole(error, culprit)), target, isUnreachable(exit) ? undefined : culprit)
@@ -239,21 +254,6 @@ function requirePlanned(run: Run, target: string, candidates: readonly Ref[]): v
       refusals.push(error)
     }
   throw refusals[0]
-}
-
-/** Two files with one copy would replace each other, in every run. */
-function refuseSharedFetches({ fetchedFrom }: Run, host: string, list: readonly AnyResource[]): void {
-  for (const resource of list.filter(({ kind }) => kind === 'fetch')) {
-    const source = `${host}:${resource.after?.[0]?.id}`
-    const other = fetchedFrom.get(resource.id) ?? source
-    if (other !== source)
-      throw new PlaybookError(
-        `${resource.id} is fetched from both ${other} and ${source}`,
-        "Give each its own name, or each host its own folder: into: 'fetched/' + host.",
-        resource,
-      )
-    fetchedFrom.set(resource.id, source)
-  }
 }
 
 /** Returns the host's connection; in check mode, a substitute for a host that does not exist. */

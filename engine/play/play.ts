@@ -60,8 +60,9 @@ export function play(title: string, options: PlayOptions): Step {
       const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
       const sizes = splitIntoBatches(targets, serial ?? run.options.forks).map(({ length }) => length)
       const batches = { serial: serial ?? undefined, forks: Math.max(1, ...sizes) }
+      const isUnbatched = () => batches.serial === undefined && targets.length > 1
       await playInBatches(run, title, targets, batches, target =>
-        playRoles(run, title, target, typeof on === 'string', played),
+        playRoles(run, title, target, typeof on === 'string', played, { isUnbatched }),
       )
     },
   }
@@ -105,6 +106,17 @@ export async function playInBatches(
     run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
   }
   stopIfFailed(run)
+  await reportOutdatedValues(run, title)
+}
+
+/** Only a warning: a play may well change what it has read, such as which host leads. */
+async function reportOutdatedValues(run: Run, title: string): Promise<void> {
+  for (const { id, host } of await run.values.findOutdated()) {
+    const text =
+      `${id} of ${host} changed after the play "${title}" had read it, so other hosts have the old value. ` +
+      'Run the same command again. To avoid this, change it in an earlier play, or name its role in after.'
+    run.emit({ type: 'notice', level: 'warning', text, closing: true })
+  }
 }
 
 /** As in Ansible, a percentage is one of all the hosts, rounded down, but at least one host. */

@@ -56,7 +56,7 @@ async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolea
   const lists = await pLimit(run.options.forks).map(rolesOf, ([host, roles]) =>
     evaluateRoles(run, host, roles).catch(() => []),
   )
-  return lists.flat().some(({ resource }) => resource.readsOtherHosts || resource.around)
+  return lists.flat().some(({ resource }) => resource.readsFrom || resource.around)
 }
 
 /** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
@@ -135,21 +135,29 @@ async function performPlay(run: Run, { title, entries }: Play, { later, otherSta
   if (rolesOf.size === 0) return
   const [laterRolesOf, otherRolesOf] = [rolesByHost(run, later), rolesByHost(run, otherStage)]
   const batches = { serial: entries[0]?.serial, forks: run.options.forks }
+  const unbatched = [
+    ...rolesByHost(
+      run,
+      entries.filter(({ serial }) => serial === undefined),
+    ).values(),
+  ]
+  const isUnbatched = (name: string) => unbatched.filter(roles => roles.some(role => role.name === name)).length > 1
+  async function listFor(host: string): Promise<readonly Wanted[]> {
+    const wanted = await evaluateRoles(run, host, rolesOf.get(host) ?? [])
+    // Two plays that disagree about a resource would undo each other in every run.
+    if (laterRolesOf.has(host))
+      mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
+    if (otherRolesOf.has(host)) {
+      // A role of the later stage may need the cluster. Then that stage compares the two.
+      const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
+      const conflict = compareStages(wanted, others)
+      if (conflict && entries[0]?.stage === 'after-cluster')
+        run.emit({ type: 'notice', level: 'warning', text: `${host}: ${conflict}, so every run changes it twice` })
+    }
+    return joinAcrossPlays(run, host, wanted, all)
+  }
   await playInBatches(run, title, [...rolesOf.keys()], batches, host =>
-    playList(run, title, host, true, async () => {
-      const wanted = await evaluateRoles(run, host, rolesOf.get(host) ?? [])
-      // Two plays that disagree about a resource would undo each other in every run.
-      if (laterRolesOf.has(host))
-        mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
-      if (otherRolesOf.has(host)) {
-        // A role of the later stage may need the cluster. Then that stage compares the two.
-        const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
-        const conflict = compareStages(wanted, others)
-        if (conflict && entries[0]?.stage === 'after-cluster')
-          run.emit({ type: 'notice', level: 'warning', text: `${host}: ${conflict}, so every run changes it twice` })
-      }
-      return joinAcrossPlays(run, host, wanted, all)
-    }),
+    playList(run, title, host, true, () => listFor(host), { isUnbatched }),
   )
 }
 

@@ -61,7 +61,9 @@ export class Run implements RunCore {
   readonly ports: Ports = new Ports(this)
   readonly ahead: ReadAhead = new ReadAhead()
   readonly gate: LossGate = new LossGate(this, () => (this.#facts.get(backupsFact) as BackupsOf | undefined)?.(this))
-  readonly values: SharedValues = new SharedValues((...asked) => readOn(this, ...asked))
+  readonly values: SharedValues = new SharedValues(value =>
+    readOn(this, value.host, value.script, value.timeoutSeconds),
+  )
   /** The host from which each local file is fetched. */
   readonly fetchedFrom = new Map<string, string>()
   found: ReadonlyMap<string, Found> = new Map()
@@ -305,7 +307,7 @@ export class Run implements RunCore {
         key: this.lab.key,
         source: this.lab.source,
         hostsOf: group => this.#membersOf(group),
-        firstSelected: group => this.#membersOf(group).find(name => this.takesPart(name)),
+        firstSelected: group => this.#firstSelected(group),
         addressOf: name => {
           if (!this.#hasHost(name)) throw this.#noHost(name)
           return new Late(`address of ${name}`, () => this.#addressAmongHosts(name))
@@ -331,12 +333,20 @@ export class Run implements RunCore {
   }
 
   #membersOf(group: string): readonly string[] {
-    const { groups } = this.lab
-    if (!groups.has(group)) {
-      const peopled = [...groups].flatMap(([name, members]) => (members.length > 0 ? name : []))
-      noteSlip(`the inventory has no group ${group}, so it has no hosts; ${didYouMean(group, peopled, 'there are')}`)
-    }
-    return groups.get(group) ?? []
+    const members = this.lab.groups.get(group)
+    if (!members) noteSlip(`the inventory has no group ${group}, so it has no hosts; ${this.#suggestGroup(group)}`)
+    return members ?? []
+  }
+
+  #firstSelected(group: string): string | undefined {
+    const members = this.lab.groups.get(group)
+    if (!members) throw new PlaybookError(`the inventory has no group ${group}`, sentence(this.#suggestGroup(group)))
+    return members.find(name => this.takesPart(name))
+  }
+
+  #suggestGroup(group: string): string {
+    const peopled = [...this.lab.groups].flatMap(([name, members]) => (members.length > 0 ? name : []))
+    return didYouMean(group, peopled, 'there are')
   }
 
   #hasHost = (host: string): boolean => this.found.has(host) || this.lab.hosts.some(({ name }) => name === host)

@@ -3,8 +3,6 @@ import { exitCode } from '../errors.ts'
 import type { Outcome } from '../report/events.ts'
 import { type AnyResource, absent, isCondition, type Surround, type Surroundings } from '../resource/resource.ts'
 import { removal } from '../resources/content.ts'
-import { didYouMean } from '../suggest.ts'
-import { PlaybookError } from './playbook-error.ts'
 import type { Run } from './run.ts'
 import { RunStopped } from './stop.ts'
 
@@ -40,10 +38,8 @@ export class HostSurroundings implements Surroundings {
       this.#open.pop()
     }
     if (!resource) return
-    for (const surround of surrounds.slice(this.#open.length)) {
-      this.#refuseUnknownHosts(surround, resource)
+    for (const surround of surrounds.slice(this.#open.length))
       this.#open.push({ surround, first: resource, state: 'unchanged' })
-    }
   }
 
   async prepareChange(resource: AnyResource): Promise<boolean> {
@@ -88,16 +84,6 @@ export class HostSurroundings implements Surroundings {
       if (run.lease?.refused) throw run.lease.refused
       if (run.failures.has(host)) throw new RunStopped(exitCode.failed)
     }
-  }
-
-  #refuseUnknownHosts({ on }: Surround, resource: AnyResource): void {
-    const names = this.#run.lab.hosts.map(({ name }) => name)
-    const odd = on.find(host => !names.includes(host))
-    if (odd === undefined) return
-    const next = this.#run.lab.groups.has(odd)
-      ? `For a group, write on: lab.hostsOf('${odd}').`
-      : `Correct its on: ${didYouMean(odd, names, 'there are')}`
-    throw new PlaybookError(`around: the lab has no host ${odd}`, next, resource)
   }
 
   #describeUnfinished({ surround: { on, before, afterwards } }: Block): { readonly text: string } {

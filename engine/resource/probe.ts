@@ -103,9 +103,16 @@ export interface ApiSession<R, W> {
 /** Reads from a host for the roles of other hosts. */
 export interface HostValues {
   /** Like `readOn`, but once in a play. A host that cannot be reached gives `unknown`. */
-  read(host: string, script: string, timeoutSeconds: number): Promise<Answer<string>>
+  read(value: HostValue): Promise<Answer<string>>
   /** In check mode: what the earlier plays would or may change on the host. */
   pendingOn(host: string): readonly Ref[]
+}
+
+export interface HostValue {
+  readonly host: string
+  readonly id: string
+  readonly script: string
+  readonly timeoutSeconds: number
 }
 
 /** The parts of a run that a target may use to open its session. */

@@ -33,8 +33,8 @@ interface Dependencies<S> {
   readonly alters?: readonly Ref[]
   /** The resources of its `freshAfter`: `converge` records their changes on the host (stamp.ts). */
   readonly watches?: readonly Ref[]
-  /** Its state depends on what earlier plays do on other hosts. */
-  readonly readsOtherHosts?: true
+  /** Its state depends on what earlier plays do on these hosts. */
+  readonly readsFrom?: readonly string[]
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(is: Present<S> | Absent): readonly AnyResource[]
 }

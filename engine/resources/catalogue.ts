@@ -195,7 +195,15 @@ const checks: { readonly [N in Name]?: Taken } = {
   readFrom: taken(
     'readFrom',
     1,
-    { id: 'string', script: 'string', secret: 'boolean', user: 'string', after: refs, timeoutSeconds: 'number' },
+    {
+      id: 'string',
+      script: 'string',
+      secret: 'boolean',
+      allowEmpty: 'boolean',
+      user: 'string',
+      after: refs,
+      timeoutSeconds: 'number',
+    },
     ['id', 'script'],
   ),
   reboot: taken('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import type { HostWriter } from '../resource/host.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
+import { expandHome } from '../state/home.ts'
 import { checkPath } from './names.ts'
 import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
 
@@ -28,7 +29,7 @@ const timeoutSeconds = 3600
  * copy has mode 0600, and reports show no checksum.
  */
 export function fetchFile({ from, into, name = basename(from) }: FetchFileOptions): Resource<FetchState> {
-  const folder = resolve(into instanceof URL ? fileURLToPath(into) : into)
+  const folder = resolve(into instanceof URL ? fileURLToPath(into) : expandHome(into))
   const path = resolve(folder, name)
   if (!path.startsWith(join(folder, sep)))
     throw new TypeError(`fetchFile: the name ${JSON.stringify(name)} leads out of ${folder}`)

@@ -12,7 +12,6 @@ import {
 import { flatRefs, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
 import { Secret } from '../shell/secret.ts'
-import { didYouMean } from '../suggest.ts'
 import { neverApplied } from './assertion.ts'
 import { resourcesWithin } from './control-flow.ts'
 
@@ -23,6 +22,8 @@ export interface ReadFromOptions<IsSecret extends boolean = boolean> {
   readonly script: string
   /** Gives the value as a `Secret`, and hides the script's errors. */
   readonly secret?: IsSecret
+  /** Accepts an empty list of hosts. By default that is an error, since a misspelled group would remove all peers. */
+  readonly allowEmpty?: boolean
   /** Default `root`. */
   readonly user?: string
   /**
@@ -66,13 +67,18 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
   const names = hostNames(hosts, 'readFrom takes a host, or a list of hosts, first')
   if (typeof then !== 'function')
     throw new TypeError('readFrom takes a function from the output to a list of resources')
+  if (names.length === 0 && !options.allowEmpty)
+    throw mistake(
+      `readFrom has no host to read ${options.id} from`,
+      'Check the name of the group, and its hosts in the inventory. If there may be none, add allowEmpty: true.',
+    )
   const id = `${options.id} of ${foldNames(names) || 'no host'}`
   const readingsOf = (is: { readonly is: string; readonly state?: readonly Reading[] }) => is.state ?? []
   const firstMissing = (is: Parameters<typeof readingsOf>[0]) => readingsOf(is).find(({ problem }) => problem)
   return {
     kind: 'read',
     id,
-    readsOtherHosts: true,
+    readsFrom: names,
     probe: {
       of: 'api',
       target: hostsOfLab,
@@ -94,26 +100,39 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
     },
     expand(is) {
       const values = Object.fromEntries(readingsOf(is).map(({ host, value }) => [host, value]))
-      const output = (typeof hosts === 'string' ? values[hosts] : values) as Parameters<typeof then>[0]
-      return refuseJoined(
-        resourcesWithin(id, Object.values(values), () => then(output)),
-        'readFrom',
-      )
+      const output = (typeof hosts === 'string' ? values[hosts] : refusingText(values)) as Parameters<typeof then>[0]
+      const declare = () => {
+        const list = then(output)
+        if (list === undefined) throw mistake('the function of readFrom returns nothing', 'Return a list of resources.')
+        return list
+      }
+      return refuseJoined(resourcesWithin(id, Object.values(values), declare), 'readFrom')
     },
     apply: neverApplied,
   }
 }
 
+const mistake = (message: string, next: string): TypeError => Object.assign(new TypeError(message), { next })
+
+/** A group of one host is easily taken for that host. */
+const refusingText = (values: object): object =>
+  Object.defineProperty(values, Symbol.toPrimitive, {
+    value() {
+      throw mistake(
+        'readFrom has a list of hosts, so its output would be written as [object Object]',
+        'Take the value of one host, as in values[name], or all of them with Object.values(values).',
+      )
+    },
+  })
+
 async function readOne(lab: Reach, host: string, options: ReadFromOptions): Promise<Reading> {
-  const all = lab.hostsOf('all')
-  if (!lab.values || !all.includes(host))
-    return { host, problem: `the lab has no host ${host}; ${didYouMean(host, all, 'there are')}` }
-  const { secret, after, timeoutSeconds = 10 } = options
+  if (!lab.values) return { host, problem: 'only a play can read it' }
+  const { id, secret, after, timeoutSeconds = 10 } = options
   const causes = after && flatRefs(after)
   const changedBy = lab.values
     .pendingOn(host)
     .findLast(({ kind, id }) => causes?.some(cause => cause.kind === kind && cause.id === id) ?? true)
-  const answer = await lab.values.read(host, limitedScript(options), timeoutSeconds)
+  const answer = await lab.values.read({ host, id, script: limitedScript(options), timeoutSeconds })
   if (answer.is !== 'present')
     return { host, changedBy, problem: answer.is === 'unknown' ? answer.why : `${host} does not exist yet` }
   if (answer.state.includes('\uFFFD')) return { host, changedBy, problem: `${host}: its output is not UTF-8 text` }
@@ -153,6 +172,7 @@ export interface AroundOptions {
 /**
  * Resources whose changes another host surrounds, as a load balancer drains a server and enables it again. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
+ * A role that has it on several hosts needs `serial`.
  */
 export function around(resources: ResourceList, { on, before, afterwards }: AroundOptions): AnyResource[] {
   const listOf = (list: ResourceList) => flatResources([list], 'around')
@@ -163,7 +183,24 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   }
   if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
     throw new TypeError('before and afterwards cannot contain another around')
+  if (surround.on.length === 0)
+    throw mistake(
+      'around has no host in on, so nothing would be drained',
+      'Check the name of the group, and its hosts in the inventory. Where there is none, list the resources without around.',
+    )
+  for (const list of [surround.before, surround.afterwards]) refuseRunningOnce(list)
   return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
+}
+
+/** The other host never sees the surrounded resources change, so a second update would leave a server drained. */
+function refuseRunningOnce(list: readonly AnyResource[]): void {
+  const isListed = (ref: Ref) => list.some(({ kind, id }) => kind === ref.kind && id === ref.id)
+  const once = list.find(({ kind, watches }) => kind === 'command' && watches && !watches.some(isListed))
+  if (once)
+    throw mistake(
+      `around: the command ${once.id} would run only once, because its freshAfter names nothing of its own list`,
+      'Guard it with done, or with get and want.',
+    )
 }
 
 /** Here a firewall would not be joined with those of other roles, and would close their ports. */
@@ -173,8 +210,8 @@ function refuseJoined(list: readonly AnyResource[], where: string): readonly Any
   return list
 }
 
-function hostNames(hosts: string | readonly string[], mistake: string): readonly string[] {
+function hostNames(hosts: string | readonly string[], expected: string): readonly string[] {
   const names = [hosts].flat()
-  if (names.some(name => typeof name !== 'string')) throw new TypeError(`${mistake}, not ${JSON.stringify(hosts)}`)
+  if (names.some(name => typeof name !== 'string')) throw new TypeError(`${expected}, not ${JSON.stringify(hosts)}`)
   return [...new Set(names)]
 }

@@ -190,7 +190,7 @@ export class FakeLab {
       count: () => undefined,
       changedOn: () => changed,
       ahead: new ReadAhead(),
-      values: new SharedValues(this.#readOn.bind(this)),
+      values: new SharedValues(({ host, script }) => this.#readOn(host, script)),
       remind: (text: string) => reminders.push(text),
       emit: (event: Event) => this.events.push(event),
       session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),

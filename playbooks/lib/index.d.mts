@@ -556,8 +556,8 @@ interface Dependencies<S> {
   readonly alters?: readonly Ref[];
   /** The resources of its `freshAfter`: `converge` records their changes on the host (stamp.ts). */
   readonly watches?: readonly Ref[];
-  /** Its state depends on what earlier plays do on other hosts. */
-  readonly readsOtherHosts?: true;
+  /** Its state depends on what earlier plays do on these hosts. */
+  readonly readsFrom?: readonly string[];
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(is: Present<S> | Absent): readonly AnyResource[];
 }
@@ -1778,6 +1778,8 @@ interface ReadFromOptions<IsSecret extends boolean = boolean> {
   readonly script: string;
   /** Gives the value as a `Secret`, and hides the script's errors. */
   readonly secret?: IsSecret;
+  /** Accepts an empty list of hosts. By default that is an error, since a misspelled group would remove all peers. */
+  readonly allowEmpty?: boolean;
   /** Default `root`. */
   readonly user?: string;
   /**
@@ -1807,6 +1809,7 @@ interface AroundOptions {
 /**
  * Resources whose changes another host surrounds, as a load balancer drains a server and enables it again. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
+ * A role that has it on several hosts needs `serial`.
  */
 declare function around(resources: ResourceList, {
   on,

@@ -1,0 +1,44 @@
+/** Mistakes in resources that reach beyond their host. Each is refused before the list changes anything. */
+import type { AnyResource } from '../resource/resource.ts'
+import { didYouMean } from '../suggest.ts'
+import { PlaybookError } from './playbook-error.ts'
+import type { Run } from './run.ts'
+
+const surroundingHosts = ({ around = [] }: AnyResource): readonly string[] => around.flatMap(({ on }) => on)
+
+export function refuseUnknownHosts({ lab }: Run, resource: AnyResource): void {
+  const others = [...(resource.readsFrom ?? []), ...surroundingHosts(resource)]
+  if (others.length === 0) return
+  const names = new Set(lab.hosts.map(({ name }) => name))
+  const odd = others.find(host => !names.has(host))
+  if (odd === undefined) return
+  const next = lab.groups.has(odd)
+    ? `For a group, write lab.hostsOf('${odd}').`
+    : `Correct the name: ${didYouMean(odd, [...names], 'there are')}`
+  const where = resource.readsFrom?.includes(odd) ? 'readFrom' : 'around'
+  throw new PlaybookError(`${where}: the lab has no host ${odd}`, next, resource)
+}
+
+/** For a role that several hosts play without `serial`: a balancer would be left without a server. */
+export function refuseDrainOfAll(host: string, resource: AnyResource): void {
+  if (surroundingHosts(resource).every(other => other === host)) return
+  throw new PlaybookError(
+    'around needs serial, or its before would be applied for all hosts at once',
+    "Add serial: 1 to the play, or to the role's entry in the inventory. serial: '100%' changes all hosts at once.",
+    resource,
+  )
+}
+
+/** Two files with one copy would replace each other, in every run. */
+export function refuseSharedFetch({ fetchedFrom }: Run, host: string, resource: AnyResource): void {
+  if (resource.kind !== 'fetch') return
+  const source = `${host}:${resource.after?.[0]?.id}`
+  const other = fetchedFrom.get(resource.id) ?? source
+  if (other !== source)
+    throw new PlaybookError(
+      `${resource.id} is fetched from both ${other} and ${source}`,
+      "Give each its own name, or each host its own folder: into: 'fetched/' + host.",
+      resource,
+    )
+  fetchedFrom.set(resource.id, source)
+}
