@@ -7,7 +7,7 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, describe, expect, test } from 'vitest'
-import type { Event } from '../../engine/report/events.ts'
+import { guide, guideFiles, installWireGuardGo, meshRoles, reachAll } from '../support/ansible/guide.ts'
 import { say } from '../support/log.ts'
 import { startNativeHosts } from '../support/native-host.ts'
 import { project } from '../support/run-playbook.ts'
@@ -19,11 +19,10 @@ const [{ hosts, sshConfig, remove }, user] = await Promise.all([startNativeHosts
 afterAll(remove)
 afterAll(user.remove)
 const [lb] = hosts
+const { changes } = user
 
 const page = (path: string) => readFileSync(join(project, 'docs', path), 'utf8')
-const guide = page('guides/from-ansible.md')
-for (const [, name = '', content = ''] of guide.matchAll(/^`([\w.]+)`:\n```\w*\n(.*?)^```/gms))
-  await user.write(name, content)
+for (const [name, content] of Object.entries(guideFiles)) await user.write(name, content)
 
 const writeInventory = (lines: readonly string[], rest = '') =>
   user.write(
@@ -31,46 +30,56 @@ const writeInventory = (lines: readonly string[], rest = '') =>
     `lab: examples\nprovider: static\nstatic: { sshConfig: ${JSON.stringify(sshConfig)} }\nhosts:\n  ${lines.join('\n  ')}\n${rest}`,
   )
 
-/** Returns what a command has changed, or would change. */
-async function changes(line: string, exit = 0): Promise<readonly string[]> {
-  const output = await user.run(`${line} --json`, exit)
-  const events = output.split('\n').flatMap((json): Event[] => (json.startsWith('{') ? [JSON.parse(json)] : []))
-  return events.flatMap(event =>
-    event.type === 'resource.end' && event.changes.length > 0 ? `${event.host} ${event.kind} ${event.id}` : [],
-  )
-}
-
 describe('a WireGuard mesh', () => {
   const mesh = 'node mesh.mjs --inventory lab.yaml'
   const addressOf = (name: string) => `10.9.0.${names.indexOf(name) + 1}`
-  const useHosts = (count: number) =>
-    writeInventory(names.slice(0, count).map(name => `${name}: { vars: { mesh: { address: ${addressOf(name)} } } }`))
-  const allReachEachOther = (count: number) => {
-    const greet = (name: string) => `timeout 60 bash -c 'head -c 4 </dev/tcp/${addressOf(name)}/22' | grep SSH-`
-    return Promise.all(hosts.slice(0, count).map(host => host.sh(names.slice(0, count).map(greet).join('\n'))))
-  }
+  const useHosts = (count: number, roles = '') =>
+    writeInventory(
+      names.slice(0, count).map(name => `${name}: { vars: { mesh: { address: ${addressOf(name)} } } }`),
+      roles,
+    )
+  const allReachEachOther = (count: number) =>
+    Promise.all(hosts.slice(0, count).map(host => host.sh(reachAll(names.slice(0, count).map(addressOf)))))
+
+  test('has at most 20 lines', () => {
+    expect(guideFiles['mesh.mjs']?.trim().split('\n').length).toBeLessThanOrEqual(20)
+  })
 
   step('connects four hosts; before that, the keys are unknown', async () => {
-    // For a kernel without WireGuard. Debian 12 names the program otherwise than wg-quick expects.
-    const install = `apt-get install -qq --no-install-recommends wireguard-go
-command -v wireguard-go || ln -s wireguard /usr/bin/wireguard-go`
-    await Promise.all(hosts.map(host => host.sh(install)))
+    await Promise.all(hosts.map(host => host.sh(installWireGuardGo)))
     await useHosts(4)
     say(await user.run(`${mesh} --check`, 3, 'read public key of'))
     await user.run(mesh)
     await allReachEachOther(4)
   })
 
-  step('then has nothing to change, also with --limit', async () => {
+  step('then has nothing to change, also with --limit, and no drift', async () => {
     for (const flags of ['', '--check', '--limit h1']) expect(await changes(`${mesh} ${flags}`)).toEqual([])
-    say(await user.run(mesh))
+    await useHosts(4, `roles: ${JSON.stringify(meshRoles)}`)
+    expect(await changes('andamio drift --inventory lab.yaml')).toEqual([])
   })
 
   step('takes a fifth host, which changes only the peers of the others', async () => {
     await useHosts(5)
-    const ofOthers = (await changes(mesh)).filter(change => change.startsWith('h1 '))
-    expect(ofOthers).toEqual(['h1 file /etc/wireguard/wg0.conf', 'h1 systemd-unit wg-quick@wg0.service'])
+    const ofOthers = (await changes(mesh)).filter(change => !change.startsWith('h4 '))
+    const ofPeer = (name: string) => [
+      `${name} file /etc/wireguard/wg0.conf`,
+      `${name} systemd-unit wg-quick@wg0.service`,
+    ]
+    expect(ofOthers.toSorted()).toEqual(names.slice(0, 4).flatMap(ofPeer).toSorted())
     await allReachEachOther(5)
+  })
+
+  step('keeps all peers if one cannot be reached, or their group is misspelled', async () => {
+    await hosts[2]?.sh('usermod --expiredate 1 debian')
+    say(
+      await user
+        .run(`${mesh} --limit h1`, 70, 'Cannot read public key of h2')
+        .finally(() => hosts[2]?.sh("usermod --expiredate '' debian")),
+    )
+    await user.run(`sed "s/hostsOf('all')/hostsOf('al')/" mesh.mjs >slip.mjs`)
+    say(await user.run('node slip.mjs --inventory lab.yaml', 70, 'did you mean all?', 'allowEmpty'))
+    expect(await changes(`${mesh} --check`)).toEqual([])
   })
 })
 

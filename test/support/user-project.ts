@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { runForText } from '../../engine/process/testing/children.ts'
+import type { Event } from '../../engine/report/events.ts'
 import { project } from './run-playbook.ts'
 
 export async function createUserProject() {
@@ -25,13 +26,21 @@ export async function createUserProject() {
       assert(output.replace(/\s+/g, ' ').includes(text), `${line} prints ${text}:\n${output}`)
     return output
   }
+  /** Returns what a command has changed, or would change. */
+  async function changes(line: string, exit = 0): Promise<readonly string[]> {
+    const output = await run(`${line} --json`, exit)
+    const events = output.split('\n').flatMap((json): Event[] => (json.startsWith('{') ? [JSON.parse(json)] : []))
+    return events.flatMap(event =>
+      event.type === 'resource.end' && event.changes.length > 0 ? `${event.host} ${event.kind} ${event.id}` : [],
+    )
+  }
   const write = async (path: string, content: string): Promise<void> => {
     await mkdir(dirname(join(folder, path)), { recursive: true })
     await writeFile(join(folder, path), content, { mode: 0o600 })
   }
   await write('package.json', JSON.stringify({ private: true, type: 'module' }))
   await run(`npm pack --silent ${project} && npm install --prefer-offline --no-audit --ignore-scripts ./andamio-*.tgz`)
-  return { folder, run, write, remove: () => rm(folder, { recursive: true }) }
+  return { folder, run, changes, write, remove: () => rm(folder, { recursive: true }) }
 }
 
 /** The source of a role with `body` in line 4. */
