@@ -124,7 +124,7 @@ async function measureCell(name: string, cell: Cell | OwnCell): Promise<Measured
 }
 
 function taking(cell: Cell): Cell {
-  const release = peers.release ? ([cell.roles ? 'release-installed' : 'release'] as const) : []
+  const release = peers.release && !cell.isNew ? ([cell.project ? 'release-installed' : 'release'] as const) : []
   const taking = [...cell.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
   if (taking.length === 0) throw new Error(`${cell.title} has none of ${only}, only ${cell.contenders.join(' ')}`)
   return { ...cell, contenders: taking, hosts: hosts ?? cell.hosts }

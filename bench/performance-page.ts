@@ -118,7 +118,8 @@ ${comparison(rows)}
 
 The hosts are Debian containers with systemd and sshd on the operator's machine, without network delay. *Converged* means
 that nothing has to change. The five roles set up nginx, Docker, PostgreSQL, a node exporter and SSH hardening;
-[bench/roles](../bench/roles) has them for each tool. \`npm run bench -- --native\` repeats this table.`
+[bench/roles](../bench/roles) has them for each tool. The mesh is that of [From Ansible](guides/from-ansible.md), which takes
+Ansible [five tasks](../bench/mesh/work.yaml). \`npm run bench -- --native\` repeats this table.`
 }
 
 function userModeSection(rows: readonly Row[]): string | undefined {

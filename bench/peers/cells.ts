@@ -1,4 +1,7 @@
+import type { NativeHosts } from '../../test/support/native-host.ts'
+import { installMesh, meshWorks } from '../mesh/install.ts'
 import type { Sample } from '../results.ts'
+import { installRoles, servicesWork } from '../roles/install.ts'
 import type { ContenderName } from './contenders.ts'
 import { largeUpload } from './large-upload.ts'
 import { type Resources, type Work, workOf } from './work.ts'
@@ -14,8 +17,14 @@ export interface Cell {
   readonly contenders: readonly ContenderName[]
   /** Containers of native speed, in place of User Mode Linux. */
   readonly native?: boolean
-  /** The five roles of bench/roles, in place of `work`. */
-  readonly roles?: boolean
+  /** A user's project for each tool, in place of `work`. */
+  readonly project?: {
+    install(folder: string, hosts: NativeHosts): Promise<unknown>
+    /** Shell text that fails unless the result works. */
+    verify(hosts: number): string
+  }
+  /** The last release cannot do this work. */
+  readonly isNew?: boolean
 }
 
 /** A table that needs neither hosts nor a playbook. */
@@ -52,8 +61,17 @@ export const cells = {
     title: 'Converged, five roles, 2 hosts',
     work: noWork,
     native: true,
-    roles: true,
+    project: { install: installRoles, verify: () => servicesWork },
     contenders: ['andamio-installed', 'pyinfra', 'ansible'],
+  },
+  'native-mesh': {
+    ...converged(20, 4, 0),
+    title: 'Converged, WireGuard mesh, 4 hosts',
+    work: noWork,
+    native: true,
+    project: { install: installMesh, verify: meshWorks },
+    isNew: true,
+    contenders: ['andamio-installed', 'limit', 'ansible'],
   },
   'native-20': { ...converged(20, 2, 0), native: true },
   'converged-20-5': { ...converged(20, 5, 0), contenders: allWays },

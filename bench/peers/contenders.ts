@@ -107,7 +107,7 @@ const limit = (script: string): Contender['command'] => {
 /** All contenders, by their names in the results. */
 export const contenders = {
   'andamio-installed': {
-    label: 'andamio, with the five roles',
+    label: 'andamio, with the five roles or the mesh',
     settings:
       '`andamio up` of the installed package, without npx, and without `NODE_EXTRA_CA_CERTS`, with which Node 20 parses all its root certificates at every start',
     command: installedIn('project'),

@@ -1,7 +1,7 @@
 import { say } from '../../test/support/log.ts'
 import { machineSeconds } from '../processor.ts'
 import type { Measured, Sample } from '../results.ts'
-import { installRelease, installRoles, servicesWork } from '../roles/install.ts'
+import { installRelease } from '../roles/install.ts'
 import type { Cell } from './cells.ts'
 import { type Contender, type ContenderName, contenders } from './contenders.ts'
 import type { PeersEnvironment } from './environment.ts'
@@ -24,8 +24,9 @@ export async function measure(
   const stage = await Stage.open(cell, peers)
   try {
     signal.throwIfAborted()
-    if (cell.roles && stage.machines.native) await installRoles(stage.folder, stage.machines.native)
-    if (cell.roles && peers.release) await installRelease(stage.folder, peers.release)
+    if (stage.machines.native) await cell.project?.install(stage.folder, stage.machines.native)
+    if (cell.contenders.includes('release-installed') && peers.release)
+      await installRelease(stage.folder, peers.release)
     if (cell.from !== 'blank') await converge(cell, stage, peers, signal)
     const whole: ReadonlyMap<ContenderName, Sample>[] = []
     for (let round = 1; round <= rounds && !signal.aborted; round++) {
@@ -63,10 +64,10 @@ async function takeRound(
 
 /**
  * Applies the work with each tool, because each may still find differences after another one. andamio comes last,
- * because it replaces whole files. The five roles need no such turns.
+ * because it replaces whole files. A project needs no such turns.
  */
 async function converge(cell: Cell, stage: Stage, peers: PeersEnvironment, signal: AbortSignal): Promise<void> {
-  const turns = cell.roles
+  const turns = cell.project
     ? (['release-installed', 'andamio-installed'] as const)
     : (['ansible', 'pyinfra', 'release', 'andamio'] as const)
   for (const name of turns.filter(each => cell.contenders.includes(each))) {
@@ -97,7 +98,7 @@ async function take(
   const hostCpuSeconds = (await stage.machines.cpuSeconds()) - before
   await stage.cool()
   contender.refuse(run, stage, cell.from === 'converged' ? 0 : cell.from === 'blank' ? 'any' : 1)
-  await (cell.roles ? stage.onAll(servicesWork) : refuseDifferences(stage, name))
+  await (cell.project ? stage.onAll(cell.project.verify(cell.hosts)) : refuseDifferences(stage, name))
   const apt = [...run.output.matchAll(new RegExp(`^${aptTook} (\\d+) ms$`, 'gm'))].map(([, ms]) => Number(ms) / 1000)
   return {
     seconds: run.seconds,

@@ -39,7 +39,7 @@ export async function installRelease(folder: string, release: string): Promise<v
   await installPackage(join(folder, 'release'), release)
 }
 
-function installPackage(project: string, from: string): Promise<string> {
+export function installPackage(project: string, from: string): Promise<string> {
   const install = sh`cd ${project}; echo '{ "private": true }' >package.json
 npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack --silent ${from})"`
   return runHere('npm install', install, { timeoutSeconds: 600 })

@@ -1,0 +1,43 @@
+/** The WireGuard mesh of docs/guides/from-ansible.md, in a user's project with andamio as an installed package. */
+import { cp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { stringify } from 'yaml'
+import { writeFiles } from '../../engine/testing/files.ts'
+import { guideFiles, installWireGuardGo, meshRoles, reachAll } from '../../test/support/ansible/guide.ts'
+import type { NativeHosts } from '../../test/support/native-host.ts'
+import { project as checkout } from '../../test/support/run-playbook.ts'
+import { allAsWished } from '../peers/render/shell.ts'
+import { installPackage } from '../roles/install.ts'
+
+const addressOf = (index: number): string => `10.9.0.${index + 1}`
+
+/** What any tool must read. It compares nothing, so it is a lower bound. */
+const look = `set -e
+{ dpkg-query -W wireguard-tools; wg pubkey </etc/wireguard/key; sha256sum /etc/wireguard/wg0.conf
+  systemctl show -p ActiveState,UnitFileState wg-quick@wg0; } >/dev/null
+echo '${allAsWished}'\n`
+
+/** Writes `project/` with its `lab.yaml` into `folder`, and the same work for Ansible and bare `ssh` beside it. */
+export async function installMesh(folder: string, { hosts, sshConfig }: NativeHosts): Promise<void> {
+  const project = join(folder, 'project')
+  const members = hosts.map(({ name }, index) => ({ name, mesh: { address: addressOf(index) } }))
+  const inventory = {
+    lab: 'mesh',
+    provider: 'static',
+    static: { sshConfig },
+    hosts: Object.fromEntries(members.map(({ name, mesh }) => [name, { vars: { mesh } }])),
+    roles: meshRoles,
+  }
+  writeFiles(project, { ...guideFiles, 'lab.yaml': stringify(inventory) })
+  writeFiles(folder, {
+    'limit/look': look,
+    ...Object.fromEntries(members.map(({ name, mesh }) => [`ansible/host_vars/${name}.yaml`, stringify(mesh)])),
+  })
+  for (const name of ['work.yaml', 'wg0.conf.j2'])
+    await cp(new URL(name, import.meta.url), join(folder, 'ansible', name))
+  await Promise.all([installPackage(project, checkout), ...hosts.map(host => host.sh(installWireGuardGo))])
+}
+
+/** Shell text that fails unless its host reaches all hosts through the mesh. */
+export const meshWorks = (hosts: number): string =>
+  reachAll(Array.from({ length: hosts }, (_, index) => addressOf(index)))
