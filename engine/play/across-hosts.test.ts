@@ -109,7 +109,7 @@ describe('readFrom', () => {
     ['echo half; exit 3', {}, 'ended with status 3'],
     ['head -c 100000000 /dev/zero | tr "\\0" x', {}, 'more than 1 MiB'],
     ["printf '\\377'", {}, 'not UTF-8'],
-    ['echo token', { lost: 'lb' }, 'lb'],
+    ['echo token', { lost: 'lb' }, 'lb cannot be reached: silent'],
   ])('changes nothing that depends on %s %j', async (script, world, cause) => {
     const { exit, failure } = await run(copying({ script }), world)
     expect([exit, failure?.cause, existsSync(at('copy'))]).toEqual([70, expect.stringContaining(cause), false])

@@ -1,9 +1,11 @@
-import type { Outcome } from '../report/events.ts'
+import type { Failure, Outcome } from '../report/events.ts'
 import type { Answer, HostValue, HostValues, Ref } from '../resource/probe.ts'
 import { unknown } from '../resource/resource.ts'
 import { failureOf } from './stop.ts'
 
 type Read = HostValues['read']
+
+const describe = ({ message, cause }: Failure): string => (cause ? `${message}: ${cause}` : message)
 
 /** The values that hosts read from each other: each is read once in a play, however many hosts use it. */
 export class SharedValues implements HostValues {
@@ -14,7 +16,7 @@ export class SharedValues implements HostValues {
   #ofThisPlay: (readonly [host: string, resource: Ref])[] = []
 
   constructor(read: Read) {
-    this.#read = value => read(value).catch(error => unknown(failureOf(error).message))
+    this.#read = value => read(value).catch(error => unknown(describe(failureOf(error))))
   }
 
   /** The plays so far may have changed every value. */
