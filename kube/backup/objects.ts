@@ -3,7 +3,7 @@
 import { resolve } from 'node:path/posix'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { builtIn } from '../api/kinds.ts'
-import { type AnyObject, type KubeObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
+import { type KubeObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { restored } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -99,26 +99,5 @@ export async function releaseNodes(api: ClusterWriter, founder: string): Promise
   for (const node of await api.list<Node>({ apiVersion: 'v1', kind: 'Node' })) {
     if (node.spec.unschedulable) await api.patch(refOf(node), { spec: { unschedulable: null } })
     if (node.metadata.name !== founder) await api.patch(refOf(node), { status: { conditions } }, 'status')
-  }
-}
-
-/** A volume's server is immutable, so the volume is created again. Its claim binds to it as before. */
-export async function moveNfsVolumes(api: ClusterWriter, from: string, to: string): Promise<void> {
-  for (const volume of (await listVolumes(api)).filter(({ spec }) => spec.nfs?.server === from)) {
-    const { apiVersion, kind, metadata, spec } = volume
-    const { uid, resourceVersion: _, ...kept } = metadata
-    await api.delete(refOf(volume), uid)
-    await api.until(`PersistentVolume ${metadata.name} to be deleted`, 60, async () => {
-      if (!(await api.get(refOf(volume)))) return true
-      await api.patch(refOf(volume), { metadata: { finalizers: null } })
-      return 'it has finalizers'
-    })
-    if (metadata.deletionTimestamp) continue
-    await api.create({
-      apiVersion,
-      kind,
-      metadata: kept,
-      spec: { ...spec, nfs: { ...spec.nfs, server: to } },
-    } as AnyObject)
   }
 }

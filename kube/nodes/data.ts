@@ -49,7 +49,7 @@ export const showVolume = ({ metadata, spec: { claimRef } }: PersistentVolume): 
 export const controllerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ controller }) => controller)
 
 /** The object that the user wrote: a Deployment, and not the ReplicaSet that Kubernetes has made of it. */
-function showWorkload(pod: Pod): string {
+export function showWorkload(pod: Pod): string {
   const owner = { ...pod.metadata, kind: 'Pod', ...controllerOf(pod) }
   const suffix = `-${pod.metadata.labels?.['pod-template-hash']}`
   const isOfDeployment = owner.kind === 'ReplicaSet' && owner.name.endsWith(suffix)

@@ -81,17 +81,17 @@ function mayHold(run: Run, host: string, volume: PersistentVolume): boolean {
   return hasNoAddress && ![...run.found.keys()].some(other => isOnHost(run, volume, other))
 }
 
-const folderOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
+export const folderOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
 
 /** Volumes of the provisioner and of systems with shared storage. An app may name any other server. */
-const followsExport = (run: Run, volume: PersistentVolume): boolean =>
+export const followsExport = (run: Run, volume: PersistentVolume): boolean =>
   volume.metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs' ||
   systemsIn(run)
     .flatMap(({ use: { storage, manifests = [] } }) => (storage && 'shared' in storage ? manifests : []))
     .some(folder => ownerOf(run.lab.name, folder) === labelOf(volume))
 
 /** Undefined if the host does not answer. */
-async function hasFiles(run: Run, host: string, path: string): Promise<boolean | undefined> {
+export async function hasFiles(run: Run, host: string, path: string): Promise<boolean | undefined> {
   const first = await tryRead(run, host, sh`[ ! -d ${path} ] || find -H ${path} ! -type d -print -quit`)
   return first === undefined ? undefined : first !== ''
 }

@@ -12,6 +12,7 @@ import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { recordExport, refuseEmptyExport, refuseLostExport } from './export-move.ts'
 import { findDiskLosses } from './host-data.ts'
 import { noteNewExport, replaceStaleMounts } from './stale-mounts.ts'
+import { type AddressChange, findAddressChange, followAddress } from './storage-address.ts'
 import { refuseLostControlPlane } from './survey.ts'
 
 const title = 'Remove what has left the inventory'
@@ -55,8 +56,9 @@ export function retire(after?: Step): Step {
         const nodes = await strays(run).catch(error =>
           run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
         )
-        await refuseEmptyExport(run)
+        const [addressChange] = await Promise.all([readAddressChange(run), refuseEmptyExport(run)])
         recordExport(run)
+        if (addressChange) await followAddress(run, title, addressChange)
         await replaceStaleMounts(run, title)
         const hosts = retiredHosts(run)
         if (nodes.length + hosts.length > 0) await confirmRetirement(run, [...new Set([...nodes, ...hosts])])
@@ -68,6 +70,16 @@ export function retire(after?: Step): Step {
       if (run.provider.hostsStay) for (const node of nodes) run.remind(staysAsItIs(node, run.options.check))
       if (hosts.length > 0) await removeRetired(run, 'Remove hosts that have left the inventory')
     },
+  }
+}
+
+async function readAddressChange(run: Run): Promise<AddressChange | undefined> {
+  try {
+    const session = await run.api(cluster)
+    return session.is === 'present' ? await findAddressChange(run, session.state.reader) : undefined
+  } catch (error) {
+    if (run.options.check && error instanceof ApiUnreachable) return undefined
+    throw error
   }
 }
 

@@ -53,17 +53,20 @@ export async function replaceStaleMounts(run: Run, play: string): Promise<void> 
     await playList(run, play, host, true, async () => folders.map(resource => ({ resource, role: nfsServer.name })))
   stopIfFailed(run)
   const server = run.view(host).lab.addressOf(host).value
-  const pods = podsDeleted('with a mount of the old export', reader => listUsers(reader, server, volumes))
+  // Only pods that come back: by their controller, or by their manifest.
+  const pods = podsDeleted('with a mount of the old export', async reader =>
+    (await listMountingPods(reader, volumes, server)).filter(pod => controllerOf(pod) || isLabelledByUs(pod)),
+  )
   await playList(run, play, cluster.name, false, async () => [{ resource: pods, role: nfsServer.name }])
   stopIfFailed(run)
   if (!run.options.check) rmSync(markerOf(run), { force: true })
 }
 
-/** Only pods that come back: by their controller, or by their manifest. */
-async function listUsers(
+/** The pods that mount one of these volumes, or name this NFS server themselves. */
+export async function listMountingPods(
   reader: ClusterReader,
-  server: string | undefined,
   volumes: readonly PersistentVolume[],
+  server?: string,
 ): Promise<readonly Pod[]> {
   const claims = volumes.map(({ spec: { claimRef } }) => `${claimRef?.namespace}/${claimRef?.name}`)
   const mountsExport = ({ metadata, spec }: Pod): boolean =>
@@ -71,10 +74,5 @@ async function listUsers(
       nfs ? nfs.server === server : claims.includes(`${metadata.namespace}/${persistentVolumeClaim?.claimName}`),
     )
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
-  return pods.filter(
-    pod =>
-      !['Succeeded', 'Failed'].includes(pod.status.phase) &&
-      mountsExport(pod) &&
-      (controllerOf(pod) || isLabelledByUs(pod)),
-  )
+  return pods.filter(pod => !['Succeeded', 'Failed'].includes(pod.status.phase) && mountsExport(pod))
 }

@@ -6,6 +6,7 @@ import type { TemplateData } from '../../engine/resources/template.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
+import { afterAddressChange } from '../../kube/backup/nfs-volumes.ts'
 import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
@@ -62,7 +63,8 @@ export const manifests = defineRole({
     // With --limit, some of the objects to keep may be unknown.
     const skipsPruning = view.asked.limited || (only !== undefined && view.lab.fact(prunedFact).value)
     const writes = view.lab.fact(writesFact).value
-    return applied(catalog, { readySeconds: vars.readySeconds, only, prune: skipsPruning ? undefined : prune, writes })
+    const options = { readySeconds: vars.readySeconds, only, prune: skipsPruning ? undefined : prune, writes }
+    return applied(catalog, options).map(afterAddressChange)
   },
 })
 

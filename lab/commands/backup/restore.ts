@@ -1,4 +1,5 @@
 // The steps that a restore adds to the plays of `up`. It has no progress to resume: a second run does all of them again.
+import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
@@ -13,7 +14,7 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { readSection } from '../../../kube/backup/archive.ts'
 import { unpackFolder } from '../../../kube/backup/folders.ts'
-import { moveNfsVolumes, releaseNodes } from '../../../kube/backup/objects.ts'
+import { releaseNodes } from '../../../kube/backup/objects.ts'
 import {
   clearNode,
   installEncryption,

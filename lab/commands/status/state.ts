@@ -21,7 +21,7 @@ import { diskCauses } from './disks.ts'
 import type { Outages } from './outages.ts'
 import { findFailingPods } from './pods.ts'
 import { serviceCauses } from './services.ts'
-import { findDeletedClaims, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
+import { findDeletedClaims, findStaleAddress, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
 
 export interface Seen extends ClusterObjects {
   readonly services: readonly Service[]
@@ -180,11 +180,12 @@ async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Un
   // A stopped control plane is a state to show, not a failure.
   if (session.is === 'unknown') return { why: `The state of the cluster is unknown: ${session.why}.` }
   const { reader } = session.state
-  const [nodes, pods, services, claims, ...states] = await Promise.all([
+  const [nodes, pods, services, claims, staleAddress, ...states] = await Promise.all([
     reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }),
     reader.list({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }),
+    findStaleAddress(run, reader),
     ...(Object.keys(addons) as AddonName[]).map(async name => ({ name, ...(await readAddon(reader, name)) })),
   ])
   return {
@@ -194,7 +195,7 @@ async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Un
     services,
     addons: states,
     serviceCauses: await serviceCauses(run, reader, services, pods),
-    claimCauses: await findDeletedClaims(run.lab, reader, claims, pods),
+    claimCauses: [...staleAddress, ...(await findDeletedClaims(run.lab, reader, claims, pods))],
     outages: (await outages) ?? [],
   }
 }

@@ -1,12 +1,15 @@
-// What has been begun and not completed: a run, a restore, the deletion of a claim.
+// What has been begun and not completed: a run, a restore, the deletion of a claim, a change of address.
 
 import { existsSync, readFileSync } from 'node:fs'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { readUnfinishedRun } from '../../../engine/play/unfinished-run.ts'
+import { counted } from '../../../engine/report/text.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { explainHeldClaim } from '../../../kube/manifest/held-claim.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
+import { findAddressChange } from '../../steps/storage-address.ts'
 import type { Cause } from './causes.ts'
 
 /** `up` refuses the lab until the restore is complete, so this comes before every other cause. */
@@ -33,4 +36,12 @@ export async function findDeletedClaims(
     return held ? [{ part: showRef(refOf(claim)), text: `${held.message}: ${held.cause}`, next: held.next }] : []
   })
   return (await Promise.all(causes)).flat()
+}
+
+export async function findStaleAddress(run: Run, reader: ClusterReader): Promise<readonly Cause[]> {
+  const change = await findAddressChange(run, reader)
+  if (!change) return []
+  const { host, from, to, volumes } = change
+  const text = `The address of ${host} has changed from ${from} to ${to}, which cuts pods off from ${counted(volumes.length, 'volume')}`
+  return [{ part: `the address of ${host}`, text, next: commandFor(run.lab, 'up') }]
 }

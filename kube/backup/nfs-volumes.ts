@@ -1,0 +1,52 @@
+// A PersistentVolume's server is immutable, so a volume follows its server to a new address by being created again.
+import type { AnyResource, WillChange } from '../../engine/resource/resource.ts'
+import { isNotFound } from '../api/errors.ts'
+import { type AnyObject, type PersistentVolume, refOf } from '../api/objects.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+import { volumeKind } from '../nodes/data.ts'
+
+/** For a restore, which brings all volumes back if it is interrupted. */
+export async function moveNfsVolumes(api: ClusterWriter, from: string, to: string): Promise<void> {
+  for (const volume of await api.list<PersistentVolume>(volumeKind)) {
+    if (volume.spec.nfs?.server !== from) continue
+    await (volume.metadata.deletionTimestamp ? deleteVolume(api, volume) : moveNfsVolume(api, volume, to))
+  }
+}
+
+/** The volume may be gone already. Its claim binds to it as before. */
+export async function moveNfsVolume(api: ClusterWriter, volume: PersistentVolume, server: string): Promise<void> {
+  const { apiVersion, kind, spec } = volume
+  const { uid: _uid, resourceVersion: _version, ...metadata } = volume.metadata
+  await deleteVolume(api, volume)
+  await api.create({ apiVersion, kind, metadata, spec: { ...spec, nfs: { ...spec.nfs, server } } } as AnyObject)
+}
+
+/** Its files stay: a provisioner deletes only those of a volume whose claim is gone. */
+async function deleteVolume(api: ClusterWriter, volume: PersistentVolume): Promise<void> {
+  await api.delete(refOf(volume), volume.metadata.uid)
+  await api.until(`PersistentVolume ${volume.metadata.name} to be deleted`, 60, async () => {
+    if (!(await api.get(refOf(volume)))) return true
+    await api
+      .patch(refOf(volume), { metadata: { finalizers: null } })
+      .catch(error => isNotFound(error) || Promise.reject(error))
+    return 'it has finalizers'
+  })
+}
+
+/** The kind of the resources that follow a new address. Each has the id of its volume, claim or workload. */
+export const followerKind = 'storage-address'
+
+/**
+ * Tells a resource of the manifests what has followed the address earlier in the run. In check mode a volume still has its
+ * old server, which its manifest would refuse. In both modes, these objects have to become ready again.
+ */
+export function afterAddressChange(resource: AnyResource): AnyResource {
+  const hasFollowed = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
+  if (resource.kind === 'manifest' && resource.id.startsWith('PersistentVolume '))
+    return { ...resource, diff: (is, will) => (hasFollowed(will, resource.id) ? [] : resource.diff(is, will)) }
+  if (resource.kind !== 'manifest-ready') return resource
+  return {
+    ...resource,
+    diff: (is, will) => resource.diff(is, { ...will, change: ref => will.change(ref) || hasFollowed(will, ref.id) }),
+  }
+}

@@ -1,0 +1,145 @@
+/** Volumes that follow the storage host to a new address, on a real control plane with its volume controller. */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { connectLocal } from '../../engine/connection/local.ts'
+import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
+import { playRoles } from '../../engine/play/play-roles.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { RunStopped } from '../../engine/play/stop.ts'
+import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { type AnyObject, type PersistentVolume, refOf } from '../../kube/api/objects.ts'
+import { claim, claimSpec, deployment, objectOf, podSpec, withMetadata } from '../../kube/manifest/testing/objects.ts'
+import { volumeKind } from '../../kube/nodes/data.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
+import { findStaleAddress } from '../../lab/commands/status/unfinished.ts'
+import { retire } from '../../lab/steps/retire.ts'
+import { manifests } from '../../roles/manifests/role.ts'
+import { Cluster } from '../support/manifests/cluster.ts'
+import { liveField, podsOf, shop, uidOf } from '../support/manifests/trial.ts'
+
+const cluster = await Cluster.start()
+afterAll(() => cluster.stop())
+const { api } = cluster
+const path = join(cluster.controlPlane.folder, 'export')
+const running = (address: string): Found => ({ is: 'running', address, endpoint: sshEndpoint({ address }) })
+let address = '127.0.0.2'
+
+const volume = (name: string, server: string): AnyObject =>
+  objectOf('v1', 'PersistentVolume', name, {
+    spec: { accessModes: claimSpec.accessModes, capacity: { storage: '1Gi' }, nfs: { server, path: join(path, name) } },
+  })
+const mounting = { pod: { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'db' } }] } }
+const inDefault = (object: AnyObject): AnyObject => withMetadata(object, { namespace: 'default' })
+const [db, web] = [inDefault(deployment('db', mounting)), inDefault(deployment('web'))]
+const data = inDefault(claim('db', { storageClassName: '', volumeName: 'db' }))
+const bare = inDefault(objectOf('v1', 'Pod', 'practice', { spec: podSpec(mounting) }))
+
+/** This machine is every host. The lab has the probe and an app. */
+async function openRun({
+  check = false,
+  cp = running('127.0.0.1'),
+  hostsStay = false,
+  log = [] as string[],
+}): Promise<Run> {
+  const lab = labOf(['cp', 'nfs'], { 'control-plane': ['cp'], storage: ['nfs'] })
+  const run = createRun({
+    options: { check },
+    lab: { ...lab, name: 'demo', hosts: lab.hosts.map(host => ({ ...host, vars: { 'nfs-server': { path } } })) },
+    provider: {
+      ...strictProvider({ cp, nfs: running(address) }),
+      ...(hostsStay && { hostsStay }),
+      destroy: () => ({ shared: [], hosts: new Map() }),
+    },
+    stateFolder: cluster.controlPlane.folder,
+    known: { [systemsFact]: shop(data, db, web).systems },
+    connect: async host => connectLocal(host),
+    emit(event) {
+      if (event.type === 'notice' && event.loss) log.push(`loss: ${event.text}`)
+      if (event.type !== 'resource.end' || event.outcome === 'ok') return
+      log.push(event.failure ? `failed: ${JSON.stringify(event.failure)}` : `${event.kind} ${event.id}`)
+    },
+  })
+  run.api = async () => present({ reader: api, writerFor: () => api } as never)
+  await run.find()
+  return run
+}
+
+/** The end of `up`. Returns its changes, failures, losses and warnings. */
+async function up(check = false): Promise<readonly string[]> {
+  const log: string[] = []
+  const run = await openRun({ check, log })
+  try {
+    await retire().perform(run)
+    await playRoles(run, 'apply', 'cluster', false, [manifests])
+  } catch (error) {
+    if (!(error instanceof RunStopped)) throw error
+  }
+  await run.close()
+  return [...log, ...run.reminders]
+}
+
+async function status(setting: Parameters<typeof openRun>[0] = {}): Promise<readonly string[]> {
+  const run = await openRun(setting)
+  return (await findStaleAddress(run, api).finally(() => run.close())).map(({ text }) => text)
+}
+
+async function expectFollowed(): Promise<void> {
+  const staying = () => Promise.all([podsOf(cluster, web), uidOf(cluster, data), uidOf(cluster, bare)])
+  const [before, pods] = [await staying(), await podsOf(cluster, db)]
+  const plan = await up(true)
+  expect(plan.join('\n')).not.toMatch(/^(failed|loss):/m)
+  expect(plan.at(-1)).toContain('Pod default/practice has no controller')
+  expect(await up()).toEqual(plan)
+  const servers = (await api.list<PersistentVolume>(volumeKind)).map(({ metadata, spec }) => [
+    metadata.name,
+    spec.nfs?.server,
+  ])
+  expect(Object.fromEntries(servers)).toEqual({ db: address, 'probe-volume': address, own: address, nas: '127.0.0.99' })
+  expect(await liveField(cluster, data, 'status.phase')).toBe('Bound')
+  expect(await staying()).toEqual(before)
+  expect(await podsOf(cluster, db)).not.toBe(pods)
+  expect([await up(), await status()]).toEqual([[], []])
+}
+
+beforeAll(async () => {
+  mkdirSync(join(path, 'db'), { recursive: true })
+  const annotations = { 'pv.kubernetes.io/provisioned-by': 'andamio.dev/nfs' }
+  const provisioned = withMetadata(volume('db', address), { annotations })
+  for (const object of [provisioned, volume('own', address), volume('nas', '127.0.0.99')]) await api.create(object)
+  expect((await up()).join('\n')).not.toContain('failed:')
+  await api.create(bare)
+})
+
+test('status names a new address, unless the files may be elsewhere, and up follows it as planned', async () => {
+  expect(await status()).toEqual([])
+  address = '127.0.0.3'
+  expect(await status({ cp: { is: 'stopped' } }), 'beside a host that cannot be asked').toEqual([])
+  expect(await status({ hostsStay: true }), 'on a machine without files').toEqual([])
+  rmSync(join(path, 'db'), { recursive: true })
+  expect(await status(), "without a volume's folder").toEqual([])
+  mkdirSync(join(path, 'db'))
+  writeFileSync(join(path, 'db/rows'), 'row')
+  expect(await status({ hostsStay: true })).toEqual([
+    expect.stringMatching(/nfs .* from 127.0.0.2 to 127.0.0.3.* 3 volumes/),
+  ])
+  await expectFollowed()
+})
+
+test('the next run completes one that ended between the deletion of a volume and its creation', async () => {
+  address = '127.0.0.4'
+  const create = api.create.bind(api)
+  const ending = vi
+    .spyOn(api, 'create')
+    .mockImplementation(object =>
+      object.metadata.name === 'probe-volume' ? Promise.reject(new Error('killed')) : create(object),
+    )
+  expect((await up()).join()).toContain('killed')
+  ending.mockRestore()
+  expect(await api.get(refOf(volume('probe-volume', '')))).toBeUndefined()
+  expect(await status()).toHaveLength(1)
+  await expectFollowed()
+})
