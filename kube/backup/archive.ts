@@ -37,6 +37,8 @@ const index = z.object({
   /** Address of the NFS server, which volumes name. Its export is the last of `volumes`. */
   storageAddress: z.string().optional(),
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),
+  /** The volumes that changed while they were read. Earlier releases did not record them. */
+  inconsistent: z.array(z.object({ host: z.string(), path: z.string() })).optional(),
   /** Position of each section in the tar archive. */
   sections: z.record(z.string(), z.object({ start: z.number(), bytes: z.number() })),
 })

@@ -124,6 +124,7 @@ export interface Usage {
   /** Undefined if there is no such folder. */
   readonly diskBytes: number | undefined
   readonly newerFiles: number
+  readonly hasFiles: boolean
 }
 
 /** A smaller difference between two clocks may be the time of the question. */
@@ -144,9 +145,10 @@ behind=$((${Math.floor(Date.now() / 1000)} - $(date +%s)))
 if [ "$behind" -lt ${Math.max(leastLagSeconds, lagSeconds)} ]; then behind=${lagSeconds}; fi
 since=@$((${Math.floor(since.getTime() / 1000)} - behind)).${String(since.getMilliseconds()).padStart(3, '0')}
 find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
-  -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c`
+  -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c
+find . ! -type d -printf 1 -quit 2>/dev/null || :`
 
 export function parseUsage(output: string): Usage {
-  const [freeBytes = 0, diskBytes, newerFiles = 0] = output.trim().split('\n').map(Number)
-  return { freeBytes, diskBytes, newerFiles }
+  const [freeBytes = 0, diskBytes, newerFiles = 0, anyFile] = output.trim().split('\n').map(Number)
+  return { freeBytes, diskBytes, newerFiles, hasFiles: anyFile === 1 || newerFiles > 0 }
 }

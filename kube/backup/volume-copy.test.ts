@@ -1,12 +1,13 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { copyVolume, folderOfCopy, pauseScript } from './volume-copy.ts'
+import { copyVolume, folderOfCopy, hasRoomForCopy, pauseScript } from './volume-copy.ts'
 
 suiteNeeds('linux')
 
@@ -17,7 +18,13 @@ const runScript = async (script: string, cwd?: string) =>
 function setUp(before: (what: string, call: number) => string = () => ':') {
   const root = writeFolder({ 'pod/cgroup.freeze': '0\n', 'volume/kept': 'kept' })
   const [volume, pod] = [join(root, 'volume'), join(root, 'pod')]
-  const paths = { work: join(root, 'work'), cgroups: root, pauses: join(root, 'pauses') }
+  const paths = {
+    work: join(root, 'work'),
+    cgroups: root,
+    pauses: join(root, 'pauses'),
+    container: join(root, 'container'),
+    kubelet: join(root, 'kubelet'),
+  }
   const isFrozen = () => readFileSync(join(pod, 'cgroup.freeze'), 'utf8') === '1\n'
   const frozenDuring: boolean[] = []
   const on = {
@@ -79,4 +86,33 @@ touch ../busy; (while [ -e ../busy ]; do mkdir a; : >a/f; mv a b; rm -r b; done)
 for _ in $(seq 20); do refresh_copy last; done; rm ../busy; wait; refresh_copy last`
   await runScript(script, volume)
   expect(await describeTree(`${root}/work/copy`)).toBe(await describeTree(volume))
+})
+
+test.each([
+  ['a storage host', [], true],
+  ['a node', ['kubelet'], false],
+  ['a node in a container', ['kubelet', 'container'], true],
+])('%s with 16 %% of 16 GB free has room for a small copy, and perhaps for 1 GB', async (_, marks, fitsLarge) => {
+  const { root, paths } = setUp()
+  await runScript(`touch . ${marks.join(' ')}`, root)
+  const stat = `stat() { echo "$2" | sed 's/%a/660000/; s/%b/4000000/; s/%S/4096/'; }`
+  const on = { run: (script: string) => runScript(`${stat}\n${script}`) } as unknown as HostShell
+  const fits = [1e6, 1e9, 3e9].map(bytes => hasRoomForCopy(on, bytes, paths))
+  expect(await Promise.all(fits)).toEqual([true, fitsLarge, false])
+})
+
+/** Holds a lease, as the NFS server does for a delegation, and writes its cached data when that is recalled. */
+const delegate = `open my $file, "+<", shift; $SIG{IO} = sub { syswrite $file, "cached"; exit };
+fcntl $file, 1024, 1 or die $!; $| = 1; print "held"; sleep 60`
+
+test.runIf(needs('perl')).each([
+  ['/proc/locks shows', 'sed s/LEASE/DELEG/ /proc/locks >../locks; locks=../locks'],
+  ['a container cannot see', 'container=/'],
+])('the copy has the data of a write delegation that %s', async (_, setting) => {
+  const { volume, root } = setUp()
+  const functions = `work=../work\n${readFileSync(new URL('./volume-copy.sh', import.meta.url), 'utf8')}`
+  await runScript(`${functions}\nrefresh_copy last`, volume)
+  await once(spawn('perl', ['-e', delegate, join(volume, 'kept')]).stdout, 'data')
+  expect(await runScript(`${functions}\n${setting}; refresh_copy last; list_changes`, volume)).toBe('')
+  expect(readFileSync(join(root, 'work/copy/kept'), 'utf8')).toBe('cached')
 })

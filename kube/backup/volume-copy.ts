@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path/posix'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { nodePaths } from '../kubeadm/config.ts'
 
 /** With the default probes, the kubelet restarts a container that has not answered for 20 to 30 s. */
 export const longestPauseSeconds = 15
@@ -18,12 +19,17 @@ export interface CopyPaths {
   readonly cgroups: string
   /** Has a file for each pause, which lists its cgroups. */
   readonly pauses: string
+  /** These exist if the host is a container, and if it is a node. */
+  readonly container: string
+  readonly kubelet: string
 }
 
 export const copyPaths: CopyPaths = {
   work: '/var/tmp/andamio-backup',
   cgroups: '/sys/fs/cgroup',
   pauses: '/run/andamio/paused',
+  container: nodePaths().container,
+  kubelet: '/var/lib/kubelet/config.yaml',
 }
 
 /** The pods of one node that can write to a folder. */
@@ -52,10 +58,15 @@ for container in $(find ${paths.cgroups} -type d -name 'cri-containerd-*' 2>/dev
   ' "/proc/$pid/mountinfo" || :
 done 2>/dev/null | sort -u`
 
-/** A copy must leave a fifth of the disk free, because the kubelet evicts pods below 15 %. */
-export async function hasRoomForCopy(on: HostShell, bytes: number, { work }: CopyPaths = copyPaths): Promise<boolean> {
-  const script = sh`rm -rf ${work}; echo $(($(stat -fc '(%a - %b / 5) * %S' ${dirname(work)})))`
-  return Number(await on.run(script, { what: 'measure the free space for a copy' })) > bytes
+/** For what pods write while the copy exists. */
+const reserveBytes = 2e8
+
+/** A node also keeps 15 % of its disk free, below which the kubelet evicts pods. In a container it evicts none. */
+export async function hasRoomForCopy(on: HostShell, bytes: number, paths: CopyPaths = copyPaths): Promise<boolean> {
+  const script = sh`rm -rf ${paths.work}
+if [ -e ${paths.kubelet} ] && [ ! -e ${paths.container} ]; then percent=15; else percent=0; fi
+echo $(($(stat -fc "(%a - %b * $percent / 100) * %S" ${dirname(paths.work)})))`
+  return Number(await on.run(script, { what: 'measure the free space for a copy' })) > bytes + reserveBytes
 }
 
 export interface VolumeCopy {
@@ -73,13 +84,13 @@ export async function copyVolume(
 ): Promise<VolumeCopy> {
   const functions = readFileSync(new URL('./volume-copy.sh', import.meta.url), 'utf8')
   const call = (commands: string): Promise<string> =>
-    on.run([sh`work=${paths.work}; cd ${folder}`, functions, commands].join('\n'), {
+    on.run([sh`work=${paths.work} container=${paths.container}; cd ${folder}`, functions, commands].join('\n'), {
       what: `copy ${folder}`,
       timeoutSeconds: copySeconds,
     })
   on.waiting(`a copy of ${folder}`, copySeconds)
   // The second pass catches up with a long first one.
-  await call('rm -rf "$work"; mkdir -m 0700 "$work"; refresh_copy; refresh_copy')
+  await call('rm -rf "$work"; mkdir -m 0700 "$work"; refresh_copy; refresh_copy; list_copy')
   on.signal.throwIfAborted()
   const record = `${paths.pauses}/${randomUUID()}`
   const began = performance.now()

@@ -2,6 +2,7 @@
  * Backup, restore and the snapshot timer on native hosts, with real etcd and kubeadm. These hosts cannot run a kubelet:
  * etcd is a unit, and a stand-in for `ctr` runs the programs of its image. test/lab/backup.e2e.ts has a cluster.
  */
+
 import { execFileSync } from 'node:child_process'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,6 +13,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { timerFolder } from '../../kube/backup/snapshot.ts'
+import { longestPauseSeconds } from '../../kube/backup/volume-copy.ts'
 import { etcdctlScript, saveSnapshot } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
@@ -347,6 +349,49 @@ for (const { release, chapter, replaced } of [
     expect(await cp.sh(`cat /srv/volumes/db/rows ${ourKeyFile}`)).toBe(`row\n${configOf('key1')}`)
     expect(await nfs.sh('grep -r . /mnt/nfs-share')).toBe(`/mnt/nfs-share/thesis.txt:chapter ${chapter}`)
   })
+
+describe('a backup under writes', () => {
+  const dataOf = ({ events }: PlaybookResult) =>
+    Object.assign({}, ...events.map(event => event.type === 'notice' && event.data))
+
+  /** Writes each number to two files in turn, in a cgroup and with a mount as a pod has them. */
+  const startWriter = () =>
+    nfs.sh(sh`systemd-run --unit cri-containerd-writer --slice pod -p BindPaths=/mnt/nfs-share:/media sh -c ${'for n in $(seq 99999); do echo $$n >>/media/a; echo $$n >>/media/z; sleep 0.01; done'}
+until [ -s /mnt/nfs-share/z ]; do sleep 0.1; done`)
+
+  step('an empty folder is no loss', async () => {
+    await succeed('backup', '--out', at('before.tar.age'))
+    await nfs.sh('mount -t tmpfs none /mnt/nfs-share; mkdir /mnt/nfs-share/idle')
+    const { events } = await run('plan', at('before.tar.age'), '--check')
+    const losers = events.flatMap(event => (event.type === 'notice' && event.loss?.host) || [])
+    expect(losers).toContain('cluster')
+    expect(losers).not.toContain('nfs')
+  })
+
+  step('without room for a copy it says that it may be inconsistent, and so does its restore', async () => {
+    await nfs.sh('mount -t tmpfs -o size=1m none /var/tmp')
+    await startWriter()
+    const flaw = { inconsistent: ['nfs:/mnt/nfs-share'] }
+    expect(dataOf(await succeed('backup', '--out', at('live.tar.age')))).toMatchObject(flaw)
+    await rm(join(stateFolder, 'backups.json'))
+    expect(dataOf(await run('plan', at('live.tar.age'), '--check'))).toMatchObject(flaw)
+    await nfs.sh('umount /var/tmp /mnt/nfs-share; systemctl stop pod.slice')
+  })
+
+  step('with 100,000 idle files it is consistent', async () => {
+    await nfs.sh('mkdir /mnt/nfs-share/idle; cd /mnt/nfs-share/idle; seq 100000 | xargs touch')
+    await startWriter()
+    const { inconsistent, pauseSeconds } = dataOf(await succeed('backup', '--out', at('idle.tar.age')))
+    await nfs.sh('systemctl stop pod.slice; rm -r /mnt/nfs-share/idle')
+    figure('pause with 100,000 idle files', pauseSeconds, { atMost: longestPauseSeconds }, 's')
+    const unpaired = sh`age -d -i ${at('config/andamio/backup.key')} ${at('idle.tar.age')} | tar -xO --wildcards '*/nfs-share/[az]' | sort | uniq -u | wc -l`
+    expect(
+      Number(execFileSync('bash', ['-o', 'pipefail', '-c', unpaired])),
+      'numbers in one file only',
+    ).toBeLessThanOrEqual(1)
+    expect(inconsistent).toEqual([])
+  })
+})
 
 step('an export of 1 GiB is streamed', async () => {
   await nfs.sh('head -c 1024M /dev/urandom >/mnt/nfs-share/large')

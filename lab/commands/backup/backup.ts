@@ -27,7 +27,7 @@ import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { tryRead } from '../../steps/host-data.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { defaultFile, recordBackup } from './history.ts'
-import { addressOf, exportOf, measure, needSpace, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
+import { addressOf, exportOf, measure, needSpace, pathsOf, showFolder, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
 import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts'
 
 export interface BackupOptions {
@@ -76,17 +76,18 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   needSpace('this machine', file, bytes, await freeBytesAt(file))
   const omitted = hasVolumes ? await findOmittedVolumes(run, folders) : []
 
+  // Filled while the sections are packed, before the archive's index is written.
+  const inconsistent: Volume[] = []
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
     const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
     const secondsBehind = await readLateClocks(run, hosts)
-    const inconsistent = new Set<string>()
-    const pack = (volume: Contents['volumes'][number]) => packVolume(run, volume, () => inconsistent.add(volume.path))
-    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind }
+    const pack = (volume: Contents['volumes'][number]) => packVolume(run, volume, () => inconsistent.push({ host: volume.host, path: volume.path }))
+    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind, inconsistent }
     const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes, pack) }
     await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     await writeBackup(file, await readKey(keyFile), contents)
-    const flaws = { isEmpty, omitted, inconsistent: [...inconsistent] }
+    const flaws = { isEmpty, omitted, inconsistent: pathsOf(inconsistent) }
     await recordBackup(run, { file, time, hasVolumes, ...flaws, hosts, key: keyFile, bytes: (await stat(file)).size })
   }
   const { occasion } = options
@@ -100,7 +101,7 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
   const advice = isEmpty ? '' : ` To restore it:\n${restore}`
   const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
-  run.emit({ type: 'notice', level: 'info', text, path: file })
+  run.emit({ type: 'notice', level: 'info', text, path: file, data: { inconsistent: inconsistent.map(showFolder) } })
 }
 
 async function createDefaultKey(run: Run): Promise<void> {

@@ -50,6 +50,10 @@ export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
 export const isEmptyBackup = async (lab: Lab, time: string): Promise<boolean> =>
   (await readHistory(lab)).some(backup => backup.time === time && backup.isEmpty)
 
+/** The folders that changed while the backup of this time read them. */
+export const findInconsistent = async (lab: Lab, time: string): Promise<readonly string[]> =>
+  (await readHistory(lab)).find(backup => backup.time === time)?.inconsistent ?? []
+
 const defaultFolder = (): string =>
   join(process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share'), 'andamio', 'backups')
 

@@ -39,6 +39,10 @@ export function volumeFolders(run: Run, also: readonly Volume[] = []): readonly 
 
 export const sectionOf = ({ host, path }: Volume): string => `volumes/${host}${path}`
 
+export const showFolder = ({ host, path }: Volume): string => `${host}:${path}`
+
+export const pathsOf = (volumes: readonly Volume[]): string[] => [...new Set(volumes.map(({ path }) => path))]
+
 export const contains = (outer: Volume, inner: Volume): boolean =>
   outer.host === inner.host && isWithin(inner.path, outer.path)
 

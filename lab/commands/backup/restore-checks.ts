@@ -67,7 +67,10 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
     throw mismatch(run, backup, cause, next)
   }
   if (backup.lab !== name)
-    refuse(`it is a backup of the lab ${backup.lab}, not of ${name}`, "Give that lab's --inventory.")
+    refuse(
+      `it is a backup of the lab ${backup.lab}, not of ${name}`,
+      `To restore it here, also on another provider, set lab: ${backup.lab} in ${run.lab.file}. Or give that lab's --inventory.`,
+    )
   if (run.hostsIn(controlPlaneGroup).length === 0)
     refuse(`no host is in the group ${controlPlaneGroup}`, 'Give the inventory of the cluster.')
   const snapshot =
@@ -161,10 +164,9 @@ export async function findLosses(run: Run, plan: Restore): Promise<readonly Host
     const loss = { host, what: `the present content of ${path}`, consent: 'yes' } as const
     if (run.found.get(host)?.is === 'absent') return []
     if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
-    const { newerFiles, diskBytes } = await measure(run, volume, since, lagOf(host))
+    const { newerFiles, hasFiles } = await measure(run, volume, since, lagOf(host))
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
-    const hasNoFiles = diskBytes === undefined || (isAnother && newerFiles === 0)
-    return hasNoFiles ? [] : [{ ...loss, detail }]
+    return hasFiles ? [{ ...loss, detail }] : []
   })
   const origin = isAnother ? 'another cluster' : 'an empty etcd'
   const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'

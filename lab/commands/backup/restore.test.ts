@@ -74,6 +74,7 @@ it('refuses a wrong key', async () => {
 
 it.each<[string, Partial<Contents>]>([
   ['of the lab shop', { lab: 'shop' }],
+  ['set lab: shop', { lab: 'shop' }],
   ['of Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
   ['/etc/keys/own.yaml', { encryptionFile: '/etc/keys/own.yaml' }],
   ['no /etc on nfs', { volumes: [{ host: 'nfs', path: '/etc', diskBytes: 1 }] }],
@@ -116,6 +117,12 @@ it.each([
   const { stdout } = await run('restore', at('backup'), '--check')
   expect(stdout).toContain('all later changes')
   expect(stdout.includes('is protected')).toBe(isRefused)
+})
+
+it('repeats that a volume may be inconsistent, unless it is left out', async () => {
+  await write({ inconsistent: [exported] })
+  expect((await run('restore', at('backup'), '--check')).stdout).toContain('inconsistent in nfs:/mnt/nfs-share')
+  expect((await run('restore', at('backup'), '--check', '--no-volumes')).stdout).not.toContain('inconsistent')
 })
 
 it('warns of the backup of an empty etcd', async () => {

@@ -1,5 +1,5 @@
 // The steps that a restore adds to the plays of `up`. It has no progress to resume: a second run does all of them again.
-import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
+
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
@@ -14,6 +14,7 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { readSection } from '../../../kube/backup/archive.ts'
 import { unpackFolder } from '../../../kube/backup/folders.ts'
+import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
 import { releaseNodes } from '../../../kube/backup/objects.ts'
 import {
   clearNode,
@@ -28,8 +29,8 @@ import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/et
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/export-move.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
-import { recordBackup } from './history.ts'
-import { addressOf, exportOf, playTasks, type Task } from './parts.ts'
+import { findInconsistent, recordBackup } from './history.ts'
+import { addressOf, exportOf, pathsOf, playTasks, showFolder, type Task } from './parts.ts'
 import { checkHosts, findLosses, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
 import { chooseEncryption, type Encryption } from './restore-encryption.ts'
 import { remindOfMismatches } from './restore-volumes.ts'
@@ -101,7 +102,7 @@ async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Prom
   await refuseLostExport(run)
   const gone = backup.volumes.filter(({ host }) => run.found.get(host)?.is === 'absent')
   if (gone.length === 0) return
-  const places = gone.map(({ host, path }) => `${host}:${path}`).join(', ')
+  const places = gone.map(showFolder).join(', ')
   run.remind(
     `These volumes start empty: ${places}. The backup has their files, but a full restore replaces all volumes.`,
   )
@@ -110,10 +111,18 @@ async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Prom
 async function confirm(run: Run, plan: Restore): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
   const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
-  run.emit({ type: 'notice', level: 'info', text: intact })
+  const inconsistent = plan.backup.inconsistent?.map(showFolder) ?? (await findInconsistent(run, time))
+  run.emit({ type: 'notice', level: 'info', text: intact, data: { inconsistent } })
+  const doubts =
+    plan.volumes.length > 0 && inconsistent.length > 0
+      ? [
+          `The backup may be inconsistent in ${inconsistent.join(', ')}, which was in use while it was read. A database there may not start.`,
+        ]
+      : []
+  for (const doubt of doubts) run.remind(doubt)
   const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
   const keep = plan.volumes.length > 0 ? '\nTo keep the files of the volumes as they are now, give --no-volumes.' : ''
-  await run.consent(await findLosses(run, plan), { reason: reason + keep, byName: true })
+  await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...doubts].join('\n'), byName: true })
 }
 
 function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true }: RestoreOptions): Promise<void> {
@@ -129,6 +138,7 @@ function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true 
       key: backup.key.file,
       time: backup.time,
       hasVolumes: backup.volumes.length > 0,
+      ...(backup.inconsistent && { inconsistent: pathsOf(backup.inconsistent) }),
     })
   }
   const changes = [{ attribute: 'CA, certificates and tokens', before: null, after: `of ${backup.time}` }]

@@ -66,8 +66,10 @@ export async function* packVolume(
 ): AsyncGenerator<Buffer> {
   const { host, path, diskBytes } = volume
   const on = await run.hostWriter(host)
+  let isConsistent = true
   function warn(text: string): void {
-    onInconsistent()
+    if (isConsistent) onInconsistent()
+    isConsistent = false
     run.remind(text)
   }
   function warnOfChanges(paths: readonly string[]): void {
