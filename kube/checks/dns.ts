@@ -41,6 +41,8 @@ export interface Reply {
   /** `not sent`: SSH has failed, or sshd does not forward connections. That says nothing about the server. */
   readonly is: 'resolved' | 'unresolved' | 'refused' | 'unreachable' | 'not sent'
   readonly why: string
+  /** sshd has declined to connect. */
+  readonly isProhibited?: true
 }
 
 /** Asks for `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
@@ -50,7 +52,8 @@ export async function lookUp(connect: () => Promise<Duplex>, seconds: number): P
     const why = stream.message.replace('(SSH) Channel open failure: ', '').replace(' to it', '')
     if (stream instanceof AndamioError) return { is: 'not sent', why }
     if (/connection refused/i.test(why)) return { is: 'refused', why }
-    return { is: /no connection|timed out|no route|unreachable/i.test(why) ? 'unreachable' : 'not sent', why }
+    if (/no connection|timed out|no route|unreachable/i.test(why)) return { is: 'unreachable', why }
+    return { is: 'not sent', why, ...(/open failed|prohibited/i.test(why) && { isProhibited: true }) }
   }
   const timer = setTimeout(() => stream.destroy(), seconds * 1000)
   const response = await queryByTcp(stream, question).catch(() => Buffer.of())

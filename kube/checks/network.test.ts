@@ -72,12 +72,16 @@ describe.concurrent('no fault', () => {
   test.each<[string, Lab]>([
     ['on a healthy lab', {}],
     ['on one host', { hosts: ['cp'], dns: ['cp'] }],
-    ['if sshd does not forward', { reply: () => failure('open failed') }],
     ['if SSH is lost', { reply: from => unreachable(from, 'timed out') }],
     ['from a host that is left out', { hosts: ['cp'], reply: (_, to) => to !== 'cp' && timedOut }],
     ['if a policy keeps other nodes from the DNS', { hasPolicy: true, reply: (from, to) => from !== to && timedOut }],
   ])('%s', async (_, lab) => {
     expect(await check(lab)).toEqual({ faults: [], unready: [] })
+  })
+
+  test('if sshd does not forward, but that node is named', async () => {
+    const reply = (from: string) => from === 'worker1' && failure('open failed')
+    expect(await check({ reply })).toEqual({ faults: [], unready: [], withoutForwarding: ['worker1'] })
   })
 
   test('if a request fails once', async () => {

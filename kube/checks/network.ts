@@ -34,6 +34,8 @@ export interface NetworkState {
   readonly dns?: string | undefined
   /** Nodes that were not tested, because they, their Flannel or their kube-proxy are not ready. */
   readonly unready: readonly string[]
+  /** Nodes that sent no request because of their sshd's settings, if there are any. */
+  readonly withoutForwarding?: readonly string[]
 }
 
 const namespace = 'kube-system'
@@ -91,7 +93,12 @@ export async function checkNetwork(
   const verdict = judgeResults(results)
   // A policy that admits all pods to the DNS servers still refuses other nodes, so their requests prove nothing.
   const isClosed = verdict.faults.length > 0 && (await reader.list(networkPolicies, { namespace })).some(selectsDns)
-  return isClosed ? { faults: [], unready } : { ...verdict, unready }
+  const withoutForwarding = [...new Set(results.flatMap(({ from, isProhibited }) => (isProhibited ? from : [])))]
+  return {
+    ...(isClosed ? { faults: [] } : verdict),
+    unready,
+    ...(withoutForwarding.length > 0 && { withoutForwarding }),
+  }
 }
 
 const networkPolicies = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }

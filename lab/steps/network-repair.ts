@@ -8,21 +8,28 @@ import { stopIfFailed } from '../../engine/play/stop.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { apiAddressOf, cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { Node } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { webhooksResumed } from '../../kube/backup/webhooks.ts'
 import { checkNetwork, listAgents, type NetworkState, type NodeFault } from '../../kube/checks/network.ts'
+import { addons, kubeProxyObjects } from '../../roles/addons/role.ts'
 import { flannel } from '../../roles/flannel/role.ts'
 import { commandOf } from './control-plane-health.ts'
 
 /** Tests the network among the running nodes of this run. */
-export function readNetwork(run: Run, reader: ClusterReader): Promise<NetworkState> {
+export async function readNetwork(run: Run, reader: ClusterReader): Promise<NetworkState> {
   const hosts = run.hostsIn('cluster').filter(host => run.found.get(host)?.is === 'running')
   const connect = async (host: string, address: string, port: number) =>
     (await run.session(host)).connection.forward(address, port)
-  return checkNetwork({ read: run.reach().readOn, connect }, reader, hosts)
+  const state = await checkNetwork({ read: run.reach().readOn, connect }, reader, hosts)
+  if (state.withoutForwarding)
+    run.warnOnce(
+      `The network and the cluster DNS were not tested from ${state.withoutForwarding.join(', ')}: sshd forwards no connections there. ` +
+        'Set AllowTcpForwarding yes in its sshd_config.',
+    )
+  return state
 }
 
 /** False also after a failure that let the run go on, such as a closed firewall: it has been named already. */
@@ -45,7 +52,9 @@ export const repairNetwork = (): Step =>
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (!canTestNetwork(run)) return
+      const view = run.view(cluster.name)
       const list = async () => [
+        { resource: kubeProxyObjects(apiAddressOf(view.lab), view.varsOf(addons)), role: addons.name },
         { resource: nodeNetwork(run), role: flannel.name },
         { resource: webhooksResumed(run.lab.name), role: 'backup' },
       ]

@@ -1,6 +1,7 @@
 import { defineRole } from '../../engine/play/role.ts'
+import type { Late } from '../../engine/resource/late.ts'
 import { apiAddressOf } from '../../kube/api/cluster.ts'
-import { kubeadmAddon } from '../../kube/kubeadm/addons.ts'
+import { type AddonSettings, kubeadmAddon } from '../../kube/kubeadm/addons.ts'
 
 export const proxyModes = ['iptables', 'nftables', 'ipvs']
 
@@ -14,6 +15,26 @@ export const addons = defineRole({
     corefile: '',
   },
   // CoreDNS reaches the API through the proxy.
-  resources: (vars, { lab }) =>
-    (['kube-proxy', 'CoreDNS'] as const).map(name => kubeadmAddon(name, apiAddressOf(lab), vars)),
+  resources: (vars, { lab }) => [kubeProxy(apiAddressOf(lab), vars), kubeadmAddon('CoreDNS', apiAddressOf(lab), vars)],
 })
+
+type Addon = ReturnType<typeof kubeadmAddon>
+
+const objectsRef = { kind: 'addon-objects', id: 'kube-proxy' }
+
+/** Precedes the repair of the network: a kube-proxy without its binding looks ready, but writes no rules when it restarts. */
+export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettings): Addon {
+  const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
+  return {
+    ...addon,
+    ...objectsRef,
+    diff: (is, will) => (is.is === 'present' && is.state.missing.length > 0 ? addon.diff(is, will) : []),
+  }
+}
+
+/** Does not predict again what `kubeProxyObjects` creates. */
+export function kubeProxy(apiAddress: Late<string>, settings: AddonSettings): Addon {
+  const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
+  const becomesReady = [{ attribute: 'ready', before: false, after: true }]
+  return { ...addon, diff: (is, will) => (will.change(objectsRef) ? becomesReady : addon.diff(is, will)) }
+}

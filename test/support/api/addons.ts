@@ -8,6 +8,7 @@ import { type AddonName, addons, addonTrouble, kubeadmAddon, readAddon } from '.
 import { readParts } from '../../../kube/kubeadm/cluster-parts.ts'
 import { initConfig, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { versions } from '../../../kube/versions.ts'
+import { kubeProxy, kubeProxyObjects } from '../../../roles/addons/role.ts'
 import { step } from '../step.ts'
 import { controlPlane, play, root, runKubernetes, session, setStatus } from './stage.ts'
 
@@ -109,6 +110,16 @@ export function addonsOf(): void {
         expect(await play(list, true), 'changes after that').toEqual([])
       }
     expect((await get(deployment)).spec.replicas, 'replicas of a new Deployment').toBe(2)
+  })
+
+  step("kube-proxy's binding can be created ahead of the addons, and is predicted once", async () => {
+    const both = [kubeProxyObjects, kubeProxy].map(resource => resource(new Late('address', () => '192.0.2.1'), {}))
+    await session.writer.delete(addons['kube-proxy'].objects[1] as ObjectRef)
+    const changes = [
+      'addon-objects kube-proxy: ClusterRoleBinding kubeadm:node-proxier',
+      'kubeadm-addon kube-proxy: ready',
+    ]
+    expect([await play(both, true), await play(both), await play(both)]).toEqual([changes, changes, []])
   })
 
   step('a disabled addon is reported, and enabled again', async () => {
