@@ -28,7 +28,7 @@ export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster
         join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
       }),
     ),
-    phases.retireHosts(), // those that the inventory no longer has
+    phases.retireHosts(), // those that the inventory no longer has; also old builds
     play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
   ),
   play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),

@@ -1,10 +1,12 @@
 // The steps between the plays of playbooks/up.mjs: checks, upgrades, scaling, and what overlaps for speed.
+
 import { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { inOrder, parallel, play } from '../../engine/play/play.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { nfsServerNarrowed } from '../../roles/nfs-server/role.ts'
 import type { RestoreSteps } from '../commands/backup/restore.ts'
+import { removeOldBuilds } from '../commands/up/old-builds.ts'
 import { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import {
@@ -53,7 +55,7 @@ export interface Phases {
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step
-  /** Updates the kubeconfig, removes the hosts that have left the inventory, and creates the systems' credentials. */
+  /** Updates the kubeconfig, removes old builds and the hosts that have left, and creates the systems' credentials. */
   retireHosts(): readonly Step[]
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]
@@ -72,6 +74,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     updateKubeconfig(),
     // Nodes that leave keep the export until now: their pods have used it while they were drained.
     retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),
+    removeOldBuilds(),
     credentials(),
   ],
   finish: () => [...ownRoles.plays('Apply your roles', 'after-cluster'), checkControlPlane(), awaitRequests()],

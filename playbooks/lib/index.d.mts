@@ -867,7 +867,7 @@ interface Phases {
   surveyLab(): readonly Step[];
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step;
-  /** Updates the kubeconfig, removes the hosts that have left the inventory, and creates the systems' credentials. */
+  /** Updates the kubeconfig, removes old builds and the hosts that have left, and creates the systems' credentials. */
   retireHosts(): readonly Step[];
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[];
@@ -2148,6 +2148,8 @@ declare function forgetLab({
 }?: {
   hostsStay?: boolean | undefined;
 }): Step;
+/** Comes between the pushes and the manifests, where the cluster is still as check mode sees it. */
+declare const removeOldBuilds: () => Step;
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;
 /** Throws unless all hosts are running. Unlike `needPlatform`, it needs no login to pass. */
@@ -2217,7 +2219,7 @@ declare function deferLoadErrors(given: OwnRoles): {
   readonly phases: Phases;
 };
 declare namespace internal_d_exports {
-  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, prepareForKubeadm, remindOfDrill, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
+  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, prepareForKubeadm, remindOfDrill, removeOldBuilds, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
 }
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */

@@ -43,6 +43,7 @@ const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
   internal.mirror(),
   parallel(internal.needPlatform(), internal.buildAhead()),
   play('Push images', { on: registry, roles: [roles.images] }),
+  internal.removeOldBuilds(),
   internal.credentials(),
   play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
 ]

@@ -1,4 +1,5 @@
 /** What pruning, updates, restarts and the removal of hosts destroy, on a real control plane with its garbage collector. */
+
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test, vi } from 'vitest'
@@ -31,6 +32,7 @@ import {
   withMetadata,
   workload,
 } from '../../kube/manifest/testing/objects.ts'
+import { findUsedBuilds } from '../../kube/registry/builds.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { findNewerVolumes, remindOfMismatches } from '../../lab/commands/backup/restore-volumes.ts'
 import { confirmDown } from '../../lab/commands/down/down.ts'
@@ -429,4 +431,27 @@ test('a new storage host gets the folders of its volumes, and the pods with its 
   expect([after[0] === before[0], after[1] === before[1], existsSync(join(path, 'lost'))]).toEqual([false, true, true])
   await replace()
   expect(await podsOf(cluster, user)).toBe(after[0])
+})
+
+test('a build counts as used while a rollout can return to it, or a custom resource names it', async () => {
+  const builds = [...'abcdefg'].map(letter => ({
+    name: letter,
+    tag: letter.repeat(16),
+    digest: `sha256:${letter}0${letter}`,
+    time: '',
+  }))
+  const using = (letter: string) => ({
+    container: { image: `web:${letter.repeat(16)}` },
+    spec: { revisionHistoryLimit: 1 },
+  })
+  const custom = [crd('builds.test'), note('builds.test', 'one', { image: 'web@sha256:f0f' })]
+  for (const [web, db] of [
+    ['a', 'd'],
+    ['b', 'd'],
+    ['c', 'e'],
+  ] as const)
+    await cluster.up(shop(deployment('web', using(web)), workload('StatefulSet', 'db', using(db)), ...custom))
+  await expect
+    .poll(async () => (await findUsedBuilds(api, builds)).map(({ name }) => name).sort())
+    .toEqual([...'bcdef'])
 })

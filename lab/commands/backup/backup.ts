@@ -13,7 +13,7 @@ import { unknown } from '../../../engine/resource/resource.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
-import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
 import { leastLagSeconds } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
@@ -22,12 +22,24 @@ import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
+import { findUsedBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { tryRead } from '../../steps/host-data.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import { defaultFile, recordBackup } from './history.ts'
-import { addressOf, exportOf, measure, needSpace, pathsOf, showFolder, playTasks, sectionOf, type Volume, volumeFolders } from './parts.ts'
+import {
+  addressOf,
+  exportOf,
+  measure,
+  needSpace,
+  pathsOf,
+  playTasks,
+  sectionOf,
+  showFolder,
+  type Volume,
+  volumeFolders,
+} from './parts.ts'
 import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts'
 
 export interface BackupOptions {
@@ -81,14 +93,24 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
     const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
-    const secondsBehind = await readLateClocks(run, hosts)
-    const pack = (volume: Contents['volumes'][number]) => packVolume(run, volume, () => inconsistent.push({ host: volume.host, path: volume.path }))
+    const [secondsBehind, builds] = await Promise.all([readLateClocks(run, hosts), listUsedBuilds(run)])
+    const pack = (volume: Contents['volumes'][number]) =>
+      packVolume(run, volume, () => inconsistent.push({ host: volume.host, path: volume.path }))
     const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind, inconsistent }
     const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes, pack) }
     await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     await writeBackup(file, await readKey(keyFile), contents)
     const flaws = { isEmpty, omitted, inconsistent: pathsOf(inconsistent) }
-    await recordBackup(run, { file, time, hasVolumes, ...flaws, hosts, key: keyFile, bytes: (await stat(file)).size })
+    await recordBackup(run, {
+      file,
+      time,
+      hasVolumes,
+      ...flaws,
+      hosts,
+      builds,
+      key: keyFile,
+      bytes: (await stat(file)).size,
+    })
   }
   const { occasion } = options
   const changes = [...sizes].map(([attribute, size]) => ({
@@ -102,6 +124,14 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   const advice = isEmpty ? '' : ` To restore it:\n${restore}`
   const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
   run.emit({ type: 'notice', level: 'info', text, path: file, data: { inconsistent: inconsistent.map(showFolder) } })
+}
+
+/** Tags of the builds that the registry must keep for this backup: all, if the API does not answer. */
+export async function listUsedBuilds(run: Run): Promise<string[]> {
+  const { builds } = await readBuildLog(run.stateFolder)
+  if (builds.length === 0) return []
+  const used = run.api(cluster).then(api => findUsedBuilds(expectPresent(api, 'The cluster').reader, builds))
+  return (await used.catch(() => builds)).map(({ tag }) => tag)
 }
 
 async function createDefaultKey(run: Run): Promise<void> {

@@ -5,12 +5,13 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
-import { writePrivateFile } from '../../../engine/pki/authority.ts'
+import { readPrivateJson, writePrivateFile } from '../../../engine/pki/authority.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
 import { counted, shortened } from '../../../engine/report/text.ts'
 import { opensWith } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
+import type { Build } from '../../../kube/registry/builds.ts'
 
 const entry = z.object({
   file: z.string(),
@@ -25,6 +26,8 @@ const entry = z.object({
   /** Volumes that it lacks, and folders that changed while they were copied. */
   omitted: z.array(z.string()).optional(),
   inconsistent: z.array(z.string()).optional(),
+  /** Tags of the builds that its objects name, if that is known. */
+  builds: z.array(z.string()).optional(),
 })
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
@@ -53,6 +56,16 @@ export const isEmptyBackup = async (lab: Lab, time: string): Promise<boolean> =>
 /** The folders that changed while the backup of this time read them. */
 export const findInconsistent = async (lab: Lab, time: string): Promise<readonly string[]> =>
   (await readHistory(lab)).find(backup => backup.time === time)?.inconsistent ?? []
+
+/** Those that a recorded backup may need, even if its file has been moved away. All, if the record is damaged. */
+export async function findBackedUpBuilds(lab: Lab, builds: readonly Build[]): Promise<readonly Build[]> {
+  try {
+    const history = (await readPrivateJson(historyFile(lab), z.array(entry))) ?? []
+    return builds.filter(({ tag, time }) => history.some(backup => backup.builds?.includes(tag) ?? time <= backup.time))
+  } catch {
+    return builds
+  }
+}
 
 const defaultFolder = (): string =>
   join(process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share'), 'andamio', 'backups')

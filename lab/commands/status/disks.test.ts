@@ -2,6 +2,7 @@ import { statfs } from 'node:fs/promises'
 import { expect, test, vi } from 'vitest'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
+import { present } from '../../../engine/resource/resource.ts'
 import { diskCauses } from './disks.ts'
 
 vi.mock('node:fs/promises', { spy: true })
@@ -15,4 +16,15 @@ test.each([
   vi.mocked(statfs).mockResolvedValue({ bavail: mebibytes, bsize: 2 ** 20 } as never)
   const causes = await diskCauses(createRun({ lab: { ...labOf([]), provider } }))
   expect(causes.map(({ part, isWarning }) => ({ part, isWarning }))).toEqual(expected)
+})
+
+test.each([
+  [79, 3_400_000, []],
+  [84, 2_700_000, [true]],
+  [84, 95_000_000, []],
+  [100, 1000, [undefined]],
+])("a host's disk at %i %%, with %i KiB free", async (percent, free, warnings) => {
+  const run = createRun({ lab: labOf(['nfs']) })
+  vi.spyOn(run, 'reach').mockReturnValue({ readOn: async () => present(`/dev/vda 1 1 ${free} ${percent}% /`) } as never)
+  expect((await diskCauses(run)).map(({ isWarning }) => isWarning)).toEqual(warnings)
 })

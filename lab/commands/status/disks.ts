@@ -8,10 +8,13 @@ import type { Cause } from './causes.ts'
 
 /** etcd allocates its log in files of this size. */
 const fullKibibytes = 64 * 1024
-const lowKibibytes = 2 * 1024 * 1024
+const gibibyte = 1024 * 1024
 
-/** The file systems of the operating system, etcd, containers, local volumes and NFS exports. */
-const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
+/** The kubelet evicts pods from 85 % on. A large disk has room even then. */
+const isFilling = (percent: number, freeKibibytes: number): boolean => percent >= 80 && freeKibibytes < 8 * gibibyte
+
+/** The file systems of the operating system, etcd, containers, the registry, local volumes and NFS exports. */
+const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /var/lib/docker-registry /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
 
 export async function diskCauses(run: Run): Promise<readonly Cause[]> {
   const causes = run.lab.hosts.map(({ name }) => findFullDisks(run, name))
@@ -26,7 +29,7 @@ const warnUnlessFull = (kibibytes: number): Pick<Cause, 'isWarning'> =>
 async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> {
   const rows = [...((await tryRead(run, host, disksScript)) ?? '').matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)]
   return [...new Map(rows.map(row => [row[3], row])).values()].flatMap(([, free, percent, mount = '']): Cause[] => {
-    if (Number(percent) < 90 || Number(free) > lowKibibytes) return []
+    if (!isFilling(Number(percent), Number(free))) return []
     const part = `disk ${mount} on ${host}`
     const text = `The ${part} is ${percent} % full: ${describeFree(Number(free))}`
     const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
@@ -38,7 +41,7 @@ async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> 
 async function findFullMachine({ lab, stateFolder }: Run): Promise<readonly Cause[]> {
   if (lab.provider !== 'local') return []
   const free = (await freeBytesAt(stateFolder)) / 1024
-  if (free > lowKibibytes / 2) return []
+  if (free > gibibyte) return []
   const text = `This machine's disk has the hosts' disks, and is nearly full: ${describeFree(free)}`
   const next = sh`du -xh -d 3 "$(findmnt -no TARGET -T ${stateFolder})" | sort -h | tail`
   return [{ part: 'the disk of this machine', text, next, ...warnUnlessFull(free) }]

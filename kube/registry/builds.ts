@@ -1,0 +1,72 @@
+// The builds that andamio has pushed to the lab's registry. A tag does not tell who pushed it, so they are recorded in the
+// state folder. An image without a record is never deleted.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as z from 'zod'
+import { readPrivateJson, writePrivateFile } from '../../engine/pki/authority.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { isCustom } from '../api/kinds.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import { labRegistry } from './identity.ts'
+
+/** Name, tag and digest become paths on the registry's host. */
+const build = z.object({
+  name: z.string().regex(/^\w[\w.-]*(\/\w[\w.-]*)*$/),
+  tag: z.string().regex(/^[0-9a-f]{16}$/),
+  digest: z.string().regex(/^sha256:[0-9a-f]{64}$/),
+  time: z.iso.datetime(),
+})
+export type Build = z.infer<typeof build>
+
+const buildLog = z.object({
+  /** Oldest first. */
+  builds: z.array(build),
+  pushesSinceCollection: z.number(),
+})
+type BuildLog = z.infer<typeof buildLog>
+
+const fileIn = (stateFolder: string): string => join(stateFolder, 'builds.json')
+
+/** A damaged record counts as empty, which keeps its images. */
+export const readBuildLog = async (stateFolder: string): Promise<BuildLog> =>
+  (await readPrivateJson(fileIn(stateFolder), buildLog).catch(() => undefined)) ?? {
+    builds: [],
+    pushesSinceCollection: 0,
+  }
+
+export const writeBuildLog = (stateFolder: string, log: BuildLog): Promise<void> =>
+  writePrivateFile(fileIn(stateFolder), `${JSON.stringify(log, undefined, 2)}\n`)
+
+/** ReplicaSets and ControllerRevisions are the rollout history. A ConfigMap may name the images that an operator starts. */
+const kindsWithImages = Object.entries({
+  v1: ['Pod', 'PodTemplate', 'ReplicationController', 'ConfigMap'],
+  'apps/v1': ['Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'ControllerRevision'],
+  'batch/v1': ['Job', 'CronJob'],
+}).flatMap(([apiVersion, kinds]) => kinds.map(kind => ({ apiVersion, kind })))
+
+/** The builds whose tag or digest is in any field of these objects. */
+export function namedIn(objects: readonly unknown[], builds: readonly Build[]): readonly Build[] {
+  const text = JSON.stringify(objects)
+  return builds.filter(({ tag, digest }) => text.includes(tag) || text.includes(digest))
+}
+
+/** The builds that workloads, their history or custom resources name. Throws if any of those cannot be listed. */
+export async function findUsedBuilds(reader: ClusterReader, builds: readonly Build[]): Promise<readonly Build[]> {
+  const kinds = [...kindsWithImages, ...(await reader.otherKinds()).filter(isCustom)]
+  const used = await Promise.all(kinds.map(async kind => namedIn(await reader.list(kind), builds)))
+  return [...new Set(used.flat())]
+}
+
+const scriptFor = (call: string, builds: readonly Build[]): string =>
+  [
+    readFileSync(new URL('./collect.sh', import.meta.url), 'utf8'),
+    `${call} <<'END'`,
+    ...builds.map(({ name, tag, digest }) => `${name} ${tag} ${digest}`),
+    'END',
+  ].join('\n')
+
+export const collectRegistryScript = (folder: string, builds: readonly Build[]): string =>
+  scriptFor(sh`collect_registry ${folder}`, builds)
+
+export const collectNodeScript = (builds: readonly Build[]): string =>
+  scriptFor(sh`collect_node ${labRegistry.name}`, builds)
