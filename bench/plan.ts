@@ -47,10 +47,10 @@ const [small, large, before] = contenders.map(([checkout, size], index) => {
   return { seconds: middle('seconds'), megabytes: middle('megabytes') }
 }) as [Sample, Sample, Sample?]
 
-function judge(what: string, value: number, goal: number): void {
+function reportGoal(what: string, value: number, goal: number): void {
   console.log(`${what}: ${value.toFixed(2)}, goal at most ${goal}${value <= goal ? '' : ': MISSED'}`)
   if (!(value <= goal)) process.exitCode = 1
 }
-judge('MB for 500 objects', small.megabytes, 150)
-judge('time for 5,000 objects over that for 500', large.seconds / small.seconds, 12)
-if (before) judge("time for 500 objects over the other checkout's", small.seconds / before.seconds, 1.2)
+reportGoal('MB for 500 objects', small.megabytes, 150)
+reportGoal('time for 5,000 objects over that for 500', large.seconds / small.seconds, 12)
+if (before) reportGoal("time for 500 objects over the other checkout's", small.seconds / before.seconds, 1.2)

@@ -188,8 +188,8 @@ async function readResults(path: string): Promise<Results | undefined> {
 }
 
 /** Returns the median; for an even number of values, the mean of the middle two. */
-export function median(figures: readonly number[]): number {
-  const sorted = [...figures].sort((a, b) => a - b)
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b)
   const middle = sorted.length / 2
   return ((sorted[Math.ceil(middle) - 1] ?? Number.NaN) + (sorted[Math.floor(middle)] ?? Number.NaN)) / 2
 }

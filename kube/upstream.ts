@@ -93,15 +93,15 @@ interface Unread {
 /** One error for all keys that could not be read, because they usually have the same cause. */
 function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
-  const look = [...new Set(failed.map(({ error }) => error.next))].join(' ')
+  const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({
     code: 'upstream-key-unreadable',
     message: `The ${failed.length > 1 ? 'keys' : 'key'} of ${failed.map(({ url }) => url).join(' and ')} cannot be read.`,
     place: failed.map(({ error }) => error.url).join('\n'),
     cause: [...new Set(failed.map(({ error }) => error.message))].join('; '),
     next: mirror
-      ? `${look} Or use an inventory with \`source: mirror\`, which needs no internet.`
-      : `${look} If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
+      ? `${advice} Or use an inventory with \`source: mirror\`, which needs no internet.`
+      : `${advice} If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
   })
 }
 

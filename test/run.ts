@@ -52,11 +52,11 @@ async function prepare({ level, path }: TestFile): Promise<readonly string[]> {
 
 /** Returns the exit status. Removes the local hosts that a failure has left; after an interruption, it also exits. */
 async function runInterruptibly(
-  words: readonly string[],
+  argv: readonly string[],
   env: NodeJS.ProcessEnv,
   sharedFolder: string,
 ): Promise<number | null> {
-  const child = spawn('env', words, { cwd: project, env, stdio: 'inherit' })
+  const child = spawn('env', argv, { cwd: project, env, stdio: 'inherit' })
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
   let isInterrupted = false
   const interrupt = (): void => {
@@ -84,8 +84,8 @@ async function removeStarted(started: readonly Started[]): Promise<void> {
     if ('processGroup' in lab || !existsSync(labLayout(lab.stateFolder).network)) continue
     console.error(`Removing the lab ${lab.name}, which the test has left`)
     if (lab.down) {
-      const words = ['playbooks/lib/cli.mjs', 'down', '--yes', '--inventory', lab.down.inventory]
-      if (spawnSync(process.execPath, words, { cwd: project, env: { ...process.env, ...lab.down.env } }).status === 0)
+      const argv = ['playbooks/lib/cli.mjs', 'down', '--yes', '--inventory', lab.down.inventory]
+      if (spawnSync(process.execPath, argv, { cwd: project, env: { ...process.env, ...lab.down.env } }).status === 0)
         continue
     }
     // The test may have left an inventory that `down` refuses.
@@ -98,11 +98,11 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   rmSync(report, { force: true })
   const filter = title === undefined ? [] : ['-t', title]
   const vitest = ['node_modules/.bin/vitest', 'run', '-c', 'vitest.e2e.config.ts', `--outputFile.junit=${report}`]
-  const words = [...(await prepare(file)), ...vitest, ...filter, file.path]
+  const argv = [...(await prepare(file)), ...vitest, ...filter, file.path]
   const env = { ...process.env, ANDAMIO_E2E_ARGS: JSON.stringify(args), ANDAMIO_E2E_FOLDER: sharedFolder }
   const commit = record ? describeCommit() : ''
   const began = performance.now()
-  const status = await runInterruptibly(words, env, sharedFolder)
+  const status = await runInterruptibly(argv, env, sharedFolder)
   const junit = existsSync(report) ? readFileSync(report, 'utf8') : ''
   const count = (name: string) => Number(new RegExp(`<testsuite .* ${name}="(\\d+)"`).exec(junit)?.[1] ?? 0)
   const [failed, skipped] = [count('failures'), count('skipped')]

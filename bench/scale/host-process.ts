@@ -13,13 +13,13 @@ export interface HostsSpec {
 }
 
 process.once('disconnect', () => process.exit())
-process.once('message', async (wish: HostsSpec) => {
+process.once('message', async (spec: HostsSpec) => {
   const ports: number[] = []
-  for (let host = 0; host < wish.count; host++) {
+  for (let host = 0; host < spec.count; host++) {
     const { port } = await startSshServer({
-      ...wish,
+      ...spec,
       answer: (_command, stdin) => {
-        const found = answerTo(stdin, wish.answers)
+        const found = answerTo(stdin, spec.answers)
         // A missing record must fail the run with a clear reason.
         if (!found)
           return {

@@ -43,8 +43,8 @@ export function commandFor(
 ): string {
   const { source, ...named } = asked
   // Only `up` has `--source`.
-  const words = flagsOf(playbook === 'up' ? asked : named)
-  return [calledAs(playbook), ...[...words, ...more].map(quote)].join(' ')
+  const args = flagsOf(playbook === 'up' ? asked : named)
+  return [calledAs(playbook), ...[...args, ...more].map(quote)].join(' ')
 }
 
 /** A line of advice with the command that restores what is lost. Volumes that are intact are newer than any backup. */

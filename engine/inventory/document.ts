@@ -185,13 +185,17 @@ export class InventoryDocument {
       reported.add(lineOf(pos[0]))
       // The search for the cause takes time; of more problems than these only the number is shown.
       const typo = this.#problems.length < LISTED ? findTypoInSyntax(text, pos[0], message) : undefined
-      const { offset = pos[0], ...words } = typo ?? explainSyntaxError(message)
+      const { offset = pos[0], ...explanation } = typo ?? explainSyntaxError(message)
       // After a mistake, the parser also reports correct lines.
       if (named && !typo) continue
       named ||= typo !== undefined
       if (lineOf(offset) !== lineOf(pos[0]) && reported.has(lineOf(offset))) continue
       reported.add(lineOf(offset))
-      this.#problems.push({ place: this.#at(offset), path: '', ...(code === 'MULTIPLE_DOCS' ? secondDocument : words) })
+      this.#problems.push({
+        place: this.#at(offset),
+        path: '',
+        ...(code === 'MULTIPLE_DOCS' ? secondDocument : explanation),
+      })
     }
     this.throwIfAny()
   }

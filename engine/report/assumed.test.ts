@@ -9,7 +9,7 @@ import { Sink } from './samples/sink.ts'
 beforeEach(() => void vi.stubEnv('FORCE_COLOR', undefined))
 
 /** A check of two hosts: one exists; for the other there is only the record of its image. */
-function look(absent: 'ok' | 'assumed'): readonly Event[] {
+function checkRun(absent: 'ok' | 'assumed'): readonly Event[] {
   const script = new Script()
   const play = 'Prepare'
   const hosts = ['here', 'later']
@@ -33,7 +33,7 @@ function output(events: readonly Event[], verbose: boolean): string {
 }
 
 it('does not count assumed resources as ok', () => {
-  const text = output(look('assumed'), false)
+  const text = output(checkRun('assumed'), false)
   expect(text).toMatch(/^here +: ok=1 .* assumed=0$/m)
   expect(text).toMatch(/^later +: ok=0 .* assumed=2$/m)
   expect(text).toContain('Checked: 2 assumed, 1 ok')
@@ -41,11 +41,11 @@ it('does not count assumed resources as ok', () => {
 })
 
 it('lists them as assumed on request, and has no column for them if there are none', () => {
-  expect(output(look('assumed'), true)).toMatch(/^ +assumed +later +base: swap off$/m)
-  expect(output(look('ok'), false)).not.toContain('assumed')
+  expect(output(checkRun('assumed'), true)).toMatch(/^ +assumed +later +base: swap off$/m)
+  expect(output(checkRun('ok'), false)).not.toContain('assumed')
 })
 
 it('shows them on the page, too', async () => {
-  expect(await renderPage(look('assumed'))).toMatch(/<th>assumed/)
-  expect(await renderPage(look('ok'))).not.toMatch(/<th>assumed/)
+  expect(await renderPage(checkRun('assumed'))).toMatch(/<th>assumed/)
+  expect(await renderPage(checkRun('ok'))).not.toMatch(/<th>assumed/)
 })

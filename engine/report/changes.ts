@@ -30,9 +30,11 @@ function describeChange({ attribute, before, after, deletes }: Change, arrow: st
  */
 export function describeChanges(changes: readonly Change[], outcome: Outcome, arrow: string): readonly string[] {
   const known = changes.filter(({ after }) => outcome === 'changed' || !isLate(after))
-  const words = known.map(change => describeChange(change, arrow))
+  const descriptions = known.map(change => describeChange(change, arrow))
   const late = changes
     .filter(change => !known.includes(change))
     .map(({ attribute, before }) => `${before === null ? '+' : ''}${attribute}`)
-  return late.length === 0 ? words : [...words, ...late.slice(0, -1), `${late.at(-1)} (known after create)`]
+  return late.length === 0
+    ? descriptions
+    : [...descriptions, ...late.slice(0, -1), `${late.at(-1)} (known after create)`]
 }

@@ -6,7 +6,7 @@ import { resolveDocPaths } from './manuals.mjs'
 import { add, type FailedAt, formatCounts, type Tally, zero } from './tally.ts'
 import { counted, duration, foldNames, harmless, megabytes, withoutName, wrap } from './text.ts'
 
-type Look = Pick<LineOptions, 'style' | 'columns'>
+type Display = Pick<LineOptions, 'style' | 'columns'>
 
 const LABEL = 8
 /** The end of stderr is the most useful part. */
@@ -16,30 +16,30 @@ const STDERR_LINES = 12
  * Returns the last lines of a run: the recap, warnings, losses, addresses, what will not work, the verdict. A failure
  * follows what will not work, because its next step comes first.
  */
-export function closing(event: RunEnd, tally: Tally, look: Look): readonly string[] {
-  const { style } = look
+export function closing(event: RunEnd, tally: Tally, display: Display): readonly string[] {
+  const { style } = display
   const warnings = listRepeated(event, tally)
-  const lines = [...recap(event, tally, look), ...adviceLines(warnings, look)]
+  const lines = [...recap(event, tally, display), ...adviceLines(warnings, display)]
   const hasFailed = tally.failures.length > 0
   if (hasFailed) {
-    lines.push(...fatalLines(warnings, look), '', heading('FAILED', look))
+    lines.push(...fatalLines(warnings, display), '', heading('FAILED', display))
     for (const [i, failed] of failuresTogether(tally.failures, Object.keys(event.hosts)).entries())
-      lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, look))
+      lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, display))
   }
-  lines.push(...lossLines(event, tally, look), ...hintLines(tally, look))
-  lines.push(...(hasFailed ? [] : fatalLines(warnings, look)), '')
+  lines.push(...lossLines(event, tally, display), ...hintLines(tally, display))
+  lines.push(...(hasFailed ? [] : fatalLines(warnings, display)), '')
   const total = zero()
   for (const count of Object.values({ ...event.hosts, ...event.others })) {
     for (const [column, number] of Object.entries(count)) add(total, column as keyof HostCount, number)
   }
   const fatal = textsOf(tally.notices.filter(isFatal)).length
   const verdict = describeVerdict(event, total, tally) + (fatal > 0 ? `; ${counted(fatal, 'thing')} will not work` : '')
-  // On a narrow terminal, the figures would take the last line from that count.
-  const figures =
+  // On a narrow terminal, the statistics would take the last line from that count.
+  const stats =
     fatal > 0 ? [] : [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
   const ofExit = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
   const paint = fatal > 0 ? style.bad : ofExit
-  const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...figures], look.columns(), style)
+  const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...stats], display.columns(), style)
   lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
   if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
   return lines
@@ -54,20 +54,20 @@ const listRepeated = ({ exit }: RunEnd, { notices, hasPlayed }: Tally): readonly
 const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
 const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]
 
-function section(title: string, mark: string, warnings: readonly UnsentNotice[], look: Look): readonly string[] {
+function section(title: string, mark: string, warnings: readonly UnsentNotice[], display: Display): readonly string[] {
   const rows = textsOf(warnings).flatMap(text =>
-    wrap(resolveDocPaths(text), look.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
+    wrap(resolveDocPaths(text), display.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
   )
-  return rows.length === 0 ? [] : ['', heading(title, look), ...rows]
+  return rows.length === 0 ? [] : ['', heading(title, display), ...rows]
 }
 
-function adviceLines(warnings: readonly UnsentNotice[], look: Look): readonly string[] {
+function adviceLines(warnings: readonly UnsentNotice[], display: Display): readonly string[] {
   const advice = warnings.filter(warning => !isFatal(warning))
-  return section('WARNINGS', look.style.warn('!'), advice, look)
+  return section('WARNINGS', display.style.warn('!'), advice, display)
 }
 
-const fatalLines = (warnings: readonly UnsentNotice[], look: Look): readonly string[] =>
-  section('WILL NOT WORK', look.style.bad('x'), warnings.filter(isFatal), look)
+const fatalLines = (warnings: readonly UnsentNotice[], display: Display): readonly string[] =>
+  section('WILL NOT WORK', display.style.bad('x'), warnings.filter(isFatal), display)
 
 /** Formats the warnings of a run that never began. Its error follows them. */
 export function warningsText(
@@ -75,32 +75,34 @@ export function warningsText(
   stream: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number },
 ): string {
   if (warnings.length === 0) return ''
-  const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
+  const display = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
   const shown = harmless(warnings)
-  return [...adviceLines(shown, look), ...fatalLines(shown, look), '', heading('FAILED', look), ''].slice(1).join('\n')
+  return [...adviceLines(shown, display), ...fatalLines(shown, display), '', heading('FAILED', display), '']
+    .slice(1)
+    .join('\n')
 }
 
 /** Next commands and addresses, each below the first line of its notice. */
-function hintLines({ notices }: Tally, { columns }: Look): readonly string[] {
+function hintLines({ notices }: Tally, { columns }: Display): readonly string[] {
   const hints = notices.filter(({ level }) => level === 'info')
   const rows = hints.flatMap(({ text }) => wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`)))
   return rows.length === 0 ? [] : ['', ...rows]
 }
 
 /** Never shortened, and after the recap, where it does not scroll away. */
-function lossLines(event: RunEnd, tally: Tally, look: Look): readonly string[] {
+function lossLines(event: RunEnd, tally: Tally, display: Display): readonly string[] {
   if (tally.losses.length === 0) return []
   const verbWidth = Math.max(...tally.losses.map(loss => lossVerb(loss, tally, event).length))
   const width = Math.max(...tally.losses.map(({ host }) => host.length))
   const indent = verbWidth + width + 6
   const rows = tally.losses.flatMap(loss =>
-    wrap(lossText(loss), Math.max(20, look.columns() - indent)).map((line, i) =>
+    wrap(lossText(loss), Math.max(20, display.columns() - indent)).map((line, i) =>
       i === 0
-        ? `  ${look.style.bad(lossVerb(loss, tally, event).padEnd(verbWidth))}  ${loss.host.padEnd(width)}  ${line}`
+        ? `  ${display.style.bad(lossVerb(loss, tally, event).padEnd(verbWidth))}  ${loss.host.padEnd(width)}  ${line}`
         : ' '.repeat(indent) + line,
     ),
   )
-  return ['', heading('DATA LOSS', look), ...rows]
+  return ['', heading('DATA LOSS', display), ...rows]
 }
 
 function describeVerdict({ exit }: RunEnd, total: HostCount, { check, checks }: Tally): string {
@@ -122,7 +124,7 @@ function describeVerdict({ exit }: RunEnd, total: HostCount, { check, checks }: 
 }
 
 /** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
-export function failureBlock({ where, failure }: FailedAt, { style, columns }: Look): readonly string[] {
+export function failureBlock({ where, failure }: FailedAt, { style, columns }: Display): readonly string[] {
   const width = Math.max(40, Math.min(columns(), 120) - LABEL - 2)
   const labelled = (label: string, text: string | undefined, paint: (line: string) => string = line => line) =>
     text === undefined || text === ''
@@ -160,28 +162,28 @@ const always: readonly Column[] = ['ok', 'changed']
 function recap(
   { hosts, others = {} }: RunEnd,
   { check }: Tally,
-  look: Pick<LineOptions, 'style' | 'columns'>,
+  display: Pick<LineOptions, 'style' | 'columns'>,
 ): readonly string[] {
   const counts = Object.entries({ ...hosts, ...others })
   if (counts.length === 0) return []
-  const { style } = look
+  const { style } = display
   const used = (column: Column) => counts.some(([, count]) => count[column])
   const wordOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
   const roomOf = (column: Column) => wordOf(column).length + 4
   const width = Math.max(...counts.map(([name]) => name.length), 8)
   const full = [...standard, ...(['assumed', 'ignored'] as const).filter(used)]
-  const fits = full.reduce((sum, column) => sum + 1 + roomOf(column), width + 2) <= look.columns()
+  const fits = full.reduce((sum, column) => sum + 1 + roomOf(column), width + 2) <= display.columns()
   const shown = fits ? full : full.filter(column => always.includes(column) || used(column))
 
   const rows = counts.flatMap(([name, count]) => {
     const lines = [`${name.padEnd(width)} :`]
-    let left = look.columns() - width - 2
+    let left = display.columns() - width - 2
     for (const column of shown) {
       const number = count[column] ?? 0
       const text = `${wordOf(column)}=${number}`
       if (text.length >= left) {
         lines.push(' '.repeat(width + 2))
-        left = look.columns() - width - 2
+        left = display.columns() - width - 2
       }
       const paint = (part: string) =>
         number === 0
@@ -194,7 +196,7 @@ function recap(
     }
     return lines.map(line => line.trimEnd())
   })
-  return ['', heading('PLAY RECAP', look), ...rows]
+  return ['', heading('PLAY RECAP', display), ...rows]
 }
 
 /**
@@ -221,7 +223,7 @@ export function failuresTogether(failures: readonly FailedAt[], order: readonly 
 /** Returns the failure with its host's name replaced. */
 function nameless({ where, failure, host }: FailedAt): FailedAt {
   if (host === undefined) return { where, failure }
-  const text = <T extends string | undefined>(words: T): T => (words && withoutName(words, host)) as T
+  const text = <T extends string | undefined>(value: T): T => (value && withoutName(value, host)) as T
   const { code, message, place, cause, next, stderr } = failure
   const said: Failure = {
     code,

@@ -16,7 +16,7 @@ const ended = (exit: number): Event => ({
   memoryBytes: 0,
   hosts: {},
 })
-const looked: Event = {
+const checked: Event = {
   type: 'resource.end',
   at,
   play: 'p',
@@ -42,13 +42,13 @@ it('reports no difference only if everything was checked, also on the page of a 
       /^(Nothing|Interrupted).*$/m.exec(readFileSync(page, 'utf8'))?.[0],
     ]
   }
-  expect(output('whole', looked, ended(0))).toEqual([
-    'Nothing differs: 1 thing looked at in 5.4 s.',
+  expect(output('whole', checked, ended(0))).toEqual([
+    'Nothing differs: 1 resource checked in 5.4 s.',
     'Nothing differs.',
   ])
-  expect(output('cut', looked, ended(130))).toEqual([
-    'Interrupted: not all was looked at; nothing so far differs: 1 thing looked at in 5.4 s.',
-    'Interrupted: not all was looked at.',
+  expect(output('cut', checked, ended(130))).toEqual([
+    'Interrupted: not everything was checked; nothing so far differs: 1 resource checked in 5.4 s.',
+    'Interrupted: not everything was checked.',
   ])
 })
 
@@ -57,7 +57,7 @@ it('writes the same text into the table of a workflow as to the terminal, with a
   const page = join(folder, 'page')
   const reporter = driftReporter({ stream: new Sink(), env: { GITHUB_STEP_SUMMARY: page }, quiet: false, fix: 'up' })
   const changes = [{ attribute: 'mode', before: '0777', after: '0644' }]
-  reporter.on({ ...looked, id: '/srv/a|b_*<c>', outcome: 'would-change', changes } as Event)
+  reporter.on({ ...checked, id: '/srv/a|b_*<c>', outcome: 'would-change', changes } as Event)
   reporter.on(ended(2))
   const [row] = readFileSync(page, 'utf8')
     .split('\n')

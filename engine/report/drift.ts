@@ -38,7 +38,7 @@ function linesOf(found: readonly ResourceEnd[]): readonly Line[] {
     const key = outcome === 'unknown' ? `${host} ${why}` : `${host} ${role} ${kind} ${id}`
     const count = (lines.get(key)?.count ?? 0) + 1
     const text =
-      count === 1 ? `${role}: ${kind} ${id}  ${describeDrift(each)}` : `${counted(count, 'thing')} not known: ${why}`
+      count === 1 ? `${role}: ${kind} ${id}  ${describeDrift(each)}` : `${counted(count, 'resource')} not known: ${why}`
     lines.set(key, { host, text, count })
   }
   return [...lines.values()]
@@ -49,7 +49,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
   const found: ResourceEnd[] = []
   const failures: Failed[] = []
   const held: string[] = []
-  let [head, looked] = ['', 0]
+  let [head, checked] = ['', 0]
   const say = (line: string): void => void stream.write(`${line}\n`)
   return {
     on(raw: Event): void {
@@ -58,7 +58,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (event.type === 'notice' && event.data?.heldBy) held.push(event.text)
       if (event.type === 'host.unreachable') failures.push({ place: event.host, ...event.failure })
       if (event.type === 'resource.end') {
-        looked += 1
+        checked += 1
         if (event.failure)
           failures.push({ ...event.failure, place: placeOn(event.host, event.failure), goesOn: event.goesOn })
         else if (differs(event)) found.push(event)
@@ -73,7 +73,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       for (const line of shortened(lines, MAX_LISTED)) say(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
-      say(summary(found, { looked, failures, interrupted }, event.seconds))
+      say(summary(found, { checked, failures, interrupted }, event.seconds))
       if (found.length > 0) say(`To see more: ${fix} --check --diff\nTo bring it back: ${fix}`)
       if (env.GITHUB_STEP_SUMMARY) appendFileSync(env.GITHUB_STEP_SUMMARY, markdown(head, found, failures, interrupted))
     },
@@ -89,30 +89,30 @@ interface Failed extends Failure {
   readonly goesOn?: true | undefined
 }
 
-interface Looked {
-  readonly looked: number
+interface Totals {
+  readonly checked: number
   readonly failures: readonly Failed[]
   /** Resources that were not checked may differ. */
   readonly interrupted: boolean
 }
 
-function summary(found: readonly ResourceEnd[], { looked, failures, interrupted }: Looked, seconds: number): string {
+function summary(found: readonly ResourceEnd[], { checked, failures, interrupted }: Totals, seconds: number): string {
   const nothing = interrupted
     ? 'nothing so far differs'
     : failures.length > 0
-      ? 'Nothing that was looked at differs'
+      ? 'Nothing that was checked differs'
       : 'Nothing differs'
   const different = found.filter(({ outcome }) => outcome !== 'unknown')
   const hosts = [...new Set(different.map(({ host }) => host))]
-  const differ = different.length === 1 ? '1 thing differs' : `${counted(different.length, 'thing')} differ`
+  const differ = different.length === 1 ? '1 resource differs' : `${counted(different.length, 'resource')} differ`
   const unknown = found.length - different.length
   const verdict =
     (different.length === 0 ? nothing : `${differ} on ${hosts.join(', ')}`) +
-    (unknown === 0 ? '' : `, ${counted(unknown, 'thing')} not known`)
-  const after = failures.every(({ goesOn }) => goesOn) ? '' : ', so not all was looked at'
+    (unknown === 0 ? '' : `, ${counted(unknown, 'resource')} not known`)
+  const after = failures.every(({ goesOn }) => goesOn) ? '' : ', so not everything was checked'
   const failed = failures.length === 0 ? '' : `; ${counted(failures.length, 'failure')}${after}`
-  const cut = interrupted ? 'Interrupted: not all was looked at; ' : ''
-  return `${cut}${verdict}: ${counted(looked, 'thing')} looked at in ${duration(seconds)}${failed}.`
+  const cut = interrupted ? 'Interrupted: not everything was checked; ' : ''
+  return `${cut}${verdict}: ${counted(checked, 'resource')} checked in ${duration(seconds)}${failed}.`
 }
 
 /** For the summary page of a GitHub workflow. */
@@ -129,7 +129,7 @@ function markdown(
   const table = rows.length === 0 ? [] : [`| Host | What | Differs: ${direction} |`, '|---|---|---|', ...rows, '']
   const failed = failures.map(({ code, message }) => `- ${cell(`${code}: ${message}`)}`)
   const more = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`, ''] : []
-  const cut = interrupted ? ['Interrupted: not all was looked at.', ''] : []
+  const cut = interrupted ? ['Interrupted: not everything was checked.', ''] : []
   const none = found.length + failures.length + cut.length === 0 ? ['Nothing differs.', ''] : []
   return [`### ${cell(head)}`, '', ...cut, ...none, ...table, ...more, ...failed, ''].join('\n')
 }

@@ -16,7 +16,7 @@ const ended = (exit: number): Event => ({
   hosts: {},
 })
 
-const looked = (passed: boolean): Event => ({ type: 'check.end', at, id: 'disk', title: 'Room', passed, saw: '1 GiB' })
+const checked = (passed: boolean): Event => ({ type: 'check.end', at, id: 'disk', title: 'Room', passed, saw: '1 GiB' })
 
 /** Returns the last line of the report. */
 function verdict(...events: readonly Event[]): string | undefined {
@@ -27,16 +27,16 @@ function verdict(...events: readonly Event[]): string | undefined {
 }
 
 it('reports success only if everything was checked', () => {
-  expect(verdict(looked(true), ended(0))).toBe('Nothing would stop an up; 1 check passed, 5.4 s.')
-  expect(verdict(looked(true), ended(130))).toBe(
+  expect(verdict(checked(true), ended(0))).toBe('Nothing would stop an up; 1 check passed, 5.4 s.')
+  expect(verdict(checked(true), ended(130))).toBe(
     'Interrupted: not everything was checked; nothing so far would stop an up; 1 check passed, 5.4 s.',
   )
   expect(verdict(ended(130))).toBe('Interrupted: nothing was checked, 5.4 s.')
 })
 
 it('counts the problems found before an interrupt', () => {
-  expect(verdict(looked(false), ended(70))).toBe('1 thing would stop an up; 0 checks passed, 5.4 s.')
-  expect(verdict(looked(false), ended(130))).toBe(
+  expect(verdict(checked(false), ended(70))).toBe('1 thing would stop an up; 0 checks passed, 5.4 s.')
+  expect(verdict(checked(false), ended(130))).toBe(
     'Interrupted: not everything was checked; 1 thing would stop an up; 0 checks passed, 5.4 s.',
   )
 })

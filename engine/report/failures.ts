@@ -17,8 +17,8 @@ export function failureText(
   stream: Output,
   env: Readonly<Record<string, string | undefined>>,
 ): string {
-  const look = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
-  const text = `${failureBlock({ where: '', failure: harmless(failure) }, look).join('\n')}\n`
+  const display = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
+  const text = `${failureBlock({ where: '', failure: harmless(failure) }, display).join('\n')}\n`
   return env.GITHUB_ACTIONS === 'true' ? `${escapeCommands(text)}${annotation('error', failure)}\n` : text
 }
 

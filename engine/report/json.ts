@@ -14,7 +14,7 @@ export function jsonReporter({ stream }: { readonly stream: NodeJS.WritableStrea
 }
 
 /** Returns the events of a run that never began because of bad usage or a bad inventory. Ends with a newline. */
-export function unbegun(exit: number, failure: Failure): string {
+export function startupFailureJson(exit: number, failure: Failure): string {
   const { rss } = process.memoryUsage()
   const at = new Date().toISOString()
   const seconds = performance.now() / 1000

@@ -165,4 +165,4 @@ export class LineScheduler {
 
 /** A wait whose detail changes is not a new wait. */
 const isNew = (event: Extract<Event, { type: 'wait' }>, { activities }: Tally): boolean =>
-  activities.get(event.host)?.words !== `waiting for ${oneLine(event.what)}`
+  activities.get(event.host)?.label !== `waiting for ${oneLine(event.what)}`

@@ -67,9 +67,9 @@ export class Lines {
   }
 
   /** Returns the summary of a play, `named` if there are lines of other plays under the same heading. */
-  playEnd(words: Parameters<typeof formatCounts>, play: string | undefined, seconds: number): readonly string[] {
+  playEnd(counts: Parameters<typeof formatCounts>, play: string | undefined, seconds: number): readonly string[] {
     const { style, columns } = this.#options
-    const parts = [`${play === undefined ? '' : `${oneLine(play)}: `}${formatCounts(...words)}`, duration(seconds)]
+    const parts = [`${play === undefined ? '' : `${oneLine(play)}: `}${formatCounts(...counts)}`, duration(seconds)]
     return wrapParts(parts, columns() - INDENT.length, style).map(line => `${INDENT}${style.dim(line)}`)
   }
 
@@ -218,7 +218,7 @@ const NARROWEST = 30
 /** Indentation of continuation lines: deeper than the diff's marker, to distinguish them from the next line. */
 const CONTINUED = '     '
 
-export interface DifferenceLook {
+export interface DiffDisplay {
   readonly style: Style
   /** Number of columns for one line. */
   readonly width: number
@@ -226,8 +226,8 @@ export interface DifferenceLook {
 }
 
 /** Returns the differences inside one change's text, with a bar at the left, or the reason why they are not shown. */
-export function differenceLines(change: Change, id: string, look: DifferenceLook): readonly string[] {
-  const { style, verbose } = look
+export function differenceLines(change: Change, id: string, display: DiffDisplay): readonly string[] {
+  const { style, verbose } = display
   const bar = style.dim(style.gutter)
   if (change.noText !== undefined)
     return [`${bar} ${style.dim(`content not shown: ${change.noText}${hashes(change, style.arrow)}`)}`]
@@ -236,10 +236,10 @@ export function differenceLines(change: Change, id: string, look: DifferenceLook
   const shown = verbose || lines.length <= LINES + 10 ? lines : lines.slice(0, LINES)
   const left = lines.length - shown.length
   const head = [name === id ? '' : name, isNew ? `new, ${counted(lines.filter(isAddition).length, 'line')}` : '']
-  const words = head.filter(part => part !== '').join(', ')
+  const header = head.filter(part => part !== '').join(', ')
   return [
-    ...(words === '' ? [] : [`${bar} ${style.dim(words)}`]),
-    ...shown.flatMap(line => painted(line, look).map(part => `${bar} ${part}`)),
+    ...(header === '' ? [] : [`${bar} ${style.dim(header)}`]),
+    ...shown.flatMap(line => painted(line, display).map(part => `${bar} ${part}`)),
     ...(left > 0 ? [`${bar} ${style.dim(`... ${counted(left, 'more line')} (all with --verbose)`)}`] : []),
   ]
 }
@@ -276,7 +276,7 @@ function readPatch(patch: string): { name: string; isNew: boolean; lines: readon
 const isAddition = (line: string): boolean => line.startsWith('+')
 
 /** Colours one line of a diff and breaks it at the width of the terminal. */
-function painted(line: string, { style, width }: DifferenceLook): readonly string[] {
+function painted(line: string, { style, width }: DiffDisplay): readonly string[] {
   const paint = isAddition(line)
     ? style.added
     : line.startsWith('-')

@@ -40,7 +40,7 @@ export async function reportersFor(options: ReportOptions, { stdout, stderr, env
   const tty = Boolean(stream.isTTY) && env.TERM !== 'dumb' && !env.CI
   const { verbose, diff, profile } = options
   const pretty = () => prettyReporter({ stream, tty, verbose, diff, profile, ...widthOf(stream, stderr) })
-  const reporters = [(verbose ? undefined : ofItsOwn(options, stream, env)) ?? pretty()]
+  const reporters = [(verbose ? undefined : customReporter(options, stream, env)) ?? pretty()]
   const failing = (reporter: Reporter): Reporter => (options.drift ? differencesAsFailures(reporter) : reporter)
   if (options.json) reporters.unshift(jsonReporter({ stream: stdout }))
   // GitHub reads annotations from either stream.
@@ -52,20 +52,25 @@ export async function reportersFor(options: ReportOptions, { stdout, stderr, env
     [options.planFile?.file, planStart],
   ] as const)
     if (file) await refuseUnwritable(file, ours)
-  if (options.junit) reporters.push(apart(failing(junitReporter({ file: options.junit })), options.junit, stderr, say))
+  if (options.junit)
+    reporters.push(warnOnWriteError(failing(junitReporter({ file: options.junit })), options.junit, stderr, say))
   if (options.planFile) {
     const { file, asked } = options.planFile
-    reporters.push(apart(planReporter(file, asked, { say, stderr }), file, stderr))
+    reporters.push(warnOnWriteError(planReporter(file, asked, { say, stderr }), file, stderr))
   }
   if (options.html) {
     const { htmlReporter } = await import('./html/html.ts')
-    reporters.push(apart(htmlReporter({ file: options.html }), options.html, stderr, say))
+    reporters.push(warnOnWriteError(htmlReporter({ file: options.html }), options.html, stderr, say))
   }
   return reporters
 }
 
 /** For playbooks with their own kind of report. */
-function ofItsOwn({ drift, findings }: ReportOptions, stream: Output, env: Surroundings['env']): Reporter | undefined {
+function customReporter(
+  { drift, findings }: ReportOptions,
+  stream: Output,
+  env: Surroundings['env'],
+): Reporter | undefined {
   if (drift) return driftReporter({ stream, env, ...drift })
   return findings ? findingsReporter({ stream }) : undefined
 }
@@ -79,7 +84,7 @@ function widthOf(stream: Output, other: Output): { columns?: number } {
  * Prints where a report is. If it cannot be written any more (a full disk, a removed folder), prints that and lets the
  * run continue.
  */
-function apart(
+function warnOnWriteError(
   reporter: Reporter,
   file: string,
   stderr: NodeJS.WritableStream,

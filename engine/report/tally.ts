@@ -3,7 +3,7 @@ import { oneLine, withThousands } from './text.ts'
 
 /** The current activity of a host. */
 export interface Activity {
-  readonly words: string
+  readonly label: string
   /** For a wait: what is still missing. */
   readonly detail?: string
   /** Milliseconds since the epoch. */
@@ -71,7 +71,7 @@ export class Tally {
         this.failures.push({ where: event.host, failure: event.failure, host: event.host })
         break
       case 'resource.start':
-        this.activities.set(event.host, { words: placeIn(event), since: at })
+        this.activities.set(event.host, { label: placeIn(event), since: at })
         this.plays.get(event.play)?.untold.delete(event.host)
         break
       case 'resource.end': {
@@ -100,7 +100,7 @@ export class Tally {
         this.newestBackup = event.newestBackup ?? this.newestBackup
         break
       case 'check.start':
-        this.activities.set(event.id, { words: oneLine(event.title), since: at })
+        this.activities.set(event.id, { label: oneLine(event.title), since: at })
         break
       case 'check.end':
         // Waits during the check have ended with it.
@@ -122,15 +122,15 @@ export class Tally {
   activityOf(host: string, now: number): Activity | undefined {
     if (this.activities.size + this.tasks.size > 0) return this.activities.get(host)
     const since = [...this.plays.values()].find(({ untold }) => untold.has(host))?.since
-    return since === undefined || now - since < SLOW_MS ? undefined : { words: 'has not answered yet', since }
+    return since === undefined || now - since < SLOW_MS ? undefined : { label: 'has not answered yet', since }
   }
 
   /** A wait whose detail changes keeps its start time. */
   #wait(host: string, what: string, detail: string | undefined, limitSeconds: number, began: number): void {
-    const words = `waiting for ${what}`
+    const label = `waiting for ${what}`
     const before = this.activities.get(host)
-    const since = before?.words === words ? before.since : began
-    this.activities.set(host, { words, since, limitSeconds, ...(detail ? { detail: oneLine(detail) } : {}) })
+    const since = before?.label === label ? before.since : began
+    this.activities.set(host, { label, since, limitSeconds, ...(detail ? { detail: oneLine(detail) } : {}) })
   }
 
   /** An API resource may wait on a host, which emits no event of its own to end the wait. */
@@ -172,8 +172,8 @@ export const placeIn = ({
 }): string => `${role === '' ? '' : `${oneLine(role)}: `}${oneLine(kind)} ${oneLine(id)}`
 
 /** `waiting for the apt lock: dpkg (930)`. */
-export const describeActivity = ({ words, detail }: Activity): string =>
-  detail === undefined ? words : `${words}: ${detail}`
+export const describeActivity = ({ label, detail }: Activity): string =>
+  detail === undefined ? label : `${label}: ${detail}`
 
 /** `3 changed, 41 ok`; zeros are left out, unless all are zero. */
 export function formatCounts(count: HostCount, check: boolean): string {

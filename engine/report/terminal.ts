@@ -127,8 +127,8 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
   const width = Math.min(20, Math.max(4, ...names.map(name => name.length)))
   const room = columns - 1 - width - 4
   const beside = (time: string) => Math.max(10, room - time.length - 2)
-  const line = (name: string, words: string, time: string, quiet: boolean) => {
-    const fitting = clip(words, beside(time)).padEnd(room - time.length)
+  const line = (name: string, label: string, time: string, quiet: boolean) => {
+    const fitting = clip(label, beside(time)).padEnd(room - time.length)
     return `  ${style.bold(clip(name, width).padEnd(width))}  ${quiet ? style.dim(fitting) : fitting}${style.dim(time)}`
   }
   const busy = hosts.filter(host => tally.activityOf(host, now))
@@ -149,11 +149,11 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
       continue
     }
     const time = elapsed(activity, now)
-    const { words, detail } = activity
+    const { label, detail } = activity
     const narrow = describeActivity(activity).length > beside(time)
     // The detail (what the wait still needs) matters most, so it gets a spare row.
     if (detail !== undefined && narrow && spare-- > 0)
-      lines.push(line(host, words, time, false), line('', shortenDetail(detail, beside('')), '', false))
+      lines.push(line(host, label, time, false), line('', shortenDetail(detail, beside('')), '', false))
     else lines.push(line(host, narrow ? shortenWait(activity, beside(time)) : describeActivity(activity), time, false))
   }
   if (shown.length < hosts.length) lines.push(style.dim(`  and ${counted(hosts.length - shown.length, 'host')} more`))
@@ -161,10 +161,10 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
 }
 
 /** Shortens a wait to one row; its detail has priority. */
-function shortenWait({ words, detail }: Activity, width: number): string {
-  if (detail === undefined) return clip(words, width)
+function shortenWait({ label, detail }: Activity, width: number): string {
+  if (detail === undefined) return clip(label, width)
   const left = width - detail.length - 2
-  return left < MIN_WIDTH ? shortenDetail(detail, width) : `${clip(words, left)}: ${detail}`
+  return left < MIN_WIDTH ? shortenDetail(detail, width) : `${clip(label, left)}: ${detail}`
 }
 
 /** Shortens a wait's detail. Its first item, the cause, stays whole if possible, or else loses its middle. */

@@ -74,7 +74,7 @@ describe('the critical path', () => {
     const script = begun()
     script.at(1).tell({ type: 'host.ready', host: 'a', address: '192.0.2.1', seconds: 1 })
     script.at(3).tell({ type: 'looked', play: 'one', host: 'a', resources: 20, seconds: 2 })
-    expect(pathOf(script.events)).toEqual(['a connect by SSH', 'a look at 20 resources'])
+    expect(pathOf(script.events)).toEqual(['a connect by SSH', 'a probe 20 resources'])
   })
 
   it('includes unfinished steps', () => {

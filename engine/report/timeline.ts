@@ -71,7 +71,7 @@ export class Timeline {
     }
     if (event.type === 'resource.end') add(event.host, placeIn(event), event.play, event.outcome, event.seconds)
     if (event.type === 'looked')
-      add(event.host, `look at ${counted(event.resources, 'resource')}`, event.play, 'ok', event.seconds)
+      add(event.host, `probe ${counted(event.resources, 'resource')}`, event.play, 'ok', event.seconds)
     if (event.type === 'host.ready')
       add(event.host, 'connect by SSH', [...this.#plays.keys()].at(-1) ?? '', 'ok', event.seconds)
     if (event.type === 'progress' && event.ended) {
@@ -118,21 +118,21 @@ export class Timeline {
 const SLOWEST = 10
 
 /** The startup time before the run, listed separately. */
-function startLines(startup: readonly Stretch[], look: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
+function startLines(startup: readonly Stretch[], display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
   const whole = startup.reduce((sum, { seconds }) => sum + seconds, 0)
   if (!isNoticeable({ start: 0, end: whole })) return []
   const line = ({ what, seconds }: Stretch) => `  ${duration(seconds).padStart(12)}  ${what}`
   return [
     '',
-    heading('BEFORE IT BEGAN', look),
+    heading('BEFORE IT BEGAN', display),
     ...startup.filter(({ seconds }) => isNoticeable({ start: 0, end: seconds })).map(line),
-    look.style.dim(line({ what: 'in all, which the run does not count', seconds: whole })),
+    display.style.dim(line({ what: 'in all, which the run does not count', seconds: whole })),
   ]
 }
 
 /** Returns the slowest steps, and the critical path. */
-export function profileLines(timeline: Timeline, look: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
-  const { style, columns } = look
+export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
+  const { style, columns } = display
   const lanes = Math.max(4, ...timeline.lanes.map(lane => lane.length))
   const line = ({ lane, what, start, end }: Span) => {
     const time = duration(end - start).padStart(12)
@@ -142,18 +142,18 @@ export function profileLines(timeline: Timeline, look: Pick<LineOptions, 'style'
     .filter(isNoticeable)
     .sort((a, b) => b.end - b.start - (a.end - a.start))
     .slice(0, SLOWEST)
-  const before = startLines(timeline.startup, look)
+  const before = startLines(timeline.startup, display)
   if (slowest.length === 0)
-    return [...before, '', heading('SLOWEST', look), style.dim('  Nothing took a tenth of a second.')]
+    return [...before, '', heading('SLOWEST', display), style.dim('  Nothing took a tenth of a second.')]
   const path = timeline.criticalPath()
   const along = path.reduce((sum, span) => sum + span.end - span.start, 0)
   return [
     ...before,
     '',
-    heading('SLOWEST', look),
+    heading('SLOWEST', display),
     ...slowest.map(line),
     '',
-    heading('CRITICAL PATH', look),
+    heading('CRITICAL PATH', display),
     ...path.filter(span => isNoticeable(span) && span.end - span.start >= along / 200).map(line),
     style.dim(`  ${duration(along).padStart(12)}  of ${duration(timeline.seconds)}`),
   ]

@@ -16,7 +16,7 @@ async function run(...names: readonly string[]): Promise<string> {
       id,
       batch: id.charAt(0),
       probe: onOperator(async () => absent),
-      diff: is => (is.is === 'absent' ? [{ attribute: 'made', before: false, after: true }] : []),
+      diff: current => (current.is === 'absent' ? [{ attribute: 'made', before: false, after: true }] : []),
       refuse: () => (id.endsWith('refused') ? { code: 'usage', message: id } : undefined),
       async apply() {
         log.push(`apply ${id}`)

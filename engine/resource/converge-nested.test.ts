@@ -8,9 +8,10 @@ test('a nested resource is applied if it differs, unless it refuses', async () =
     kind: 'setting',
     id: 'a',
     probe: onOperator(async () => present('')),
-    diff: is => (is.is === 'present' && is.state === 'new' ? [] : [{ attribute: 'value', before: null, after: 'new' }]),
-    refuse: is =>
-      is.is === 'present' && is.state === 'locked' ? { code: 'locked', message: 'It is locked' } : undefined,
+    diff: current =>
+      current.is === 'present' && current.state === 'new' ? [] : [{ attribute: 'value', before: null, after: 'new' }],
+    refuse: current =>
+      current.is === 'present' && current.state === 'locked' ? { code: 'locked', message: 'It is locked' } : undefined,
     apply,
   }
   await expect(convergeNested(setting, present('locked'), undefined)).rejects.toThrow('It is locked')

@@ -32,8 +32,8 @@ class World {
       ...(extra.waits ? { waits: extra.waits } : {}),
       ...(extra.goesOn ? { goesOn: () => true } : {}),
       probe: { of: 'host', keys: [id], script: () => '', parse: () => absent },
-      diff: (is, will) => {
-        const before = is.is === 'present' ? is.state : null
+      diff: (current, will) => {
+        const before = current.is === 'present' ? current.state : null
         if (before !== 'on') return [{ attribute: 'value', before, after: 'on' }]
         return extra.freshAfter && will.change(extra.freshAfter)
           ? [{ attribute: 'fresh', before: false, after: true }]

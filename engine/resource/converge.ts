@@ -107,23 +107,27 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
 }
 
 /** For a resource within the `apply` of another, which has just probed it. Returns whether it was applied. */
-export async function convergeNested(resource: AnyResource, is: Present<Json> | Absent, on: unknown): Promise<boolean> {
-  const hasChanges = differs(resource, is)
-  const failure = hasChanges && resource.refuse?.(is, nothing)
+export async function convergeNested(
+  resource: AnyResource,
+  current: Present<Json> | Absent,
+  on: unknown,
+): Promise<boolean> {
+  const hasChanges = differs(resource, current)
+  const failure = hasChanges && resource.refuse?.(current, nothing)
   if (failure) throw new AndamioError(failure)
-  await (hasChanges ? resource.apply(on, is) : resource.adopt?.(async () => on, is))
+  await (hasChanges ? resource.apply(on, current) : resource.adopt?.(async () => on, current))
   return hasChanges
 }
 
 /** Throws if later resources of the host must not be applied. */
 function refusal(
   resource: AnyResource,
-  is: Present<Json> | Absent,
+  current: Present<Json> | Absent,
   changes: readonly Change[],
   will: WillChange,
 ): Verdict | undefined {
-  const failure = changes.length > 0 ? resource.refuse?.(is, will) : undefined
-  if (failure && !resource.goesOn?.(is)) throw new AndamioError(failure)
+  const failure = changes.length > 0 ? resource.refuse?.(current, will) : undefined
+  if (failure && !resource.goesOn?.(current)) throw new AndamioError(failure)
   return failure && { outcome: 'failed', failure, changes: [] }
 }
 
@@ -175,7 +179,8 @@ export async function convergeList(
 const refersTo = (refs: readonly Ref[] | undefined, { kind, id }: Ref): boolean =>
   refs?.some(ref => ref.kind === kind && ref.id === id) ?? false
 
-const differs = (resource: AnyResource, is: Present<Json> | Absent): boolean => resource.diff(is, nothing).length > 0
+const differs = (resource: AnyResource, current: Present<Json> | Absent): boolean =>
+  resource.diff(current, nothing).length > 0
 
 /** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
 const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
@@ -346,8 +351,8 @@ class ListRun {
     await this.#refresh(members.filter(member => this.#stale.has(member) && this.#needsChange(member)))
     for (const [offset, member] of members.entries()) await this.#currentAnswer(member, index + offset)
     const accepted = takeWhile(members, member => {
-      const is = this.#answerOf(member)
-      return is.is !== 'unknown' && !member.refuse?.(is, nothing)
+      const current = this.#answerOf(member)
+      return current.is !== 'unknown' && !member.refuse?.(current, nothing)
     })
     const changing = accepted.filter(member => this.#needsChange(member))
     const convergeMember = (member: AnyResource, probeAll: () => Promise<void>) =>

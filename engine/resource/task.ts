@@ -14,7 +14,7 @@ export function task<W>(
     kind,
     id,
     probe: { of: 'api', target, read: async () => present(isDone) },
-    diff: is => (is.is === 'present' && is.state ? [] : changes),
+    diff: current => (current.is === 'present' && current.state ? [] : changes),
     async apply(on) {
       await perform(on)
       isDone = true

@@ -4,7 +4,7 @@ import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { makeAuthority } from '../../engine/pki/x509.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
-import { ApiClient, withPatience } from './client.ts'
+import { ApiClient, withRetries } from './client.ts'
 import { ClusterReader } from './reader.ts'
 import { refusal, ScriptedServer } from './testing/scripted-server.ts'
 import { Wire } from './wire.ts'
@@ -272,7 +272,7 @@ describe('retries', () => {
       if (answer instanceof Error) throw answer
       return answer
     }
-    withPatience(send, { conflicts: false }).then(
+    withRetries(send, { conflicts: false }).then(
       ({ status }) => {
         result = status
       },
@@ -298,7 +298,7 @@ describe('retries', () => {
     vi.useRealTimers()
     const began = performance.now()
     const answers = [busy('1'), served]
-    expect(await withPatience(async () => answers.shift() ?? served, { conflicts: false })).toBe(served)
+    expect(await withRetries(async () => answers.shift() ?? served, { conflicts: false })).toBe(served)
     expect(performance.now() - began).toBeGreaterThan(1200)
   })
 })

@@ -93,7 +93,7 @@ export class ApiClient {
       ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
     }
     const wire = this.#wire
-    const patience = {
+    const policy = {
       conflicts: call.method === 'PATCH',
       hasPeers: wire.endpoint.hasPeers ?? false,
       failsFast: this.#failsFast,
@@ -109,7 +109,7 @@ export class ApiClient {
     }
     const attempt = call.method === 'GET' ? exchange : () => this.#limit(exchange)
     try {
-      const response = await (call.noRetry ? attempt() : withPatience(attempt, patience))
+      const response = await (call.noRetry ? attempt() : withRetries(attempt, policy))
       return response.status === 401 && (await this.#renewed(wire)) ? this.send(call, check) : response
     } catch (error) {
       if (error instanceof NotPermitted) throw error.reason
@@ -227,7 +227,7 @@ const mostRetries = 10
 /** Number of retries if the API does not answer. client-go has no limit, but a run should report this soon. */
 const mostRetriesIfSilent = 4
 
-interface Patience {
+interface RetryPolicy {
   /** Also retry on 409: another writer was faster. */
   readonly conflicts: boolean
   /** Also retry after a bad certificate: the next server may have a good one. */
@@ -253,12 +253,12 @@ class TransientError extends Error {
 }
 
 /**
- * Retries while the API fails or asks for patience: after its `Retry-After`, plus 0.25 s growing to 2 s. Returns the
+ * Retries while the API fails or throttles: after its `Retry-After`, plus 0.25 s growing to 2 s. Returns the
  * last answer or throws the last error.
  */
-export async function withPatience(
+export async function withRetries(
   send: () => Promise<WireResponse>,
-  { conflicts, hasPeers, failsFast }: Patience,
+  { conflicts, hasPeers, failsFast }: RetryPolicy,
 ): Promise<WireResponse> {
   const attempt = async (): Promise<WireResponse> => {
     const response = await send()

@@ -16,8 +16,8 @@ let server: Server
 /** Starts a server that answers with these statuses in turn, and repeats the last one. Returns its URL. */
 async function startServer(...statuses: readonly number[]): Promise<string> {
   const left = [...statuses]
-  server = createServer((_, answer) =>
-    answer.writeHead(left.length > 1 ? (left.shift() ?? 0) : (left[0] ?? 0)).end('told'),
+  server = createServer((_, response) =>
+    response.writeHead(left.length > 1 ? (left.shift() ?? 0) : (left[0] ?? 0)).end('told'),
   )
   return `http://127.0.0.1:${await listen(server)}/healthz`
 }
@@ -45,8 +45,8 @@ it('a wait continues after a request without an answer', async () => {
   const [run, url] = [runWith(waits), await startServer(200)]
   server.once('connection', socket => socket.destroy())
   await until(run, 'the page', 60, async () => {
-    const answer = await ask('GET', url, { limitMs: 30_000, run })
-    answer.destroy()
+    const response = await ask('GET', url, { limitMs: 30_000, run })
+    response.destroy()
     return true
   })
   expect(waits).toEqual([['cluster', 'the page', 60, expect.stringContaining(`GET ${url}: `)]])

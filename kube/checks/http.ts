@@ -17,7 +17,7 @@ export interface Way {
   readonly ca?: string
 }
 
-interface Question extends Way {
+interface HttpOptions extends Way {
   readonly headers?: OutgoingHttpHeaders
   /** Accepts any certificate. Only for a request without credentials. */
   readonly insecure?: boolean
@@ -35,7 +35,7 @@ interface Question extends Way {
 export async function ask(
   method: 'GET' | 'POST' | 'PUT' | 'DELETE',
   url: string,
-  { headers = {}, body, limitMs, run, ca, address, insecure }: Question,
+  { headers = {}, body, limitMs, run, ca, address, insecure }: HttpOptions,
 ): Promise<IncomingMessage> {
   const limit = withTimeout(run.signal, limitMs)
   const { protocol, hostname, port } = new URL(url)
@@ -51,12 +51,12 @@ export async function ask(
         : socket
     const send = secure ? requestByTls : request
     const question = send(url, { method, headers, defaultPort, createConnection, signal: limit })
-    const answer = once(question, 'response') as Promise<[IncomingMessage]>
+    const response = once(question, 'response') as Promise<[IncomingMessage]>
     // Later errors are reported by the answer, or by its reader.
     question.on('error', () => undefined)
     if (body) pipeline(Readable.from(body), question).catch(() => undefined)
     else question.end()
-    const [message] = await answer
+    const [message] = await response
     return message
   } catch (error) {
     throw new NoAnswer(`${method} ${url}: ${reason(error, limit)}`)
@@ -65,14 +65,14 @@ export async function ask(
 
 /** Like `ask`, but returns the whole answer. */
 export async function askText(...request: Parameters<typeof ask>): Promise<{ status: number; text: string }> {
-  const answer = await ask(...request)
-  return { status: answer.statusCode ?? 0, text: Buffer.concat(await answer.toArray()).toString() }
+  const response = await ask(...request)
+  return { status: response.statusCode ?? 0, text: Buffer.concat(await response.toArray()).toString() }
 }
 
 /** The beginning of an answer's text. */
-export async function readBodyPrefix(answer: IncomingMessage): Promise<string> {
+export async function readBodyPrefix(response: IncomingMessage): Promise<string> {
   let words = ''
-  for await (const chunk of answer) if (words.length < 500) words += chunk
+  for await (const chunk of response) if (words.length < 500) words += chunk
   return words.slice(0, 500).trim()
 }
 
@@ -97,9 +97,9 @@ export async function untilAllAnswer(run: Run, urls: readonly string[], limitSec
 /** Describes why a request failed; undefined if it succeeded. */
 async function trouble(url: string, run: Run): Promise<string | undefined> {
   try {
-    const answer = await ask('GET', url, { limitMs: 20_000, run })
-    const words = await readBodyPrefix(answer)
-    return answer.statusCode === 200 ? undefined : `GET ${url}: ${answer.statusCode} ${words}`
+    const response = await ask('GET', url, { limitMs: 20_000, run })
+    const words = await readBodyPrefix(response)
+    return response.statusCode === 200 ? undefined : `GET ${url}: ${response.statusCode} ${words}`
   } catch (error) {
     return (error as Error).message
   }

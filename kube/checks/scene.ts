@@ -26,10 +26,10 @@ export const followed = (check: Check, after: () => Promise<void>, before?: () =
 })
 
 /** Shows and runs a command of kubectl on the control plane. */
-export const onMaster = async (run: Run, words: string): Promise<void> => {
+export const onMaster = async (run: Run, args: string): Promise<void> => {
   const host = pickControlPlane(run)
-  typed(run, `kubectl ${words}`, host)
-  printed(run, await kubectl(run, words))
+  typed(run, `kubectl ${args}`, host)
+  printed(run, await kubectl(run, args))
 }
 
 /** Shows and runs a command on a host. */
@@ -39,16 +39,16 @@ export async function onHost(run: Run, host: string, command: string): Promise<v
 }
 
 /** Output of a command of kubectl on the control plane, also after an interrupt; the check fails if the command does. */
-export const kubectl = (run: Run, words: string): Promise<string> =>
-  outputOf(run, pickControlPlane(run), kubectlScript(words))
+export const kubectl = (run: Run, args: string): Promise<string> =>
+  outputOf(run, pickControlPlane(run), kubectlScript(args))
 
 /** Like a command of kubectl there that may change something, such as `exec`; each word is quoted. */
-export async function kubectlOf(run: Run, words: readonly string[], timeoutSeconds = 120): Promise<string> {
+export async function kubectlOf(run: Run, args: readonly string[], timeoutSeconds = 120): Promise<string> {
   const { connection } = await run.session(pickControlPlane(run))
-  const stdin = kubectlScript(words.map(quote).join(' '))
+  const stdin = kubectlScript(args.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
   if (code === 0) return stdout.toString().trim()
-  const saw = `kubectl ${words.join(' ')}: ${stderr.trim() || `status ${code}`}`
+  const saw = `kubectl ${args.join(' ')}: ${stderr.trim() || `status ${code}`}`
   throw hasLostApi(stderr) ? new NoAnswer(saw) : new CheckFailed(saw)
 }
 
@@ -59,7 +59,7 @@ const hasLostApi = (stderr: string): boolean =>
   )
 
 /** For a root shell on the control plane. */
-export const kubectlScript = (words: string): string => `export KUBECONFIG=${adminConfPath}\nkubectl ${words}`
+export const kubectlScript = (args: string): string => `export KUBECONFIG=${adminConfPath}\nkubectl ${args}`
 
 /** Output of a script that may be repeated; the check fails if the script does. */
 export async function outputOf(run: Run, host: string, script: string): Promise<string> {

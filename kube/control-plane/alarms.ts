@@ -81,8 +81,9 @@ export function etcdWritable(members: readonly string[]): Resource<Alarm | null,
     // An alarm is raised by the next write, which may come after this resource's turn.
     waits: true,
     probe: onNodes(nodes => readAlarm(nodes, members).then(alarm => (alarm.is === 'present' ? alarm : present(null)))),
-    diff: is => (is.is === 'present' && is.state ? [{ attribute: 'alarm', before: is.state, after: null }] : []),
-    refuse: is => (is.is === 'present' && is.state === 'CORRUPT' ? alarmFailures.CORRUPT : undefined),
+    diff: current =>
+      current.is === 'present' && current.state ? [{ attribute: 'alarm', before: current.state, after: null }] : [],
+    refuse: current => (current.is === 'present' && current.state === 'CORRUPT' ? alarmFailures.CORRUPT : undefined),
     // In turn, so that the other members have a raised quota first.
     apply: nodes => nodes.inTurn(members[0] ?? '', () => reclaimSpace(nodes, members)),
   }

@@ -52,8 +52,8 @@ export function clusterSettings(wanted: WantedSettings, addon: AddonSettings): R
         ? present({ changes: fixes.flatMap(({ changes }) => changes), isRecorded: render().isRecorded(files) })
         : absent
     }),
-    diff(is) {
-      if (is.is === 'present') return is.state.changes
+    diff(current) {
+      if (current.is === 'present') return current.state.changes
       return addon.corefile ? [{ attribute: 'coredns Corefile', before: null, after: "the inventory's" }] : []
     },
     async apply(nodes) {
@@ -71,8 +71,8 @@ export function clusterSettings(wanted: WantedSettings, addon: AddonSettings): R
         )
       await render().record(nodes, await nodes.shell(host))
     },
-    async adopt(writer, is) {
-      if (is.is === 'absent' || is.state.isRecorded) return
+    async adopt(writer, current) {
+      if (current.is === 'absent' || current.state.isRecorded) return
       const nodes = await writer()
       await render().record(nodes, await nodes.shell(host))
     },

@@ -78,12 +78,12 @@ const hasAnswered = ({ reach }: Host): boolean => reach !== 'silent'
 
 test.each<[string, (outcome: Outcome) => unknown, (outcome: Outcome) => unknown]>([
   [
-    'no cluster is founded or reset while a host may have data',
+    'no cluster is initialized or reset while a host may have data',
     ({ hosts }) => hosts.some(mayHaveData),
     ({ failure, founder, resets }) => failure || !(founder || resets),
   ],
   [
-    'no cluster is founded over keys without --take-over',
+    'no cluster is initialized over keys without --take-over',
     ({ hosts, takeOver }) => takeOver.length === 0 && hosts.some(({ keys }) => keys),
     ({ failure, founder, resets }) => failure || !(founder || resets),
   ],

@@ -1,4 +1,4 @@
-// Decides from what the hosts and etcd show who founds, joins or leaves the control plane, or why nothing may change.
+// Decides from what the hosts and etcd show who initializes, joins or leaves the control plane, or why nothing may change.
 // Pure functions: lab/steps/survey.ts does the reading.
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
@@ -72,7 +72,7 @@ export function decide(observed: Observed): Decision {
   return { survey, blocker, repairBlocker: undefined }
 }
 
-/** A lab keeps the topology with which it was founded: only a restore changes it. */
+/** A lab keeps the topology with which it was initialized: only a restore changes it. */
 const isExternal = ({ lab, controlPlanes, etcdHosts }: Observed): boolean =>
   etcdHosts.size > 0 && !isStacked(lab.name, controlPlanes)
 
@@ -150,7 +150,7 @@ function findMovedData(lab: Observed['lab'], findings: Findings): Failure | unde
   }
 }
 
-/** No cluster is founded while `nodes` of the lab's earlier one are left, unless the user gives up each of them. */
+/** No cluster is initialized while `nodes` of the lab's earlier one are left, unless the user gives up each of them. */
 export function findOrphanedNodes(
   lab: Observed['lab'],
   controlPlanes: readonly string[],
@@ -162,7 +162,7 @@ export function findOrphanedNodes(
     code: 'etcd-data-lost',
     message: `The cluster's data is gone from ${controlPlanes.join(', ')}`,
     place: controlPlanes.join(', '),
-    cause: `Its nodes are still there: ${nodes.join(', ')}. No new cluster was founded.`,
+    cause: `Its nodes are still there: ${nodes.join(', ')}. No new cluster was initialized.`,
     next: `Put the disk back if you have moved it.\n${adviseRestoreOrRestart(lab)}`,
   }
 }

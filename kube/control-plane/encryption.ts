@@ -47,9 +47,11 @@ export function secretsEncrypted(
         silent ?? present(answers.flatMap(answer => (answer.is === 'present' ? [parseKeyNames(answer.state)] : [])))
       )
     }),
-    diff(is) {
-      if (is.is === 'absent' || hasOnly(name, is.state)) return []
-      return [{ attribute: 'key', before: [...new Set(is.state.flat())].sort().join(', ') || identity, after: name }]
+    diff(current) {
+      if (current.is === 'absent' || hasOnly(name, current.state)) return []
+      return [
+        { attribute: 'key', before: [...new Set(current.state.flat())].sort().join(', ') || identity, after: name },
+      ]
     },
     async apply(nodes) {
       const current = new Map(await Promise.all(hosts.map(async host => [host, await readKeys(nodes, host)] as const)))

@@ -25,7 +25,7 @@ export const externalEtcdHostsOf = (lab: Groups): readonly string[] =>
 export const etcdHostsOf = (lab: Groups): readonly string[] =>
   lab.hostsOf(hasExternalEtcd(lab) ? etcdGroup : controlPlaneGroup)
 
-/** The hosts that run it in fact: a lab that was founded with stacked etcd ignores the group `etcd`. */
+/** The hosts that run it in fact: a lab that was initialized with stacked etcd ignores the group `etcd`. */
 export async function findEtcdHosts(lab: Groups & Pick<Reach, 'readOn'>): Promise<readonly string[]> {
   const controlPlanes = lab.hostsOf(controlPlaneGroup)
   if (!hasExternalEtcd(lab)) return controlPlanes

@@ -67,7 +67,7 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
         ...differs('kubelet', 'kubelet', 'active\n'),
       ])
     }),
-    diff: is => (is.is === 'present' ? is.state : []),
+    diff: current => (current.is === 'present' ? current.state : []),
     async apply(nodes) {
       await (await nodes.shell(host)).run(startKubeletScript, { what: 'restart the kubelet' })
     },

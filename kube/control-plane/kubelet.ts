@@ -69,11 +69,11 @@ export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource
       if (rendered.is !== 'present') return rendered
       return present({ changes: compareKubelet(files, rendered.state, desired, paths), isRecorded })
     }),
-    diff: is => (is.is === 'present' ? is.state.changes : []),
-    async apply(nodes, is) {
+    diff: current => (current.is === 'present' ? current.state.changes : []),
+    async apply(nodes, current) {
       const on = await nodes.shell(host)
       const differs = (file: string) =>
-        is.is === 'present' && is.state.changes.some(({ attribute }) => attribute.startsWith(file))
+        current.is === 'present' && current.state.changes.some(({ attribute }) => attribute.startsWith(file))
       const files = new Map(
         [...(await render().files(nodes))].map(([name, text]) => [`${paths.kubelet}/${name}`, text]),
       )
@@ -87,8 +87,8 @@ export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource
       })
       await render().record(nodes, on)
     },
-    async adopt(writer, is) {
-      if (is.is === 'present' && is.state.isRecorded) return
+    async adopt(writer, current) {
+      if (current.is === 'present' && current.state.isRecorded) return
       const nodes = await writer()
       await render().record(nodes, await nodes.shell(host))
     },

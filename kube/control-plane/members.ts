@@ -53,17 +53,17 @@ export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leav
         })
       return present(await Promise.all(leaving))
     }),
-    diff: is =>
-      (is.is === 'present' ? is.state : []).map(member => ({
+    diff: current =>
+      (current.is === 'present' ? current.state : []).map(member => ({
         attribute: nameOf(member),
         before: 'member',
         after: null,
         ...(member.loses?.length ? { loses: member.loses } : {}),
       })),
-    async apply(on, is) {
+    async apply(on, current) {
       const api = survey.etcd ? undefined : await on.apiWriter()
       await saveSnapshot(on, (await findHealthyMember(on, staying)).shell.host)
-      const leaving = expectPresent(is, 'etcd').toSorted((a, b) => Number(a.isHealthy) - Number(b.isHealthy))
+      const leaving = expectPresent(current, 'etcd').toSorted((a, b) => Number(a.isHealthy) - Number(b.isHealthy))
       for (const member of leaving) {
         const remove = async (): Promise<void> => {
           const { shell, self } = await findHealthyMember(on, staying)
@@ -125,11 +125,11 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
   return {
     ...joining,
     probe: isStacked ? withVote(joining.probe as JointProbe<Worker>, desired) : joining.probe,
-    async apply(on, is) {
+    async apply(on, current) {
       const writer = await on.on(nodes)
       await writer.inTurn(host, async () => {
         await copyEtcdData(on)
-        await joining.apply(on, is)
+        await joining.apply(on, current)
         const prepare = configScript(paths, resolveSettings(settings).now())
         await restartComponents(writer, { host, manifests: new Map(), prepare })
         await spreadDns(await writer.apiWriter())

@@ -42,7 +42,7 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   const timeoutError = (obstacle: string) => quorumAtRisk(host, obstacle)
   const polling = { limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }
   const result = await pollUntil(polling, () =>
-    // Health is judged in the turn, because another host's restart disturbs it.
+    // Health is checked during this host's turn, because another host's restart disturbs it.
     nodes.inTurn(host, async () => {
       if (!(await isServing(on))) return 'down'
       const member = await findEtcdHost(nodes, host)

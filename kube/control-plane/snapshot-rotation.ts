@@ -1,7 +1,7 @@
 /**
  * Defines the shell function `keep_newest N SNAPSHOT...`, which needs `etcdctl`. Snapshots are files or folders whose
  * names sort by time. It deletes only those with the UID of this cluster's namespace kube-system, so that a cluster
- * which was founded after a loss never displaces the snapshots of the lost one. If namespaces are encrypted, there is no
+ * which was initialized after a loss never displaces the snapshots of the lost one. If namespaces are encrypted, there is no
  * UID to find, and every snapshot matches.
  */
 export const keepNewestScript: string = `keep_newest() (

@@ -84,31 +84,33 @@ export function staticPods(
       const repair = planRepair(files, rendered.state, settings.value, holders, paths)
       return present({ ...repair, isRecorded: render().isRecorded(files), keepsKeys: files.has('same keys') })
     }),
-    diff(is) {
+    diff(current) {
       // On a slow host, a new controller exits until the API server answers, and the kubelet starts it again.
-      if (is.is === 'present') return is.state.changes.filter(change => kind === 'member' || !isStopped(change))
+      if (current.is === 'present')
+        return current.state.changes.filter(change => kind === 'member' || !isStopped(change))
       // A join writes this flag itself, and an init cannot have it.
       return isHighlyAvailable && kind === 'founder' && !wanted.etcdServers
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
     },
-    refuse: is => (is.is === 'present' && !is.state.keepsKeys ? droppedEncryption(host, is.state.changes) : undefined),
-    async apply(nodes, is) {
-      if (is.is === 'absent') return
+    refuse: current =>
+      current.is === 'present' && !current.state.keepsKeys ? droppedEncryption(host, current.state.changes) : undefined,
+    async apply(nodes, current) {
+      if (current.is === 'absent') return
       const on = await nodes.shell(host)
-      const { restart, fetch } = is.state
+      const { restart, fetch } = current.state
       await copySharedFiles(nodes, Object.fromEntries(fetch.map(path => [path, holders[path] ?? ''])), on)
       const rendered = await render().files(nodes)
       await restartComponents(nodes, {
         host,
         manifests: new Map(restart.map(name => [name, rendered.get(`${name}.yaml`) ?? ''])),
-        prepare: repairScript(is.state, settings.now(), paths),
+        prepare: repairScript(current.state, settings.now(), paths),
       })
       if (restart.includes('etcd')) await updatePeerUrl(nodes, on, settings.now().address)
       await render().record(nodes, on)
     },
-    async adopt(writer, is) {
-      if (is.is === 'absent' || is.state.isRecorded) return
+    async adopt(writer, current) {
+      if (current.is === 'absent' || current.state.isRecorded) return
       const nodes = await writer()
       const on = await nodes.shell(host)
       await on.run(configScript(paths, settings.now()), { what: "write kubeadm's configuration" })

@@ -25,29 +25,29 @@ const findingsOf = (answers: readonly Answer<Evidence>[]): Findings =>
 const etcd = (state: Parameters<typeof recordedEtcd>[0]) => parseMembers(recordedEtcd(state))
 const recordedAddress = (host: string): string => `127.0.0.${names.indexOf(host) + 1}`
 
-function judge(findings: Findings, members?: readonly EtcdMember[], addressOf = recordedAddress) {
+function decideFor(findings: Findings, members?: readonly EtcdMember[], addressOf = recordedAddress) {
   const survey = summarize('demo', findings, members)
   const refusal = findMembershipBlocker(survey, findings, members && present(members), addressOf)
   return { ...survey, leavers: survey.leavers.map(({ address }) => address), refusal: refusal?.code }
 }
 
-test('no cluster is founded while a host has one or is silent, and none on a blank host while another has data', () => {
+test('no cluster is initialized while a host has one or is silent, and none on a blank host while another has data', () => {
   const states: readonly Answer<Evidence>[] = [absent, blank, unfinished, member(), silent]
   const [, , , complete] = states
   for (const answers of states.flatMap(a => states.flatMap(b => states.map(c => [a, b, c])))) {
     const mayExist = answers.some(answer => answer === complete || answer === silent)
     const founder = mayExist ? undefined : names[Math.max(0, answers.indexOf(unfinished))]
-    expect(judge(findingsOf(answers))).toMatchObject({ founder, isNew: !mayExist && !answers.includes(unfinished) })
+    expect(decideFor(findingsOf(answers))).toMatchObject({ founder, isNew: !mayExist && !answers.includes(unfinished) })
   }
 })
 
 test('the CA is unknown while the only members are silent', () => {
-  expect(judge(findingsOf([blank, silent, blank])).ca.is).toBe('unknown')
-  expect(judge(findingsOf([blank, silent, member()])).ca).toEqual(present('the CA'))
+  expect(decideFor(findingsOf([blank, silent, blank])).ca.is).toBe('unknown')
+  expect(decideFor(findingsOf([blank, silent, member()])).ca).toEqual(present('the CA'))
 })
 
 test('a first host that has lost its data is replaced through the others', () => {
-  expect(judge(findingsOf([blank, member(), member()]), etcd('one-down'))).toMatchObject({
+  expect(decideFor(findingsOf([blank, member(), member()]), etcd('one-down'))).toMatchObject({
     members: ['cp2', 'cp3'],
     founder: undefined,
     leavers: ['127.0.0.1'],
@@ -61,7 +61,7 @@ test.each([
   ['a learner of a failed join leaves', [member(), member(), member()], 'learner', ['127.0.0.4']],
   ['two healthy members may leave', [member()], 'healthy', ['127.0.0.2', '127.0.0.3']],
 ] as const)('%s', (_, answers, state, expected) => {
-  const { leavers, refusal } = judge(findingsOf(answers), etcd(state))
+  const { leavers, refusal } = decideFor(findingsOf(answers), etcd(state))
   expect([leavers.toSorted(), refusal]).toEqual([expected, undefined])
 })
 
@@ -70,11 +70,11 @@ test.each([
   ['to keep only a member that is down', [member()], 'one-down', 'quorum-at-risk'],
   ['members with different CAs', [member(), member({ ca: 'another' }), member()], 'healthy', 'foreign-cluster'],
 ] as const)('refuses %s', (_, answers, state, code) => {
-  expect(judge(findingsOf(answers), etcd(state)).refusal).toBe(code)
+  expect(decideFor(findingsOf(answers), etcd(state)).refusal).toBe(code)
 })
 
 test('refuses a new host with the name of a member that runs elsewhere', () => {
-  expect(judge(findingsOf([blank, member(), member()]), etcd('healthy'), () => '127.0.0.9').refusal).toBe(
+  expect(decideFor(findingsOf([blank, member(), member()]), etcd('healthy'), () => '127.0.0.9').refusal).toBe(
     'duplicate-node',
   )
 })

@@ -82,7 +82,7 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
 export interface Members {
   /** Hosts that are complete members in this lab, and those that cannot be asked: silence proves nothing. */
   readonly members: readonly string[]
-  /** The host on which a cluster is founded, if there is no member. */
+  /** The host on which a cluster is initialized, if there is no member. */
   readonly founder: string | undefined
   /** Members of etcd that are not among `members`: their hosts have left the group, or have lost their data. */
   readonly leavers: readonly EtcdMember[]

@@ -61,7 +61,9 @@ async function runWith(listener: RequestListener, { tls = false, log = [] as str
 }
 
 test('a part says which of its checks fail, or does not answer in time', async () => {
-  const failing = await runWith((_, answer) => answer.writeHead(500).end('[+]ping ok\n[-]etcd failed\n'), { tls: true })
+  const failing = await runWith((_, response) => response.writeHead(500).end('[+]ping ok\n[-]etcd failed\n'), {
+    tls: true,
+  })
   expect(await whyUnhealthy(failing, { host: 'cp', name: 'kube-apiserver' })).toBe('/readyz answers 500 (etcd)')
   const silent = await runWith(() => undefined)
   expect(await whyUnhealthy(silent, { host: 'cp', name: 'etcd' }, 0.05)).toMatch(/timeout/)
@@ -69,7 +71,7 @@ test('a part says which of its checks fail, or does not answer in time', async (
 
 test('parts are started again if the work fails, or if one of them cannot be stopped', async () => {
   const log: string[] = []
-  const run = await runWith((_, answer) => answer.end('ok'), { log })
+  const run = await runWith((_, response) => response.end('ok'), { log })
   const work = () => Promise.reject(new Error('it failed'))
   await expect(whileStopped(run, [{ host: 'cp', name: 'etcd' }], work)).rejects.toThrow('it failed')
   expect(log.splice(0)).toEqual(['stop etcd on cp', 'start etcd on cp'])

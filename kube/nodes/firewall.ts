@@ -35,12 +35,16 @@ export function openFirewall(view: RoleView): Resource<FirewallState> {
       script: () => firewallScript,
       parse: output => present({ joined: /^joined$/m.test(output), drops: dropsOf(view, output) }),
     },
-    diff: is =>
-      is.is === 'absent'
+    diff: current =>
+      current.is === 'absent'
         ? []
-        : is.state.drops.map(({ what, by }) => ({ attribute: what, before: `dropped by ${by}`, after: 'allowed' })),
-    refuse: is => (is.is === 'absent' ? undefined : failureOf(view.host, is.state.drops)),
-    goesOn: is => is.is === 'present' && is.state.joined,
+        : current.state.drops.map(({ what, by }) => ({
+            attribute: what,
+            before: `dropped by ${by}`,
+            after: 'allowed',
+          })),
+    refuse: current => (current.is === 'absent' ? undefined : failureOf(view.host, current.state.drops)),
+    goesOn: current => current.is === 'present' && current.state.joined,
     apply: neverApplied,
   }
 }

@@ -70,8 +70,9 @@ export function nodeMarks(host: string, desired: Marks, join: Ref): Resource<Sta
         return node ? present(stateOf(node)) : absent
       },
     },
-    diff(is, will) {
-      const state = is.is === 'absent' || (join.kind === 'kubeadm-join' && will.change(join)) ? fresh : is.state
+    diff(current, will) {
+      const state =
+        current.is === 'absent' || (join.kind === 'kubeadm-join' && will.change(join)) ? fresh : current.state
       return Object.entries(withRemovals(desired, state))
         .map(([attribute, after]) => ({ attribute, before: state.marks[attribute] ?? null, after }))
         .filter(({ before, after }) => before !== after)

@@ -6,7 +6,7 @@ import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import type { Node, Pod } from '../api/objects.ts'
-import { bootScript, judgeReports, nodeReported, readBoot, staleIn } from './node-reported.ts'
+import { bootScript, evaluateReports, nodeReported, readBoot, staleIn } from './node-reported.ts'
 
 suiteNeeds('linux')
 
@@ -58,12 +58,12 @@ const boot = present({ id: 'this-boot', earlierContainers: [] })
 
 test("the node's report is stale if it has another boot id", () => {
   const stale = 'its kubelet has not reported since its host started'
-  expect(judgeReports(boot, present({ bootId: 'another', running: [] }))).toEqual(present({ stale }))
+  expect(evaluateReports(boot, present({ bootId: 'another', running: [] }))).toEqual(present({ stale }))
 })
 
 test('a missing node is absent, and an unknown state stays unknown', () => {
-  expect(judgeReports(boot, absent)).toEqual(absent)
-  expect(judgeReports(unknown('until worker1 exists'), absent)).toEqual(absent)
-  expect(judgeReports(unknown('no answer'), present({ bootId: '', running: [] }))).toEqual(unknown('no answer'))
-  expect(judgeReports(boot, unknown('no answer'))).toEqual(unknown('no answer'))
+  expect(evaluateReports(boot, absent)).toEqual(absent)
+  expect(evaluateReports(unknown('until worker1 exists'), absent)).toEqual(absent)
+  expect(evaluateReports(unknown('no answer'), present({ bootId: '', running: [] }))).toEqual(unknown('no answer'))
+  expect(evaluateReports(boot, unknown('no answer'))).toEqual(unknown('no answer'))
 })

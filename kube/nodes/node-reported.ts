@@ -29,14 +29,16 @@ const limitSeconds = 300
  * the API shows the old state: a Ready node, and ready pods in containers that no longer exist.
  */
 export function nodeReported(host: string): Resource<Standing> {
-  const probe: JointProbe<Standing> = { of: 'both', host: boot, api: reportsOf(host), combine: judgeReports }
+  const probe: JointProbe<Standing> = { of: 'both', host: boot, api: reportsOf(host), combine: evaluateReports }
   return {
     kind: 'node-reported',
     id: host,
     probe,
-    diff(is) {
-      if (is.is === 'absent') return [{ attribute: 'reports', before: null, after: 'since its start' }]
-      return is.state.stale ? [{ attribute: 'reports', before: 'from before its start', after: 'since its start' }] : []
+    diff(current) {
+      if (current.is === 'absent') return [{ attribute: 'reports', before: null, after: 'since its start' }]
+      return current.state.stale
+        ? [{ attribute: 'reports', before: 'from before its start', after: 'since its start' }]
+        : []
     },
     async apply(on) {
       const api = await on.on(cluster)
@@ -109,7 +111,7 @@ const runningIn = (pods: readonly Pod[]): Reports['running'] =>
       ),
     )
 
-export function judgeReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Standing> {
+export function evaluateReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Standing> {
   // Without a node there are no reports, whatever the host's state is, even if it does not exist yet.
   if (api.is !== 'present') return api
   return onHost.is === 'present' ? present({ stale: staleOf(onHost.state, api.state) }) : onHost

@@ -25,12 +25,12 @@ type Pods = { readonly ready: number; readonly trouble: readonly string[] }
 export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
   const { what, namespace, selector, node, atLeast = 1, limitSeconds = 600 } = wanted
 
-  const look = (reader: ClusterReader): Promise<readonly Pod[]> =>
+  const listPods = (reader: ClusterReader): Promise<readonly Pod[]> =>
     reader.list<Pod>(
       { apiVersion: 'v1', kind: 'Pod' },
       { namespace, labelSelector: selector, ...(node ? { fieldSelector: `spec.nodeName=${node}` } : {}) },
     )
-  function judge(pods: readonly Pod[]): Pods {
+  function summarize(pods: readonly Pod[]): Pods {
     const stands = pods.map(pod => ({ name: pod.metadata.name, ...podReadiness(pod) }))
     return {
       ready: stands.filter(({ ready }) => ready).length,
@@ -43,12 +43,17 @@ export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
     kind: 'pods-ready',
     id: what,
     waits: true,
-    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(judge(await look(reader))) },
-    diff: is => (is.is === 'present' && met(is.state) ? [] : [{ attribute: 'ready', before: false, after: true }]),
+    probe: {
+      of: 'api',
+      target: cluster,
+      read: async (reader: ClusterReader) => present(summarize(await listPods(reader))),
+    },
+    diff: current =>
+      current.is === 'present' && met(current.state) ? [] : [{ attribute: 'ready', before: false, after: true }],
     async apply(on) {
       await on.until(`${what} to be ready`, limitSeconds, async () => {
-        const pods = await look(on)
-        const found = judge(pods)
+        const pods = await listPods(on)
+        const found = summarize(pods)
         if (met(found)) return true
         const troubles = await podTroubles(on, pods)
         return troubles.length > 0 ? troubles.join('; ') : `${found.ready} of ${atLeast} pods are there`

@@ -1,4 +1,4 @@
-// The range of a cluster's Service addresses. It is chosen when the cluster is founded, and cannot change.
+// The range of a cluster's Service addresses. It is chosen when the cluster is initialized, and cannot change.
 import { isIPv4 } from 'node:net'
 import { usageError } from '../../engine/errors.ts'
 import { defineFact } from '../../engine/play/fact.ts'

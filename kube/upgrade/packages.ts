@@ -62,12 +62,15 @@ export function pinnedPackages(version: string, plugins: AptPackage): Resource<P
     Object.fromEntries(Object.entries(state).filter(([name]) => !names.includes(name)))
   return {
     ...packages,
-    refuse: (is, will) =>
-      packages.refuse?.(is.is === 'present' ? present(without(is.state, replaceable(is.state))) : is, will),
-    async apply(on, is) {
-      const names = is.is === 'present' ? replaceable(is.state) : []
+    refuse: (current, will) =>
+      packages.refuse?.(
+        current.is === 'present' ? present(without(current.state, replaceable(current.state))) : current,
+        will,
+      ),
+    async apply(on, current) {
+      const names = current.is === 'present' ? replaceable(current.state) : []
       if (names.length > 0) await installHeld(on, names, version)
-      await packages.apply(on, is)
+      await packages.apply(on, current)
     },
   }
 }

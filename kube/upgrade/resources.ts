@@ -97,7 +97,8 @@ export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean):
     kind: 'node-upgrade',
     id: host,
     probe: onNodes(nodes => readInstalled(nodes, host)),
-    diff: is => (is.is === 'absent' ? [] : programs.slice(1).flatMap(name => changed(name, is.state[name], version))),
+    diff: current =>
+      current.is === 'absent' ? [] : programs.slice(1).flatMap(name => changed(name, current.state[name], version)),
     async apply(nodes) {
       const [on, api] = await Promise.all([nodes.shell(host), nodes.apiWriter()])
       async function replaceKubelet(): Promise<void> {

@@ -42,7 +42,7 @@ it('exits with 0 and two lines, or none with --quiet, if nothing differs', async
   expect(await drift([])).toEqual({
     exit: 0,
     stdout: expect.stringMatching(
-      /^drift {2}lab drifting - .*lab\.yaml\nNothing differs: 1 thing looked at in N s\.\n$/,
+      /^drift {2}lab drifting - .*lab\.yaml\nNothing differs: 1 resource checked in N s\.\n$/,
     ),
     stderr: '',
   })
@@ -58,7 +58,7 @@ it('exits with 2 and one line per difference, and changes nothing', async () => 
   host  what: is -> should be, + missing, - too much
   lab   files: operator-file /a  content changed, mode 0644 -> 0600
   lab   files: late x  not known: until it is started
-1 thing differs on lab, 1 thing not known: 2 things looked at in N s.
+1 resource differs on lab, 1 resource not known: 2 resources checked in N s.
 To see more: npx zx playbooks/up.mjs --inventory /lab.yaml --check --diff
 To bring it back: npx zx playbooks/up.mjs --inventory /lab.yaml
 `)
@@ -74,7 +74,7 @@ it('suggests a repair limited to the hosts that it checked', async () => {
 it('does not count unknown resources as unchanged', async () => {
   expect(await drift([], [unknownResource])).toMatchObject({
     exit: 2,
-    stdout: expect.stringContaining('Nothing differs, 1 thing not known'),
+    stdout: expect.stringContaining('Nothing differs, 1 resource not known'),
   })
 })
 
@@ -83,7 +83,9 @@ it('reports unknown resources of a host with the same cause once', async () => {
     [],
     [unknownResource, { ...unknownResource, id: 'y' }, { ...unknownResource, id: 'z' }],
   )
-  expect(stdout).toContain('\n  lab   3 things not known: until it is started\nNothing differs, 3 things not known: ')
+  expect(stdout).toContain(
+    '\n  lab   3 resources not known: until it is started\nNothing differs, 3 resources not known: ',
+  )
 })
 
 it('is a failure for JUnit, an annotation and a table for GitHub, and events for programs', async () => {
@@ -114,7 +116,7 @@ it('reports what prevents the check', async () => {
   expect(exit).toBe(70)
   expect(stdout).toContain('it cannot come')
   expect(stdout).toMatch(
-    /\nNothing that was looked at differs: 2 things looked at in .*; 1 failure, so not all was looked at\.\n/,
+    /\nNothing that was checked differs: 2 resources checked in .*; 1 failure, so not everything was checked\.\n/,
   )
   const further = await drift(
     [],
@@ -124,7 +126,7 @@ it('reports what prevents the check', async () => {
     ],
   )
   expect(further.exit).toBe(70)
-  expect(further.stdout).toMatch(/, 1 thing not known: 3 things looked at in .*; 1 failure\.\n/)
+  expect(further.stdout).toMatch(/, 1 resource not known: 3 resources checked in .*; 1 failure\.\n/)
 })
 
 it('has no option to apply changes', async () => {

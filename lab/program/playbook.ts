@@ -62,7 +62,7 @@ export async function reportErrors<Status>(
   } catch (thrown) {
     const error = toFileSystemError(thrown) ?? thrown
     if (!(error instanceof AndamioError)) throw error
-    const [{ failureText }, { warningsText }, { jsonReporter, unbegun }] = await Promise.all([
+    const [{ failureText }, { warningsText }, { jsonReporter, startupFailureJson }] = await Promise.all([
       import('../../engine/report/failures.ts'),
       import('../../engine/report/closing.ts'),
       import('../../engine/report/json.ts'),
@@ -70,7 +70,7 @@ export async function reportErrors<Status>(
     if (isJson) {
       const json = jsonReporter({ stream: stdout })
       for (const warning of error.warnings) json.on({ ...warning, at: new Date().toISOString() })
-      stdout.write(unbegun(error.exit, error.failure))
+      stdout.write(startupFailureJson(error.exit, error.failure))
     }
     stderr.write(warningsText(error.warnings, stderr) + failureText(error.failure, stderr, env))
     return error.exit

@@ -46,14 +46,14 @@ export interface Outcome {
 
 const timeoutSeconds = 3
 
-/** Sends a GET. A failure is tried again for `patienceSeconds`, because proxies learn of new pods a moment late. */
+/** Sends a GET. A failure is tried again for `retrySeconds`, because proxies learn of new pods a moment late. */
 export function tryRoute(
   connect: () => Promise<Duplex>,
   route: Route,
-  patienceSeconds: number,
+  retrySeconds: number,
   signal?: AbortSignal,
 ): Promise<Outcome> {
-  return pollUntil({ limitSeconds: patienceSeconds, everySeconds: 0.25, signal }, async () => {
+  return pollUntil({ limitSeconds: retrySeconds, everySeconds: 0.25, signal }, async () => {
     const outcome = await get(connect, route)
     return outcome.isFailure ? notYet(outcome) : outcome
   })

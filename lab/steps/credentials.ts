@@ -85,9 +85,9 @@ function made(
     kind: 'credentials',
     id: name,
     probe: onOperator(async () => present(await store.state())),
-    diff: is =>
+    diff: current =>
       (['certificate', 'tokens'] as const)
-        .filter(part => is.is === 'absent' || !is.state[part])
+        .filter(part => current.is === 'absent' || !current.state[part])
         .map(attribute => ({ attribute, before: null, after: spec[attribute] })),
     async apply() {
       await store.open(run.lab.name)

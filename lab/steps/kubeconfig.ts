@@ -72,9 +72,9 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
       expiry,
     })
   }),
-  diff(is) {
-    if (is.is === 'absent') return []
-    const { before, after, expiry, isOtherCluster } = is.state
+  diff(current) {
+    if (current.is === 'absent') return []
+    const { before, after, expiry, isOtherCluster } = current.state
     return [
       ...(isOtherCluster
         ? [{ attribute: 'CA', before: 'that of an earlier cluster', after: 'that of admin.conf' }]
@@ -83,8 +83,8 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
       ...(expiry === null ? [] : [{ attribute: 'certificate expiry', before: expiry, after: 'that of admin.conf' }]),
     ]
   },
-  apply(_, is) {
-    const isForwarded = is.is === 'present' && is.state.before === forwardedServer
+  apply(_, current) {
+    const isForwarded = current.is === 'present' && current.state.before === forwardedServer
     const reach = isForwarded ? withApiAt(run.reach(), { host: loopback, port: apiPort }) : run.reach()
     return writeKubeconfig(reach, path, adviseOnCluster(run, 'Build it'))
   },
@@ -114,8 +114,8 @@ export function mergedContexts(run: Run, source?: AnyResource): readonly Resourc
     id: file,
     after: source ? [source] : [],
     probe: onOperator(async () => present<string>(context.stateIn(file))),
-    diff(is, will) {
-      const differs = (is.is === 'present' && is.state !== after) || (source && will.change(source))
+    diff(current, will) {
+      const differs = (current.is === 'present' && current.state !== after) || (source && will.change(source))
       return differs ? [{ attribute: 'context', before: source ? 'outdated' : 'present', after }] : []
     },
     apply: () => (source ? context.update(file) : context.remove(file)),

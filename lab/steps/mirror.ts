@@ -218,8 +218,12 @@ function builtMirror(
       const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
       return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
     }),
-    diff: is =>
-      (is.is === 'present' ? is.state : []).map(name => ({ attribute: name, before: null, after: originOf(name) })),
+    diff: current =>
+      (current.is === 'present' ? current.state : []).map(name => ({
+        attribute: name,
+        before: null,
+        after: originOf(name),
+      })),
     async apply() {
       await restoreParts(cacheFolder(), run.stateFolder, kept)
       if (archive) {

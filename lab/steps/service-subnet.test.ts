@@ -38,8 +38,8 @@ function labIn(network: string | undefined, vars: Vars = {}, filtered = '') {
   }
 }
 
-/** What the survey reads on a control plane that has been founded with this range. */
-function founded(
+/** What the survey reads on a control plane that has been initialized with this range. */
+function initialized(
   serviceSubnet: string,
   { lab = 'test', hasConfig = true, flag = serviceSubnet } = {},
 ): Answer<Evidence> {
@@ -78,9 +78,9 @@ test('a new lab gets the range of its inventory, unless it has hosts in it or in
 })
 
 test('an existing lab keeps its range, also after an edit of the manifest or the loss of our configuration', async () => {
-  expect(await labIn('10.55.0').decide(founded('10.245.0.0/16'))).toBe('10.245.0.0/16')
-  expect(await labIn('10.55.0').decide(founded('10.96.0.0/12', { flag: '10.1.0.0/16' }))).toBe('10.96.0.0/12')
-  expect(await labIn('10.55.0').decide(founded('10.245.0.0/16', { hasConfig: false }))).toBe('10.245.0.0/16')
+  expect(await labIn('10.55.0').decide(initialized('10.245.0.0/16'))).toBe('10.245.0.0/16')
+  expect(await labIn('10.55.0').decide(initialized('10.96.0.0/12', { flag: '10.1.0.0/16' }))).toBe('10.96.0.0/12')
+  expect(await labIn('10.55.0').decide(initialized('10.245.0.0/16', { hasConfig: false }))).toBe('10.245.0.0/16')
 })
 
 test('the workers say what the range is while the control plane is silent', async () => {
@@ -88,20 +88,20 @@ test('the workers say what the range is while the control plane is silent', asyn
 })
 
 test("another lab's cluster, which is taken over, does not decide the range", async () => {
-  expect(await labIn('10.97.0').decide(founded('10.96.0.0/12', { lab: 'other' }))).toBe('10.245.0.0/16')
+  expect(await labIn('10.97.0').decide(initialized('10.96.0.0/12', { lab: 'other' }))).toBe('10.245.0.0/16')
 })
 
 test('the range of an existing lab cannot change', async () => {
-  const changed = labIn('10.55.0', pin('10.245.0.0/16')).decide(founded('10.96.0.0/12'))
+  const changed = labIn('10.55.0', pin('10.245.0.0/16')).decide(initialized('10.96.0.0/12'))
   await expect(changed).rejects.toMatchObject(refusal('service-subnet-differs'))
-  expect(await labIn('10.55.0', pin('10.96.0.0/12')).decide(founded('10.96.0.0/12'))).toBe('10.96.0.0/12')
+  expect(await labIn('10.55.0', pin('10.96.0.0/12')).decide(initialized('10.96.0.0/12'))).toBe('10.96.0.0/12')
 })
 
 test('an existing lab with hosts in its range goes on with a warning, unless kube-proxy would cut them off', async () => {
   const { decide, warnings } = labIn('10.97.0')
-  expect(await decide(founded('10.96.0.0/12'))).toBe('10.96.0.0/12')
+  expect(await decide(initialized('10.96.0.0/12'))).toBe('10.96.0.0/12')
   expect(warnings).toEqual([expect.stringContaining('contains cp (10.97.0.76), worker (10.97.0.77)')])
-  const nftables = labIn('10.97.0', { addons: { proxyMode: 'nftables' } }).decide(founded('10.96.0.0/12'))
+  const nftables = labIn('10.97.0', { addons: { proxyMode: 'nftables' } }).decide(initialized('10.96.0.0/12'))
   await expect(nftables).rejects.toMatchObject(refusal('network-overlap'))
 })
 
@@ -112,7 +112,7 @@ test.each([
   const backup = { file: 'monday.tar.age', serviceSubnet }
   const { run, decide } = labIn('10.97.0')
   keepServiceSubnet(run, backup)
-  expect(await decide(founded('172.28.0.0/16'))).toBe(restored)
+  expect(await decide(initialized('172.28.0.0/16'))).toBe(restored)
   expect(() => keepServiceSubnet(labIn('10.55.0', pin('172.20.0.0/16')).run, backup)).toThrow(
     `monday.tar.age is ${restored}`,
   )

@@ -44,7 +44,7 @@ export async function publishServiceSubnet(
   run.setFact(serviceSubnetFact, subnet)
 }
 
-/** The range of a cluster that the user founds, who must then give it to kubeadm. Throws `network-overlap`. */
+/** The range of a cluster that the user initializes, who must then give it to kubeadm. Throws `network-overlap`. */
 export const adviseServiceSubnet = (): Step =>
   defineStep({
     title: 'Choose the Service range',

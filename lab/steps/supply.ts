@@ -70,9 +70,9 @@ async function provideUpstream(run: Run): Promise<void> {
     Promise.all([...new Set([...controlPlanes, ...others])].map(host => readInstalled(run.reach(), host))),
   ])
   // A plan says nothing about a host that is stopped or does not answer.
-  const judged = nodes.filter(({ is }) => !check || is !== 'unknown')
-  const installed = findInstalledSource(judged, origins, pinnedVersion(view))
-  const needsNothing = installed !== undefined || (nodes.length > 0 && judged.length === 0)
+  const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
+  const installed = findInstalledSource(considered, origins, pinnedVersion(view))
+  const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
   let offer: Offer = { kubernetes: undefined, docker: () => undefined, unread: [] }
   if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
   else {
@@ -147,9 +147,9 @@ function server(run: Run): Resource<ServerState, undefined> {
   return {
     ...identity,
     probe: onOperator(() => stateOf(run)),
-    diff: is =>
+    diff: current =>
       ['apt', 'registry'].flatMap(name => {
-        const before = is.is === 'present' ? (is.state[name] ?? null) : null
+        const before = current.is === 'present' ? (current.state[name] ?? null) : null
         return before === 'running' ? [] : [{ attribute: name, before, after: 'running' }]
       }),
     async apply() {
@@ -165,8 +165,8 @@ function noServer(run: Run): Resource<ServerState, undefined> {
   return {
     ...identity,
     probe: onOperator(async () => present<ServerState>(await servedState(run.stateFolder))),
-    diff: is =>
-      Object.entries(is.is === 'present' ? is.state : {})
+    diff: current =>
+      Object.entries(current.is === 'present' ? current.state : {})
         .filter(([, state]) => state !== 'stopped')
         .map(([attribute, before]) => ({ attribute, before, after: 'stopped' })),
     apply: () => stopMirror(run.stateFolder),

@@ -45,7 +45,7 @@ const title = 'Survey the control plane'
 
 /**
  * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
- * and whether a cluster is to be founded. Refuses what would lose the quorum, abandon data or found a second cluster.
+ * and whether a cluster is to be initialized. Refuses what would lose the quorum, abandon data or initialize a second cluster.
  * Changes nothing.
  */
 export const surveyControlPlane = (): Step =>
@@ -139,7 +139,7 @@ const needsAllHosts: Failure = {
   next: 'Run up once without --limit and --only.',
 }
 
-/** A new cluster must not be founded while the lab's control plane is on a host that has left the group. */
+/** A new cluster must not be initialized while the lab's control plane is on a host that has left the group. */
 function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
   const found = answeredIn(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
   const demoted = found.filter(worker => isComplete(run.lab.name, worker)).map(({ host }) => host)

@@ -118,7 +118,7 @@ export class TestMachine {
   }
 
   async #provider(context: ProviderContext): Promise<Provider> {
-    const patience = { limit: 5, every: 0.01 }
+    const polling = { limit: 5, every: 0.01 }
     switch (context.lab.provider) {
       case 'static':
         return { ...(await staticProvider(context)), destroy: () => ({ shared: [], hosts: new Map() }) }
@@ -131,7 +131,7 @@ export class TestMachine {
       }
       case 'multipass': {
         const call = callOf(({ args, stdin }) => this.multipass.answer(args, stdin))
-        return multipassProvider(context, { client: new MultipassClient(undefined, call), patience })
+        return multipassProvider(context, { client: new MultipassClient(undefined, call), polling })
       }
       case 'vagrant': {
         const project = join(context.stateFolder, 'vagrant')
@@ -140,7 +140,7 @@ export class TestMachine {
         const call = callOf(({ args, env }) =>
           env?.VAGRANT_CWD === project ? vagrant.answer(args) : vagrant.elsewhere,
         )
-        return vagrantProvider(context, { call, patience })
+        return vagrantProvider(context, { call, polling })
       }
       case 'ec2': {
         if (!process.env.AWS_ENDPOINT_URL_EC2) throw new Error('EC2 needs a simulator')
@@ -149,7 +149,7 @@ export class TestMachine {
           skipped += milliseconds
         }
         const clock = { now: () => Date.now() + skipped, monotonic: () => performance.now() + skipped, sleep }
-        const { firstLogin: _, ...provider } = ec2Provider(context, { table: [], clock, answers: async () => true })
+        const { firstLogin: _, ...provider } = ec2Provider(context, { table: [], clock, isReachable: async () => true })
         return provider
       }
     }

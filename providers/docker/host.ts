@@ -52,16 +52,16 @@ export function dockerHost(spec: HostSpec): Resource<HostState, undefined> {
     kind: 'docker-host',
     id: host,
     probe: onOperator(() => readState(client, layout, host)),
-    diff(is) {
-      const before = is.is === 'present' ? is.state.state : null
+    diff(current) {
+      const before = current.is === 'present' ? current.state.state : null
       if (before === 'running') return []
       const made = Object.entries({ image, memory, cpus }).flatMap(([attribute, after]) =>
         after === undefined ? [] : [{ attribute, before: null, after }],
       )
       return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? made : [])]
     },
-    async apply(_, is) {
-      const state = is.is === 'present' ? is.state.state : undefined
+    async apply(_, current) {
+      const state = current.is === 'present' ? current.state.state : undefined
       const neverRan = state === undefined || state === 'created'
       // Recreate it: a killed run may have left it without keys, or its port may be taken.
       if (state === 'created') await client.act(['rm', '--force', name])
@@ -90,12 +90,12 @@ export function stoppedDockerHost({
     kind: 'docker-host',
     id: host,
     probe: onOperator(() => readState(client, labLayout(stateFolder), host)),
-    diff: is =>
-      is.is === 'present' && ['running', 'paused'].includes(is.state.state)
-        ? [{ attribute: 'state', before: is.state.state, after: 'stopped' }]
+    diff: current =>
+      current.is === 'present' && ['running', 'paused'].includes(current.state.state)
+        ? [{ attribute: 'state', before: current.state.state, after: 'stopped' }]
         : [],
-    async apply(_, is) {
-      if (is.is === 'present' && is.state.state === 'paused') await client.act(['unpause', nameOf(lab, host)])
+    async apply(_, current) {
+      if (current.is === 'present' && current.state.state === 'paused') await client.act(['unpause', nameOf(lab, host)])
       await client.act(['stop', '-t', String(shutdownSeconds), nameOf(lab, host)])
     },
   }
@@ -127,7 +127,8 @@ export function noDockerHost(
       const { container, volume } = await findParts()
       return container || volume ? present({ state: container?.state ?? 'only its volume' }) : absent
     }),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'state', before: current.state.state, after: null }],
     async apply() {
       const { container, volume } = await findParts()
       if (container) await removeContainer(spec, container.name)

@@ -35,7 +35,8 @@ export function dockerImage(
     probe: onOperator(async () =>
       !(await isNeeded()) || (await client.images(image)).length > 0 ? present({ image }) : absent,
     ),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'image', before: null, after: custom ? 'pulled' : 'built' }]),
+    diff: current =>
+      current.is === 'present' ? [] : [{ attribute: 'image', before: null, after: custom ? 'pulled' : 'built' }],
     async apply() {
       const what = custom ? `image ${image} to be pulled` : 'image of the hosts to be built'
       emit({ type: 'wait', host: 'lab', what, limitSeconds: 1800, seconds: 0 })
@@ -58,7 +59,8 @@ export function noDockerImage(client: DockerClient, lab: string): Resource<reado
       const images = await listUnused()
       return images.length > 0 ? present(images) : absent
     }),
-    diff: is => (is.is === 'absent' ? [] : is.state.map(before => ({ attribute: 'image', before, after: null }))),
+    diff: current =>
+      current.is === 'absent' ? [] : current.state.map(before => ({ attribute: 'image', before, after: null })),
     apply: async () => {
       await client.act(['image', 'rm', ...(await listUnused())])
     },

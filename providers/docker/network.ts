@@ -76,16 +76,18 @@ export function dockerNetwork(spec: NetworkSpec): Resource<NetworkState, undefin
     kind: 'docker-network',
     id: lab,
     probe: onOperator(() => readState(spec)),
-    diff: is => {
-      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: spec.subnet ?? 'a free one' }]
-      const record = is.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
-      return [...diffSubnet(is.state.subnet, spec.subnet), ...record]
+    diff: current => {
+      if (current.is === 'absent') return [{ attribute: 'subnet', before: null, after: spec.subnet ?? 'a free one' }]
+      const record = current.state.recorded ? [] : [{ attribute: 'recorded', before: false, after: true }]
+      return [...diffSubnet(current.state.subnet, spec.subnet), ...record]
     },
-    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, spec.subnet) : undefined),
-    async apply(_, is) {
+    refuse: current => (current.is === 'present' ? findSubnetConflict(current.state.subnet, spec.subnet) : undefined),
+    async apply(_, current) {
       const subnet =
-        is.is === 'present' ? is.state.subnet : (spec.subnet ?? (await chooseFreeSubnet(client, layout.network)))
-      if (is.is === 'absent') {
+        current.is === 'present'
+          ? current.state.subnet
+          : (spec.subnet ?? (await chooseFreeSubnet(client, layout.network)))
+      if (current.is === 'absent') {
         // Docker applies a configured MTU (VPNs need one) only to its default network.
         const mtu = (await client.networks()).find(({ name }) => name === 'bridge')?.mtu
         const options = ['--subnet', subnet, ...(mtu ? ['--opt', `${mtuOption}=${mtu}`] : [])]
@@ -102,7 +104,8 @@ export function noDockerNetwork(spec: NetworkSpec): Resource<NetworkState, undef
     kind: 'docker-network',
     id: spec.lab,
     probe: onOperator(() => readState(spec)),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
     async apply() {
       await spec.client.act(['network', 'rm', nameOfNetwork(spec.lab)])
       removeRecord(network)

@@ -150,15 +150,15 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
         })
       },
     },
-    diff(is) {
-      if (is.is === 'absent' || is.state.delivered) {
-        const before = is.is === 'absent' ? null : is.state.fingerprint
+    diff(current) {
+      if (current.is === 'absent' || current.state.delivered) {
+        const before = current.is === 'absent' ? null : current.state.fingerprint
         return [{ attribute: 'fingerprint', before, after: { late: 'a new key, made on the host' } }]
       }
-      return is.state.settled ? [] : [{ attribute: 'known by it alone', before: false, after: true }]
+      return current.state.settled ? [] : [{ attribute: 'known by it alone', before: false, after: true }]
     },
-    async apply(on, is) {
-      const hasOwnKey = is.is === 'present' && !is.state.delivered
+    async apply(on, current) {
+      const hasOwnKey = current.is === 'present' && !current.state.delivered
       const key = hasOwnKey ? await readKey(on) : await makeKey(on, host, layout)
       await on.run(reloadAndVerifyScript(key), { what: 'have sshd show the host key' })
       pinHostKeys(host, layout, [key])
@@ -213,16 +213,16 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
     kind: 'ec2-key-pair',
     id: lab.name,
     probe: onOperator(async () => readState(lab, ours(lab, await lab.account.keys.now()))),
-    diff(is) {
-      if (is.is === 'absent')
+    diff(current) {
+      if (current.is === 'absent')
         return [{ attribute: 'fingerprint', before: null, after: { late: 'that of the login key' } }]
-      const { fingerprint: before, desired: after } = is.state
+      const { fingerprint: before, desired: after } = current.state
       return before === after ? [] : [{ attribute: 'fingerprint', before, after }]
     },
-    async apply(_on, is) {
+    async apply(_on, current) {
       const { account } = lab
       // A key pair cannot be changed. Existing hosts keep the old key.
-      if (is.is === 'present') for (const KeyName of is.state.names) await remove(lab, KeyName)
+      if (current.is === 'present') for (const KeyName of current.state.names) await remove(lab, KeyName)
       const fingerprint = fingerprintOf(path) ?? 'none'
       const KeyName = prefix(lab)
       const PublicKeyMaterial = Buffer.from(readPublicKey(path))
@@ -239,7 +239,8 @@ export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
     kind: 'ec2-key-pair',
     id: lab.name,
     probe: onOperator(async () => readState(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayAppear(what))),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: current.state.fingerprint, after: null }],
     apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
   }
 }

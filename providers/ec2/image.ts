@@ -36,8 +36,8 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
       const image = pinned(lab, await lab.account.groups.now())
       return image === undefined ? absent : present(image)
     }),
-    diff(is) {
-      const before = is.is === 'present' ? is.state : null
+    diff(current) {
+      const before = current.is === 'present' ? current.state : null
       if (before !== null && (desired === undefined || before === desired)) return []
       return [{ attribute: 'image', before, after: desired ?? { late: 'the newest Ubuntu 24.04' } }]
     },

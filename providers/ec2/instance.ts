@@ -18,7 +18,7 @@ export const ownInstancesOf = (
 ): readonly SeenInstance[] => mine(lab, seen).filter(one => one.host === host)
 
 /** Probes a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
-export async function lookAt<S>(
+export async function probeInstance<S>(
   lab: Ec2Lab,
   host: string,
   find: (instance: SeenInstance) => Answer<S>,
@@ -40,9 +40,9 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
   return {
     kind: 'ec2-instance',
     id: spec.name,
-    probe: onOperator(() => lookAt(lab, spec.name, ({ id }) => present(id))),
-    diff(is) {
-      if (is.is === 'present') return []
+    probe: onOperator(() => probeInstance(lab, spec.name, ({ id }) => present(id))),
+    diff(current) {
+      if (current.is === 'present') return []
       const place = lab.network.subnet
       const zones = lab.zonesOf.get(spec.name)?.slice(0, 1) ?? spec.zones
       const after = spec.expiry && { late: `in ${spec.expiry.hours} hours` }
@@ -83,10 +83,10 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
       const ids = seen.map(({ id }) => id)
       return ids.length === 0 && !journal.mayAppear(what) ? absent : present({ ids })
     }),
-    diff: is =>
-      is.is === 'absent'
+    diff: current =>
+      current.is === 'absent'
         ? []
-        : [{ attribute: 'instance', before: is.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
+        : [{ attribute: 'instance', before: current.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     async apply() {
       const ids = await findIdsToTerminate(lab, host)
       if (ids.length > 0)

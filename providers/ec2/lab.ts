@@ -44,7 +44,7 @@ export interface Ec2Lab {
   readonly login: Login
   readonly hostKeys: 'delivered' | 'console'
   /** Waits until a host's SSH server responds; false on timeout. */
-  answers(host: string, endpoint: SshEndpoint, limitSeconds: number, signal?: AbortSignal): Promise<boolean>
+  isReachable(host: string, endpoint: SshEndpoint, limitSeconds: number, signal?: AbortSignal): Promise<boolean>
 }
 
 export interface Login {
@@ -124,7 +124,8 @@ export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
   kind: 'ec2-lab-id',
   id: lab.name,
   probe: onOperator(() => readState(lab)),
-  diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'chosen at creation' } }]),
+  diff: current =>
+    current.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'chosen at creation' } }],
   apply: async () => lab.journal.begin(),
 })
 

@@ -9,7 +9,7 @@ import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { answers, endpointTo, loginOf } from './login.ts'
+import { endpointTo, isReachable, loginOf } from './login.ts'
 import { seenInstance } from './seen.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
@@ -54,11 +54,11 @@ test('the first answer of a host is awaited through its jump hosts', async () =>
   const { jump } = loginOf('root', [`127.0.0.1:${bastion.port}`])
   const knownHostsFile = join(home, '.ssh', 'known_hosts')
   const way = { port: target.port, identityFiles: [user.file], knownHostsFile, hostKeyAlias: 'cp' }
-  expect(await answers('cp', sshEndpoint({ ...way, jump }), 20, undefined)).toBe(true)
+  expect(await isReachable('cp', sshEndpoint({ ...way, jump }), 20, undefined)).toBe(true)
   // A host with the wrong key must not be waited for.
-  const wrongKey = answers('cp', sshEndpoint({ ...way, hostKeyAlias: 'nobody', jump }), 20, undefined)
+  const wrongKey = isReachable('cp', sshEndpoint({ ...way, hostKeyAlias: 'nobody', jump }), 20, undefined)
   await expect(wrongKey).rejects.toMatchObject({ failure: { code: 'host-key-unknown' } })
   await target.close()
-  expect(await answers('cp', sshEndpoint({ ...way, jump }), 1, undefined)).toBe(false)
-  expect(await answers('cp', sshEndpoint(way), 1, undefined)).toBe(false)
+  expect(await isReachable('cp', sshEndpoint({ ...way, jump }), 1, undefined)).toBe(false)
+  expect(await isReachable('cp', sshEndpoint(way), 1, undefined)).toBe(false)
 })

@@ -29,7 +29,7 @@ export function loginOf(user: string, jump: readonly string[] = []): Login {
 }
 
 /** Waits until a host's SSH server responds, through its jump hosts. Returns false on timeout. */
-export async function answers(
+export async function isReachable(
   host: string,
   endpoint: SshEndpoint,
   limitSeconds: number,
@@ -98,7 +98,7 @@ export async function firstAnswer(lab: Ec2Lab, { name }: HostSpec, id: string): 
     limitSeconds: sshLimitSeconds,
     seconds: 0,
   })
-  if (await lab.answers(name, endpoint, sshLimitSeconds, lab.signal)) return
+  if (await lab.isReachable(name, endpoint, sshLimitSeconds, lab.signal)) return
   const { address, port, jump } = endpoint
   const via = jump.map(hop => `, through ${hop.address}`).join('')
   throw new AndamioError({

@@ -173,7 +173,7 @@ function addedRange(lab: Ec2Lab): Resource<true, undefined> {
     kind: 'ec2-vpc-range',
     id: CidrBlock,
     probe: onOperator(async () => (has(await account.network.vpcs.now()) ? present(true) : absent)),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'in the network', before: false, after: true }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: 'in the network', before: false, after: true }]),
     async apply() {
       const VpcId = await lab.vpc()
       await account
@@ -212,10 +212,10 @@ function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefi
         )
       return one ? present({ ids: [one.id], attached: one.vpc !== undefined }) : absent
     }),
-    diff(is) {
-      if (is.is === 'absent')
+    diff(current) {
+      if (current.is === 'absent')
         return [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }, ...(part.changes?.(lab) ?? [])]
-      return is.state.attached ? [] : [{ attribute: 'in the network', before: false, after: true }]
+      return current.state.attached ? [] : [{ attribute: 'in the network', before: false, after: true }]
     },
     async apply() {
       const [existing] = await find()
@@ -243,10 +243,10 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
       if (seen.length === 0 && !lab.journal.mayAppear(what)) return absent
       return present({ ids: seen.map(({ id }) => id), attached: true })
     }),
-    diff: is =>
-      is.is === 'absent'
+    diff: current =>
+      current.is === 'absent'
         ? []
-        : [{ attribute: 'id', before: is.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
+        : [{ attribute: 'id', before: current.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     apply: () =>
       removeAll(lab, { what, reading, is: matches, remove: seen => part.remove(lab, seen).catch(ignoreNotFound) }),
   }
@@ -279,8 +279,8 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
       const [routes] = await network.routes.now()
       return routes ? present({ gateway: routes.gateway ?? null }) : absent
     }),
-    diff: is =>
-      is.is === 'present' && is.state.gateway !== null
+    diff: current =>
+      current.is === 'present' && current.state.gateway !== null
         ? []
         : [{ attribute: 'gateway', before: null, after: { late: "the lab's internet gateway" } }],
     async apply() {

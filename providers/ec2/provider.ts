@@ -31,7 +31,7 @@ import { Journal } from './journal.ts'
 import { type Ec2Lab, findNameConflict, groupsOf, labId, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
 import { gibibytes, type HostSpec } from './launch.ts'
 import { findLockout } from './lockout.ts'
-import { findHosts, loginOf, answers as realAnswers } from './login.ts'
+import { findHosts, isReachable as isReachableBySsh, loginOf } from './login.ts'
 import { isPrivate } from './needs.ts'
 import { noOwnNetwork, ownNetwork } from './network.ts'
 import { refusals } from './refusals.ts'
@@ -319,13 +319,13 @@ export interface Ec2Parts {
   readonly unsupported?: Failure | undefined
   open?(region: string): Ec2Api
   readonly clock?: Clock
-  answers?: Ec2Lab['answers']
+  isReachable?: Ec2Lab['isReachable']
 }
 
 /** The lab that an inventory describes, in its account. Sends no request yet. */
 function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2Parts): Ec2Lab {
   const settings = lab.settings as SettingsOf<'ec2'>
-  const { clock = realClock, open = openApi, answers = realAnswers, table } = parts
+  const { clock = realClock, open = openApi, isReachable = isReachableBySsh, table } = parts
   const asked = new Map<string, Promise<unknown>>()
   const once = <T>(what: string, ask: () => Promise<T>): Promise<T> => {
     const answer = (asked.get(what) as Promise<T> | undefined) ?? ask()
@@ -355,7 +355,7 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
     image: settings.image,
     hostKeys: settings.hostKeys ?? 'delivered',
     login: loginOf(settings.user ?? 'ubuntu', settings.jump),
-    answers,
+    isReachable,
     types: lab.hosts.map(({ size }) => {
       const { type, otherTypes = [] } = size as SizeOf<'ec2'>
       return [type, ...otherTypes]

@@ -56,7 +56,7 @@ async function removeWhenFree(lab: Ec2Lab, what: string, remove: () => Promise<u
 }
 
 interface Leftover extends Marked {
-  readonly words: string
+  readonly description: string
 }
 
 /** Lists all resources still tagged with the lab's name, ours or not. Bypasses the cache. */
@@ -77,18 +77,18 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
   ])
   const isTerminated = (id: string) => instances.some(one => one.id === id && isGone(one))
   const describe = (what: string, things: readonly Marked[]): readonly Leftover[] =>
-    things.map(({ id, lab }) => ({ id, lab, words: `${what} ${id}` }))
+    things.map(({ id, lab }) => ({ id, lab, description: `${what} ${id}` }))
   const remaining: readonly Leftover[] = [
     ...instances
       .filter(isAlive)
-      .map(({ id, lab, host, state }) => ({ id, lab, words: `instance ${id} (${host || 'no host'}, ${state})` })),
-    ...groups.map(({ id, lab, group }) => ({ id, lab, words: `security group ${id} (${group || 'no group'})` })),
+      .map(({ id, lab, host, state }) => ({ id, lab, description: `instance ${id} (${host || 'no host'}, ${state})` })),
+    ...groups.map(({ id, lab, group }) => ({ id, lab, description: `security group ${id} (${group || 'no group'})` })),
     ...describe('key pair', keys),
     ...volumes.flatMap(({ Volumes = [] }) =>
       Volumes.flatMap(({ VolumeId: id = '', State, Attachments = [], Tags }) =>
         isAutoDeleted(State, Attachments, isTerminated)
           ? []
-          : { id, lab: idOf(Tags), words: `volume ${id} (${State})` },
+          : { id, lab: idOf(Tags), description: `volume ${id} (${State})` },
       ),
     ),
     ...interfaces.flatMap(({ NetworkInterfaces = [] }) =>
@@ -105,8 +105,11 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
   ]
   const ours = mine(lab, remaining)
   return {
-    ours: [...ours.map(({ words }) => words), ...journal.awaited.map(what => `${what}, asked for and not seen yet`)],
-    others: remaining.filter(one => !ours.includes(one)).map(one => `${one.words}, ${describeOwner(one)}`),
+    ours: [
+      ...ours.map(({ description }) => description),
+      ...journal.awaited.map(what => `${what}, asked for and not seen yet`),
+    ],
+    others: remaining.filter(one => !ours.includes(one)).map(one => `${one.description}, ${describeOwner(one)}`),
   }
 }
 

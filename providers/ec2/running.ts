@@ -3,7 +3,7 @@ import type { Change } from '../../engine/report/events.ts'
 import { type Answer, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { expiryFrom, isDue } from './expiry.ts'
 import { isKnown, pinKeyFromConsole } from './host-key.ts'
-import { alive, lookAt } from './instance.ts'
+import { alive, probeInstance } from './instance.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
 import { type HostSpec, whatOf } from './launch.ts'
@@ -36,14 +36,14 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
     kind: 'ec2-running',
     id: spec.name,
     probe: onOperator(() => readState(lab, spec)),
-    diff(is) {
+    diff(current) {
       const toRun = { attribute: 'running', before: false, after: true }
-      if (is.is === 'absent') return [toRun]
-      const { state, known, expiryDue, expires: before } = is.state
+      if (current.is === 'absent') return [toRun]
+      const { state, known, expiryDue, expires: before } = current.state
       const after = spec.expiry ? { late: `in ${spec.expiry.hours} hours` } : null
       return [
         ...(state === 'running' ? [] : [toRun]),
-        ...diffSecuritySettings(spec, is.state),
+        ...diffSecuritySettings(spec, current.state),
         ...(expiryDue ? [{ attribute: 'expires', before, after }] : []),
         ...(known ? [] : [{ attribute: 'host key known', before: false, after: true }]),
       ]
@@ -116,7 +116,7 @@ const notRunningError = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: Seen
 async function readState(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<RunningState>> {
   const groups = await lab.account.groups.now()
   const nameOf = (id: string) => groups.find(group => group.id === id)?.group ?? id
-  return lookAt(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
+  return probeInstance(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
     present({
       id,
       state,
@@ -133,12 +133,14 @@ async function readState(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answe
 const safeMetadata = 'tokens required, hops 1'
 
 /** Security settings of an instance that differ from the required ones. */
-const diffSecuritySettings = ({ groups }: HostSpec, is: RunningState): readonly Change[] => {
+const diffSecuritySettings = ({ groups }: HostSpec, current: RunningState): readonly Change[] => {
   const desired = [...groups].sort()
-  const same = desired.join() === is.groups.join()
+  const same = desired.join() === current.groups.join()
   return [
-    ...(same ? [] : [{ attribute: 'security groups', before: is.groups, after: desired }]),
-    ...(is.metadata === safeMetadata ? [] : [{ attribute: 'metadata', before: is.metadata, after: safeMetadata }]),
+    ...(same ? [] : [{ attribute: 'security groups', before: current.groups, after: desired }]),
+    ...(current.metadata === safeMetadata
+      ? []
+      : [{ attribute: 'metadata', before: current.metadata, after: safeMetadata }]),
   ]
 }
 

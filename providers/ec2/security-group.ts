@@ -95,7 +95,8 @@ export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, 
     kind: 'ec2-security-group',
     id: group,
     probe: onOperator(async () => readState(ours(lab, await lab.account.groups.now()), group)),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }]),
+    diff: current =>
+      current.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }],
     async apply() {
       const { account } = lab
       const spec = groupRequest(lab, group, await lab.vpc())
@@ -113,10 +114,10 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
     probe: onOperator(async () =>
       readState(mine(lab, await lab.account.groups.now()), group, lab.journal.mayAppear(what)),
     ),
-    diff: is =>
-      is.is === 'absent'
+    diff: current =>
+      current.is === 'absent'
         ? []
-        : [{ attribute: 'id', before: is.state.ids[0] ?? 'asked for, not seen yet', after: null }],
+        : [{ attribute: 'id', before: current.state.ids[0] ?? 'asked for, not seen yet', after: null }],
     apply: () =>
       removeAll(lab, {
         what,
@@ -155,9 +156,9 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
       const desired = [...(await loadDesiredRules(lab, group)).keys()]
       return present({ open: [...listRules(groups, group).keys()], desired })
     }),
-    diff(is) {
-      if (is.is === 'absent') return []
-      const { open, desired } = is.state
+    diff(current) {
+      if (current.is === 'absent') return []
+      const { open, desired } = current.state
       return [
         ...desired.filter(line => !open.includes(line)).map(attribute => ({ attribute, before: null, after: 'open' })),
         ...open.filter(line => !desired.includes(line)).map(attribute => ({ attribute, before: 'open', after: null })),

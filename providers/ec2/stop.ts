@@ -1,7 +1,7 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import type { ExpirySpec } from './expiry.ts'
-import { lookAt, ownInstancesOf } from './instance.ts'
+import { ownInstancesOf, probeInstance } from './instance.ts'
 import { type Ec2Lab, waitUntilListed } from './lab.ts'
 import { atEndTag, isAlive, isStopped, type SeenInstance, tagList } from './seen.ts'
 
@@ -33,8 +33,10 @@ export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly st
     kind: 'ec2-running',
     id: host,
     probe: onOperator(async () => present(active(await account.instances.now()).map(({ id }) => id))),
-    diff: is =>
-      is.is === 'present' && is.state.length > 0 ? [{ attribute: 'running', before: true, after: false }] : [],
+    diff: current =>
+      current.is === 'present' && current.state.length > 0
+        ? [{ attribute: 'running', before: true, after: false }]
+        : [],
     async apply() {
       // EC2 refuses to stop an instance that is still starting.
       await waitUntilNone('finish starting', ['pending'])
@@ -64,13 +66,15 @@ export const terminatedAtExpiry = (lab: Ec2Lab, host: string): Resource<{ id: st
   kind: 'ec2-shutdown-behavior',
   id: host,
   probe: onOperator(() =>
-    lookAt(lab, host, seen => present({ id: seen.id, atEnd: isStopped(seen) ? 'stop' : (seen.atEnd ?? 'stop') })),
+    probeInstance(lab, host, seen =>
+      present({ id: seen.id, atEnd: isStopped(seen) ? 'stop' : (seen.atEnd ?? 'stop') }),
+    ),
   ),
-  diff: is =>
-    is.is === 'present' && is.state.atEnd !== 'terminate'
-      ? [{ attribute: 'at expiry', before: is.state.atEnd, after: 'terminate' }]
+  diff: current =>
+    current.is === 'present' && current.state.atEnd !== 'terminate'
+      ? [{ attribute: 'at expiry', before: current.state.atEnd, after: 'terminate' }]
       : [],
-  async apply(_, is) {
-    if (is.is === 'present') await setShutdownBehavior(lab, is.state.id, 'terminate')
+  async apply(_, current) {
+    if (current.is === 'present') await setShutdownBehavior(lab, current.state.id, 'terminate')
   },
 })

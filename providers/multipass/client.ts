@@ -18,7 +18,7 @@ export interface LaunchSpec {
  * Timeouts in seconds: for a query; for a start; for a launch, which downloads an image of half a gigabyte, boots it
  * and runs cloud-init.
  */
-const limits = { answer: 60, start: 600, stop: 600, launch: 1800, purge: 300 }
+const limits = { query: 60, start: 600, stop: 600, launch: 1800, purge: 300 }
 
 export interface Size {
   readonly cpus?: number | undefined
@@ -38,7 +38,7 @@ export class MultipassClient {
     this.#signal = signal
     this.#call = call
     this.#fetchInstances = inFlight(async () =>
-      readInstances(await this.#ask(['list', '--format', 'json'], limits.answer)),
+      readInstances(await this.#ask(['list', '--format', 'json'], limits.query)),
     )
   }
 
@@ -57,15 +57,15 @@ export class MultipassClient {
    */
   async version(): Promise<string> {
     const ask = (...args: string[]) =>
-      this.#call(multipass, { args: ['version', ...args], limitSeconds: limits.answer, signal: this.#signal })
-    const answer = await ask('--format', 'json')
-    const text = answer.stdout.toString('utf8')
+      this.#call(multipass, { args: ['version', ...args], limitSeconds: limits.query, signal: this.#signal })
+    const output = await ask('--format', 'json')
+    const text = output.stdout.toString('utf8')
     // The client may print its version and still fail, because the daemon does not respond.
-    const known = parseTableVersion(text) ?? (answer.code === 0 ? undefined : parseJsonVersion(text))
+    const known = parseTableVersion(text) ?? (output.code === 0 ? undefined : parseJsonVersion(text))
     if (known !== undefined) return known
-    if (answer.code === 0) return readAnswer(multipass, ['version'], text, versionShape).multipass
+    if (output.code === 0) return readAnswer(multipass, ['version'], text, versionShape).multipass
     const table = parseTableVersion((await ask()).stdout.toString('utf8'))
-    if (table === undefined) throw toolFailed(multipass, ['version'], answer)
+    if (table === undefined) throw toolFailed(multipass, ['version'], output)
     return table
   }
 
@@ -75,7 +75,7 @@ export class MultipassClient {
     const { info } = readAnswer(
       multipass,
       ['info'],
-      await this.#ask(['info', '--format', 'json', ...names], limits.answer),
+      await this.#ask(['info', '--format', 'json', ...names], limits.query),
       infoShape,
     )
     return new Map(
@@ -110,7 +110,7 @@ export class MultipassClient {
 
   /** Recovers a deleted instance; it is stopped afterwards. */
   async recover(name: string): Promise<void> {
-    await this.#act(['recover', name], limits.answer)
+    await this.#act(['recover', name], limits.query)
   }
 
   /**

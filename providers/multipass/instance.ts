@@ -4,7 +4,7 @@ import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
-import type { Patience } from '../shared/call-tool.ts'
+import type { Polling } from '../shared/call-tool.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { MultipassClient } from './client.ts'
 import { describe, generateInstanceName, recordedName, recordName, type Status, statusOf } from './instances.ts'
@@ -28,7 +28,7 @@ interface InstanceSpec {
   readonly made?: () => void
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
-  readonly patience?: Patience | undefined
+  readonly polling?: Polling | undefined
 }
 
 /** An instance that runs and has an address. */
@@ -39,19 +39,19 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
     kind: 'multipass-instance',
     id: host,
     probe: onOperator(async () => {
-      const status = await look(spec, lab)
+      const status = await readStatus(spec, lab)
       if (status === undefined) return absent
       if (status.is === 'unclear') return unknown(status.why)
       return present({ state: status.is === 'startable' ? status.state : status.is })
     }),
-    diff(is) {
-      const before = is.is === 'present' ? is.state.state : null
+    diff(current) {
+      const before = current.is === 'present' ? current.state.state : null
       if (before === 'running') return []
       const made = { release, cpus, memory, disk }
       const sizes = Object.entries(made).map(([attribute, after]) => ({ attribute, before: null, after }))
       return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? sizes : [])]
     },
-    async apply(_, is) {
+    async apply(_, current) {
       const layout = lab.host(host)
       const name = recordedName(layout) ?? generateInstanceName(spec.lab, host)
       recordName(layout, name)
@@ -62,12 +62,12 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
           hostKey: { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) },
         })
       await untilItRuns(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
-      if (is.is === 'absent') spec.made?.()
+      if (current.is === 'absent') spec.made?.()
     },
   }
 
-  async function untilItRuns({ emit, signal, patience }: InstanceSpec, name: string, launch: () => Promise<void>) {
-    const { limit, every } = patience ?? { limit: 900, every: 2 }
+  async function untilItRuns({ emit, signal, polling }: InstanceSpec, name: string, launch: () => Promise<void>) {
+    const { limit, every } = polling ?? { limit: 900, every: 2 }
     /** The commands that were run, each with its error. The instance's state decides, since the service may go on. */
     const results = new Map<string, unknown>()
     const onWait = ({ why }: Pending, seconds: number) => {
@@ -108,7 +108,7 @@ type ExistingInstance = Pick<InstanceSpec, 'host' | 'stateFolder' | 'client'>
 /** Deletes the host's instance for good. Only an instance with a name that we generated is touched. */
 export const noMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
   ...actOnExisting(instance, name => instance.client.purge(name)),
-  diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+  diff: current => (current.is === 'absent' ? [] : [{ attribute: 'state', before: current.state.state, after: null }]),
 })
 
 /** A suspended instance stays so: Multipass could only stop it by discarding its memory. */
@@ -116,10 +116,10 @@ const inactive = ['stopped', 'suspended', 'suspending', 'deleted']
 
 export const stoppedMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
   ...actOnExisting(instance, name => instance.client.stop(name)),
-  diff: is =>
-    is.is === 'absent' || inactive.includes(is.state.state)
+  diff: current =>
+    current.is === 'absent' || inactive.includes(current.state.state)
       ? []
-      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+      : [{ attribute: 'state', before: current.state.state, after: 'stopped' }],
 })
 
 function actOnExisting(
@@ -142,7 +142,7 @@ function actOnExisting(
   }
 }
 
-async function look({ host, network, client }: InstanceSpec, lab: LabLayout): Promise<Status | undefined> {
+async function readStatus({ host, network, client }: InstanceSpec, lab: LabLayout): Promise<Status | undefined> {
   const name = recordedName(lab.host(host))
   if (name === undefined) return undefined
   const instance = (await client.list()).get(name)

@@ -52,7 +52,7 @@ export function findInstance(host: string, lab: LabLayout, list: Instances, netw
   const status = statusOf(instance, network)
   if (status.is === 'unclear') return { is: 'unknown', why: status.why }
   if (status.is !== 'running')
-    return { is: 'stopped', why: describe(status), ...(status.is === 'on its way' && { isChanging: true }) }
+    return { is: 'stopped', why: describe(status), ...(status.is === 'transitioning' && { isChanging: true }) }
   const { address } = status
   return {
     is: 'running',
@@ -65,7 +65,7 @@ export function findInstance(host: string, lab: LabLayout, list: Instances, netw
 export type Status =
   | { readonly is: 'running'; readonly address: string }
   /** Multipass is working on it: wait. */
-  | { readonly is: 'on its way'; readonly why: string }
+  | { readonly is: 'transitioning'; readonly why: string }
   /** It needs a start command. */
   | { readonly is: 'startable'; readonly state: string }
   /** Deleted but not purged: it can be recovered. */
@@ -83,9 +83,9 @@ export function statusOf({ state, addresses }: Instance, network?: string): Stat
     const address = addresses.find(one => network === undefined || overlaps(network, one))
     if (address !== undefined) return { is: 'running', address }
     const others = addresses.length > 0 ? ` in ${network}, only ${addresses.join(', ')}` : ' of it'
-    return { is: 'on its way', why: `it runs, but Multipass shows no address${others}` }
+    return { is: 'transitioning', why: `it runs, but Multipass shows no address${others}` }
   }
-  if (transitional.includes(state)) return { is: 'on its way', why: `it is ${state}` }
+  if (transitional.includes(state)) return { is: 'transitioning', why: `it is ${state}` }
   if (startable.includes(state)) return { is: 'startable', state }
   if (state === 'deleted') return { is: 'deleted' }
   return { is: 'unclear', why: `Multipass reports its state as ${state}` }

@@ -6,7 +6,7 @@ import { type Found, orphanAdvice, type Provider, type ProviderContext } from '.
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, formatGiB, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
-import { isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
+import { isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
 import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
@@ -18,7 +18,7 @@ import { multipass } from './tool.ts'
 /** Replaced in tests. */
 export interface MultipassParts {
   readonly client?: MultipassClient
-  readonly patience?: Patience
+  readonly polling?: Polling
 }
 
 /** Multipass's default of 5G is too small for a node. */
@@ -30,7 +30,7 @@ const defaults = { release: '24.04', disk: '16G' }
  */
 export function multipassProvider(context: ProviderContext, parts: MultipassParts = {}): Provider {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
-  const { client = new MultipassClient(signal), patience } = parts
+  const { client = new MultipassClient(signal), polling } = parts
   const layout = labLayout(stateFolder)
   const { release = defaults.release, network } = lab.settings as SettingsOf<'multipass'>
   const hosts = lab.hosts.map(({ name, size }) => ({ name, ...(size as SizeOf<'multipass'>) }))
@@ -73,7 +73,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
         hosts.map(({ name, memory, cpus, disk = defaults.disk }): [string, AnyResource[]] => {
           const spec = { lab: lab.name, host: name, stateFolder, release, memory, cpus, disk, network }
           const made = () => fresh.add(name)
-          const instance = multipassInstance({ ...spec, made, client, emit, signal, patience })
+          const instance = multipassInstance({ ...spec, made, client, emit, signal, polling })
           return [name, [hostKey(name, layout.host(name)), instance]]
         }),
       ),

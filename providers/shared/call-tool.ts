@@ -76,13 +76,13 @@ export function toolFailed(
 }
 
 /** Error for output that this program does not understand. Shows the output. */
-export function unexpectedOutput(tool: Tool, args: readonly string[], why: string, answer: string): AndamioError {
+export function unexpectedOutput(tool: Tool, args: readonly string[], why: string, output: string): AndamioError {
   return new AndamioError({
     code: 'tool-answer-odd',
-    message: `${formatCommand(tool, args)} gave an unexpected answer`,
+    message: `${formatCommand(tool, args)} printed unexpected output`,
     place: here,
     cause: why,
-    stderr: lastLines(maskUnprintable(answer.slice(0, 1000))).map(line => firstLine(line, 200)),
+    stderr: lastLines(maskUnprintable(output.slice(0, 1000))).map(line => firstLine(line, 200)),
     next: `Run it by hand and compare; a newer version of ${tool.name} may have another format.`,
   })
 }
@@ -226,7 +226,7 @@ export function inFlight<T>(ask: () => Promise<T>): () => Promise<T> {
 }
 
 /** Timeout for a machine to become reachable, and the polling interval, in seconds. */
-export interface Patience {
+export interface Polling {
   readonly limit: number
   readonly every: number
 }

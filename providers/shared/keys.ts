@@ -49,13 +49,13 @@ export function hostKey(host: string, layout: HostLayout): Resource<HostKeyState
       const lines = existsSync(layout.knownHosts) ? readFileSync(layout.knownHosts, 'utf8').split('\n') : []
       return present({ ...key.state, known: lines.includes(formatKnownHost(readPublicKey(layout.hostKey))) })
     }),
-    diff: (is, will) =>
-      is.is === 'present' && !is.state.known
+    diff: (current, will) =>
+      current.is === 'present' && !current.state.known
         ? [{ attribute: 'known', before: false, after: true }]
-        : pair.diff(is, will),
-    async apply(on, is) {
-      if (is.is === 'present') publish(readPublicKey(layout.hostKey))
-      else await pair.apply(on, is)
+        : pair.diff(current, will),
+    async apply(on, current) {
+      if (current.is === 'present') publish(readPublicKey(layout.hostKey))
+      else await pair.apply(on, current)
     },
   }
 }
@@ -93,8 +93,8 @@ function keyPair(
     kind,
     id,
     probe: onOperator(async () => readState(path)),
-    diff: is =>
-      is.is === 'present'
+    diff: current =>
+      current.is === 'present'
         ? []
         : [{ attribute: 'fingerprint', before: null, after: { late: 'a new key, made at creation' } }],
     async apply() {
@@ -118,8 +118,8 @@ function readState(path: string): Answer<KeyState> {
   }
 }
 
-const diffRemoval: Resource<KeyState, undefined>['diff'] = is =>
-  is.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: is.state.fingerprint, after: null }]
+const diffRemoval: Resource<KeyState, undefined>['diff'] = current =>
+  current.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: current.state.fingerprint, after: null }]
 
 /** Ignores a folder that does not exist or is not empty. */
 function ignoreMissingOrNotEmpty(error: NodeJS.ErrnoException): void {

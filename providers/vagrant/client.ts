@@ -4,7 +4,7 @@ import { type CallTool, callTool, inFlight, type Tool, toolFailed, unexpectedOut
 import { boxAdvice, checksumAdvice } from './box.ts'
 
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
-const limits = { answer: 120, up: 3600, halt: 600, destroy: 600 }
+const limits = { query: 120, up: 3600, halt: 600, destroy: 600 }
 
 /** Client for the program `vagrant` in one project's folder. Results are cached until our next change. */
 export class VagrantClient {
@@ -32,7 +32,7 @@ export class VagrantClient {
       ...(hypervisor ? { VAGRANT_DEFAULT_PROVIDER: hypervisor } : {}),
     }
     this.#fetchStatus = inFlight(async () =>
-      readStatus(await this.#ask(['status', '--machine-readable'], limits.answer)),
+      readStatus(await this.#ask(['status', '--machine-readable'], limits.query)),
     )
   }
 
@@ -59,7 +59,7 @@ export class VagrantClient {
 
   async #askLogins(names: readonly string[]): Promise<ReadonlyMap<string, Login> | Error> {
     try {
-      return readSshConfig(await this.#ask(['ssh-config', ...names], limits.answer))
+      return readSshConfig(await this.#ask(['ssh-config', ...names], limits.query))
     } catch (error) {
       this.#signal?.throwIfAborted()
       return error as Error
@@ -67,8 +67,8 @@ export class VagrantClient {
   }
 
   async version(): Promise<string> {
-    const answer = await this.#ask(['--version'], limits.answer)
-    return /^Vagrant (\S+)/m.exec(answer)?.[1] ?? answer.trim()
+    const output = await this.#ask(['--version'], limits.query)
+    return /^Vagrant (\S+)/m.exec(output)?.[1] ?? output.trim()
   }
 
   /** The same program in another project's folder. */
@@ -127,7 +127,7 @@ export class VagrantClient {
 
   /** Facts that a machine reports through Vagrant's own SSH connection. */
   async guest(name: string): Promise<GuestFacts> {
-    return readGuest(name, await this.#ask(['ssh', name, '--no-tty', '-c', guestScript], limits.answer))
+    return readGuest(name, await this.#ask(['ssh', name, '--no-tty', '-c', guestScript], limits.query))
   }
 
   async #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -179,12 +179,12 @@ const unescapeField = (text: string): string =>
   text.replaceAll('%!(VAGRANT_COMMA)', ',').replaceAll('\\n', '\n').replaceAll('\\r', '\r')
 
 /**
- * Vagrant's error message, as `Vagrant::Errors::CLASS: words` if the class is known. If Vagrant fails before it has
+ * Vagrant's error message, as `Vagrant::Errors::CLASS: message` if the class is known. If Vagrant fails before it has
  * read `--machine-readable`, the error is on stderr, and earlier warnings are often the cause.
  */
 export function complaint(stdout: string, stderr: string): string {
   const lines = readLines(stdout)
-  const [name, words] = lines.find(({ type }) => type === 'error-exit')?.data ?? []
+  const [name, message] = lines.find(({ type }) => type === 'error-exit')?.data ?? []
   // For an uncaught exception, Ruby prints the location, the message and a long backtrace.
   const [, uncaught] = /^\S.*?:\d+:in [`'].*?': ([\s\S]*?)\n\tfrom /m.exec(stderr) ?? []
   if (name === undefined && uncaught) return uncaught
@@ -193,7 +193,7 @@ export function complaint(stdout: string, stderr: string): string {
   )
   const early = stderr.replace('Vagrant failed to initialize at a very early stage:', '')
   const kind = name?.replace(/^VagrantPlugins::.*::/, '')
-  const whole = name === undefined ? [...warnings, early].join('\n\n') : [kind, words].filter(Boolean).join(': ')
+  const whole = name === undefined ? [...warnings, early].join('\n\n') : [kind, message].filter(Boolean).join(': ')
   // Vagrant wraps lines for a terminal. The first paragraph becomes the message.
   return whole.trim().replace(/^.+?(?=\n\n|$)/s, paragraph => paragraph.replace(/\s*\n\s*/g, ' '))
 }
@@ -285,7 +285,7 @@ const normalizeState = ({ provider, state }: Machine): string =>
 type Status =
   | { readonly is: 'running' | 'absent' | 'startable' }
   /** Its provider is working on it. */
-  | { readonly is: 'on its way' }
+  | { readonly is: 'transitioning' }
   | { readonly is: 'unclear' }
 
 /** States of VirtualBox, libvirt, Hyper-V, VMware, Parallels and Docker from which `vagrant up` can start a machine. */
@@ -302,11 +302,11 @@ export function statusOf({ state }: Pick<Machine, 'state'>): Status['is'] {
   if (state === 'running') return 'running'
   if (state === 'not_created') return 'absent'
   if (startable.includes(state)) return 'startable'
-  return transitional.includes(state) ? 'on its way' : 'unclear'
+  return transitional.includes(state) ? 'transitioning' : 'unclear'
 }
 
 /**
- * Patterns match `Vagrant::Errors::CLASS: words`, where Vagrant gives the class, because messages change between
+ * Patterns match `Vagrant::Errors::CLASS: message`, where Vagrant gives the class, because messages change between
  * versions.
  */
 export const vagrant: Tool = {

@@ -35,8 +35,8 @@ export function knownMachine(spec: HostKeySpec): Resource<KnownState, undefined>
       if (found === undefined) return absent
       return (await machineId(client.folder, found)) === record.id ? present({ address: record.address }) : absent
     }),
-    diff: is =>
-      is.is === 'present'
+    diff: current =>
+      current.is === 'present'
         ? []
         : [{ attribute: 'known', before: null, after: { late: 'as the machine tells over vagrant ssh' } }],
     async apply() {

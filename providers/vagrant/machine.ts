@@ -3,7 +3,7 @@ import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import type { Patience } from '../shared/call-tool.ts'
+import type { Polling } from '../shared/call-tool.ts'
 import { statusOf, type VagrantClient } from './client.ts'
 
 /** State name of the machine's provider: `running`, `poweroff` ... */
@@ -20,7 +20,7 @@ export interface VagrantMachineSpec {
   readonly made?: () => void
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
-  readonly patience?: Patience | undefined
+  readonly polling?: Polling | undefined
 }
 
 /** A machine that runs. */
@@ -33,13 +33,13 @@ export function vagrantMachine(spec: VagrantMachineSpec): Resource<MachineState,
       if (answer.is !== 'present' || statusOf(answer.state) !== 'unclear') return answer
       return unknown(`Vagrant reports its state as ${answer.state.state}`)
     }),
-    diff(is) {
-      const before = is.is === 'present' ? is.state.state : null
+    diff(current) {
+      const before = current.is === 'present' ? current.state.state : null
       return before === 'running' ? [] : [{ attribute: 'state', before, after: 'running' }]
     },
-    async apply(_, is) {
+    async apply(_, current) {
       await ensureRunning(spec)
-      if (is.is === 'absent') spec.made?.()
+      if (current.is === 'absent') spec.made?.()
     },
   }
 }
@@ -47,10 +47,10 @@ export function vagrantMachine(spec: VagrantMachineSpec): Resource<MachineState,
 /** A halted machine. A suspended one is left alone, because `vagrant halt` would discard its memory. */
 export const haltedVagrantMachine = (spec: VagrantMachineSpec): Resource<MachineState, undefined> => ({
   ...vagrantMachine(spec),
-  diff: is =>
-    is.is === 'absent' || statusOf(is.state) === 'startable'
+  diff: current =>
+    current.is === 'absent' || statusOf(current.state) === 'startable'
       ? []
-      : [{ attribute: 'state', before: is.state.state, after: 'stopped' }],
+      : [{ attribute: 'state', before: current.state.state, after: 'stopped' }],
   apply: () => spec.client.halt(spec.machine),
 })
 
@@ -60,7 +60,8 @@ export function noVagrantMachine(spec: VagrantMachineSpec): Resource<MachineStat
     kind: 'vagrant-machine',
     id: spec.host,
     probe: onOperator(() => readState(spec)),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'state', before: is.state.state, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'state', before: current.state.state, after: null }],
     apply: () => spec.client.destroy(spec.machine),
   }
 }
@@ -71,8 +72,8 @@ async function readState({ machine, client, begun }: VagrantMachineSpec): Promis
   return found === undefined || statusOf(found) === 'absent' ? absent : present({ state: found.state })
 }
 
-async function ensureRunning({ host, machine, client, emit, signal, patience }: VagrantMachineSpec): Promise<void> {
-  const { limit, every } = patience ?? { limit: 300, every: 3 }
+async function ensureRunning({ host, machine, client, emit, signal, polling }: VagrantMachineSpec): Promise<void> {
+  const { limit, every } = polling ?? { limit: 300, every: 3 }
   const onWait = (state: string, seconds: number) =>
     emit({
       type: 'wait',
@@ -88,7 +89,7 @@ async function ensureRunning({ host, machine, client, emit, signal, patience }: 
       const machines = await client.machines(true)
       const found = machines.get(machine)
       if (found === undefined) throw noSuchMachine(host, machine, [...machines.keys()])
-      return statusOf(found) === 'on its way' ? notYet(found.state) : found
+      return statusOf(found) === 'transitioning' ? notYet(found.state) : found
     })
   if (statusOf(await awaitStableState()) === 'running') return
   emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })

@@ -30,7 +30,7 @@ function provider(machines: Record<string, Box>, hosts: object = { cp: { machine
   there = new VagrantStandIn(join(folder, 'theirs'), machines)
   const context = labHere('vagrant', { ...hosts }, { folder: './theirs', ...settings }, join(folder, 'state'))
   const lab = { ...context.lab, file: join(folder, 'lab.yaml') }
-  return vagrantProvider({ ...context, lab }, { call, patience: { limit: 5, every: 0.01 } })
+  return vagrantProvider({ ...context, lab }, { call, polling: { limit: 5, every: 0.01 } })
 }
 
 it('starts machines with other names, reads keys and addresses, and never removes them', async () => {

@@ -106,10 +106,10 @@ const allowedSubnets = Array.from({ length: 8 }, (_, index) => `192.168.${56 + i
 export function vagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
     ...networkProbe(spec),
-    diff(is) {
+    diff(current) {
       const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
-      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
-      const { addresses } = is.state
+      if (current.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
+      const { addresses } = current.state
       return spec.hosts
         .filter(({ name, address }) => !addresses[name] || (address && addresses[name] !== address))
         .map(({ name, address }) => ({
@@ -129,7 +129,8 @@ export function vagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, unde
 export function noVagrantNetwork(spec: VagrantNetworkSpec): Resource<Network, undefined> {
   return {
     ...networkProbe(spec),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'subnet', before: is.state.subnet, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
     apply: async () => removeRecord(spec.record),
   }
 }

@@ -39,7 +39,7 @@ const call: CallTool = async (_, { args, env }) => {
 const size = { memory: '2G', cpus: 1 }
 const two = { cp: size, worker1: size }
 const provider = (hosts: Readonly<Record<string, object>> = { cp: size }, settings = {}) =>
-  vagrantProvider(labHere('vagrant', hosts, settings, state), { call, patience: { limit: 5, every: 0.01 } })
+  vagrantProvider(labHere('vagrant', hosts, settings, state), { call, polling: { limit: 5, every: 0.01 } })
 
 it('writes a project, creates its machines, reads their keys; changes nothing the second time', async () => {
   simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })

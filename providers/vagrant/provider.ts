@@ -10,7 +10,7 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { inBytes, labLayout } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
-import { type CallTool, isOlder, type Patience, toolTooOld } from '../shared/call-tool.ts'
+import { type CallTool, isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
 import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { noHostKey } from '../shared/keys.ts'
@@ -35,14 +35,14 @@ import {
 /** Replaced in tests. */
 export interface VagrantParts {
   readonly call?: CallTool
-  readonly patience?: Patience
+  readonly polling?: Polling
 }
 
 /**
  * Vagrant machines on this machine. They come from our Vagrantfile, generated from the inventory in the lab's state
  * folder, or from the operator's own, whose machines are started and stopped but never removed.
  */
-export function vagrantProvider(context: ProviderContext, { call, patience }: VagrantParts = {}): Provider {
+export function vagrantProvider(context: ProviderContext, { call, polling }: VagrantParts = {}): Provider {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const settings = lab.settings as SettingsOf<'vagrant'>
@@ -70,7 +70,7 @@ export function vagrantProvider(context: ProviderContext, { call, patience }: Va
     made: () => fresh.add(name),
     emit,
     signal,
-    patience,
+    polling,
   })
   const known = (name: string, machine: string): AnyResource =>
     knownMachine({

@@ -32,8 +32,8 @@ systemctl is-active --quiet ${daemons.join(' ')} && exit 0
   return {
     ...kept,
     apply: async on => {
-      const look = 'systemctl cat systemd-timesyncd >/dev/null 2>&1 || echo missing'
-      const found = await on.run(look, { what: 'look for systemd-timesyncd' })
+      const findUnit = 'systemctl cat systemd-timesyncd >/dev/null 2>&1 || echo missing'
+      const found = await on.run(findUnit, { what: 'look for systemd-timesyncd' })
       if (found === 'missing') await installPackages(on, ['systemd-timesyncd'])
       await on.run(start, { what: id })
     },
@@ -57,7 +57,8 @@ export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false):
   const probe = clockProbe(withinSeconds)
   const isImplausible = (state: string): boolean =>
     Number.parseInt(state, 10) > (state.endsWith('ahead') ? mostSecondsAhead : mostSecondsBehind)
-  const canSet = (is: Present<string> | Absent): boolean => maySet && !(is.is === 'present' && isImplausible(is.state))
+  const canSet = (current: Present<string> | Absent): boolean =>
+    maySet && !(current.is === 'present' && isImplausible(current.state))
   return {
     kind: 'assertion',
     id: `clock within ${withinSeconds} s of the operator's`,
@@ -65,26 +66,26 @@ export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false):
     probe,
     health: {
       probe,
-      findOutage: (is, host) =>
-        is.is === 'absent' || is.state === agrees
+      findOutage: (current, host) =>
+        current.is === 'absent' || current.state === agrees
           ? undefined
-          : { part: `The clock of ${host}`, state: `is ${is.state}`, isHarmless: true },
+          : { part: `The clock of ${host}`, state: `is ${current.state}`, isHarmless: true },
     },
-    diff: is => {
-      const before = is.is === 'present' ? is.state : null
+    diff: current => {
+      const before = current.is === 'present' ? current.state : null
       return before === agrees ? [] : [{ attribute: 'clock', before, after: agrees }]
     },
-    refuse(is, will) {
-      if (will.change(keeper) || canSet(is)) return undefined
+    refuse(current, will) {
+      if (will.change(keeper) || canSet(current)) return undefined
       return {
         code: 'clock-differs',
         message: "The host's clock differs from this machine's",
-        cause: `It is ${is.is === 'present' ? is.state : 'not known'}; ${withinSeconds} s are allowed.`,
+        cause: `It is ${current.is === 'present' ? current.state : 'not known'}; ${withinSeconds} s are allowed.`,
         next: 'Find the wrong clock (date -u on both, timedatectl), correct it, and run again.',
       }
     },
-    async apply(on, is) {
-      if (!canSet(is)) return neverApplied()
+    async apply(on, current) {
+      if (!canSet(current)) return neverApplied()
       await on.run(sh`date -s ${`@${Date.now() / 1000}`}`, { what: 'set the clock' })
     },
   }

@@ -44,15 +44,15 @@ while read -r path; do if [ -f "$path" ]; then sha256sum -- "$path" || exit; els
         return lines.length === 0 ? absent : present<Hashes>(Object.fromEntries(hashes))
       },
     },
-    diff(is) {
-      const found = is.is === 'present' ? is.state : {}
+    diff(current) {
+      const found = current.is === 'present' ? current.state : {}
       return [
         ...files.flatMap(({ path, content }) => withoutSecrets(compare({ [path]: digest(content) }, found), hidden)),
         ...obsolete(found).map(attribute => ({ attribute, before: 'present', after: 'absent' })),
       ]
     },
-    async apply(on, is) {
-      const found = is.is === 'present' ? is.state : {}
+    async apply(on, current) {
+      const found = current.is === 'present' ? current.state : {}
       const removed = obsolete(found)
       const what = `update the settings of ${id}`
       await on.run(

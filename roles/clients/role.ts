@@ -42,7 +42,7 @@ function noAccessTo(lab: string, systems: readonly AnySystem[]): Resource<true, 
     kind: 'operator-file',
     id: 'those of systems that are not installed',
     probe: onOperator(async () => ((await remaining()).length > 0 ? present(true) : absent)),
-    diff: is => (is.is === 'present' ? removal() : []),
+    diff: current => (current.is === 'present' ? removal() : []),
     async apply() {
       for (const { part, is } of await remaining()) await part.apply(undefined, is)
     },

@@ -64,13 +64,13 @@ function mountSource({ host, lab }: RoleView) {
 const timerAbsent = systemdUnitAbsent(timer)
 export const noSnapshotTimer: AnyResource = {
   ...timerAbsent,
-  async apply(on, is) {
+  async apply(on, current) {
     await on.run(sh`rm -f ${script} /etc/systemd/system/${service}`, { what: `remove ${service}` })
-    await timerAbsent.apply(on, is)
+    await timerAbsent.apply(on, current)
   },
 }
 
-/** Not the user of pods, whose export any node may mount. */
+/** A separate UID, so that pods cannot read the snapshots. */
 const uid = 10002
 
 export const etcdSnapshotStore = defineRole({

@@ -29,14 +29,16 @@ export function packagesRemoved(
       keys: [],
       timeoutSeconds: 60,
       script: () => `${survey}\n${heading('in use')}\n${packages.inUse}\n:`,
-      parse: output => present(judge(output, packages)),
+      parse: output => present(parseVerdict(output, packages)),
     },
-    diff: is =>
-      is.is === 'present' ? is.state.leaving.map(name => ({ attribute: name, before: 'installed', after: null })) : [],
-    expand: is => (is.is === 'present' ? then(is.state.staying) : []),
-    async apply(on, is) {
+    diff: current =>
+      current.is === 'present'
+        ? current.state.leaving.map(name => ({ attribute: name, before: 'installed', after: null }))
+        : [],
+    expand: current => (current.is === 'present' ? then(current.state.staying) : []),
+    async apply(on, current) {
       await repairDpkg(on)
-      if (is.is === 'present') await purge(on, is.state.leaving)
+      if (current.is === 'present') await purge(on, current.state.leaving)
     },
   }
 }
@@ -51,7 +53,7 @@ apt-mark showauto || exit`
 /** Options that tell our calls of apt-get from those of other people. */
 const ourCommand = /^Commandline: .*DPkg::Lock::Timeout=0 .*Dpkg::Use-Pty=0/m
 
-function judge(output: string, { ifOurs, always }: LabPackages): Verdict {
+function parseVerdict(output: string, { ifOurs, always }: LabPackages): Verdict {
   const automatic = section(output, 'automatic').split('\n')
   const inUse = section(output, 'in use').split('\n')
   const brought = broughtWith([...ifOurs, ...always], section(output, 'history'))

@@ -31,7 +31,7 @@ function left(name: string, gated: boolean): Resource<boolean> {
       script: () => sh`if [ -e ${path} ]; then echo yes; else echo no; fi`,
       parse: output => (output === 'yes' ? present(true) : absent),
     },
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'left', before: false, after: true }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: 'left', before: false, after: true }]),
     async apply(on) {
       const gate = gated
         ? sh`touch ${`${path}.waits`}; until [ -e ${`${contenderFolder}/gate`} ]; do sleep 0.1; done`

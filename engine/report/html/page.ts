@@ -9,8 +9,8 @@ import { isNoticeable, type PlaySpan, type Span, Timeline } from '../timeline.ts
 export interface Page {
   readonly title: string
   readonly subtitle: string
-  readonly verdict: { readonly tone: 'good' | 'notice' | 'bad'; readonly words: string }
-  readonly figures: readonly { readonly label: string; readonly value: string; readonly tone: string }[]
+  readonly verdict: { readonly tone: 'good' | 'notice' | 'bad'; readonly summary: string }
+  readonly stats: readonly { readonly label: string; readonly value: string; readonly tone: string }[]
   readonly failures: readonly FailedAt[]
   readonly losses: readonly { readonly verb: string; readonly host: string; readonly text: string }[]
   readonly lossSummary: string
@@ -42,8 +42,8 @@ export interface Page {
     readonly share: string
     readonly tone: string
   }[]
-  readonly pathWords: string
-  readonly groups: readonly { readonly play: string; readonly words: string; readonly rows: readonly Row[] }[]
+  readonly pathSummary: string
+  readonly groups: readonly { readonly play: string; readonly summary: string; readonly rows: readonly Row[] }[]
 }
 
 interface Bar {
@@ -101,7 +101,7 @@ export function pageOf(events: readonly Event[]): Page {
       .filter(Boolean)
       .join(' · '),
     verdict: verdictOf(end),
-    figures: figuresOf(end, tally),
+    stats: statsOf(end, tally),
     failures: tally.failures,
     losses: tally.losses.map(loss => ({ verb: lossVerb(loss, tally, end), host: loss.host, text: lossText(loss) })),
     lossSummary: lossSummary(tally).join(' · '),
@@ -144,7 +144,7 @@ export function pageOf(events: readonly Event[]): Page {
         share: `${((100 * (end - start)) / along).toFixed(1)}%`,
         tone: outcome,
       })),
-    pathWords: `${duration(along)} of ${duration(length)}`,
+    pathSummary: `${duration(along)} of ${duration(length)}`,
     groups: groupsOf(events, tally.check),
   }
 }
@@ -152,36 +152,36 @@ export function pageOf(events: readonly Event[]): Page {
 const isBroken = ({ outcome }: Span): boolean => outcome === 'failed' || outcome === 'unfinished'
 
 function verdictOf(end: RunEnd | undefined): Page['verdict'] {
-  if (end === undefined) return { tone: 'bad', words: 'ended without a result' }
-  if (end.exit === 0) return { tone: 'good', words: 'done' }
-  if (end.exit === 2) return { tone: 'notice', words: 'would change' }
-  if (end.exit === 3) return { tone: 'notice', words: 'has unknowns' }
-  return { tone: 'bad', words: end.exit === 130 ? 'interrupted' : `failed, exit ${end.exit}` }
+  if (end === undefined) return { tone: 'bad', summary: 'ended without a result' }
+  if (end.exit === 0) return { tone: 'good', summary: 'done' }
+  if (end.exit === 2) return { tone: 'notice', summary: 'would change' }
+  if (end.exit === 3) return { tone: 'notice', summary: 'has unknowns' }
+  return { tone: 'bad', summary: end.exit === 130 ? 'interrupted' : `failed, exit ${end.exit}` }
 }
 
-function figuresOf(end: RunEnd | undefined, tally: Tally): Page['figures'] {
+function statsOf(end: RunEnd | undefined, tally: Tally): Page['stats'] {
   const sum = (column: keyof HostCount) =>
     [...tally.counts.values()].reduce((total, count) => total + (count[column] ?? 0), 0)
-  const figure = (label: string, value: string, tone = '') => ({ label, value, tone })
+  const stat = (label: string, value: string, tone = '') => ({ label, value, tone })
   const { passed, failed } = tally.checks
-  const ofChecks = [figure('checks passed', String(passed), 'ok'), figure('failed', String(failed), 'failed')]
+  const ofChecks = [stat('checks passed', String(passed), 'ok'), stat('failed', String(failed), 'failed')]
   const ofHosts = [
-    figure('hosts', String(Object.keys(end?.hosts ?? {}).length)),
-    figure('ok', withThousands(sum('ok')), 'ok'),
-    figure(
+    stat('hosts', String(Object.keys(end?.hosts ?? {}).length)),
+    stat('ok', withThousands(sum('ok')), 'ok'),
+    stat(
       tally.check ? 'would change' : 'changed',
       withThousands(sum('changed')),
       tally.check ? 'would-change' : 'changed',
     ),
-    figure('unknown', String(sum('unknown')), 'unknown'),
-    figure('failed', String(sum('failed') + sum('unreachable')), 'failed'),
+    stat('unknown', String(sum('unknown')), 'unknown'),
+    stat('failed', String(sum('failed') + sum('unreachable')), 'failed'),
   ]
-  const figures = [
+  const stats = [
     ...(passed + failed > 0 ? ofChecks : ofHosts),
-    figure('time', duration(end?.seconds ?? 0)),
-    figure('round trips', withThousands(end?.roundTrips ?? 0)),
+    stat('time', duration(end?.seconds ?? 0)),
+    stat('round trips', withThousands(end?.roundTrips ?? 0)),
   ]
-  return figures.map(each => (each.value === '0' ? { ...each, tone: '' } : each))
+  return stats.map(each => (each.value === '0' ? { ...each, tone: '' } : each))
 }
 
 function ticksOf(length: number): number[] {
@@ -216,7 +216,7 @@ function groupsOf(events: readonly Event[], check: boolean): Page['groups'] {
     const count = zero()
     for (const { outcome } of ends) add(count, outcome === 'would-change' ? 'changed' : outcome)
     const rows = ends.filter(({ outcome }) => outcome !== 'ok' && outcome !== 'assumed').map(rowOf)
-    return { play, words: formatCounts(count, check), rows }
+    return { play, summary: formatCounts(count, check), rows }
   })
 }
 

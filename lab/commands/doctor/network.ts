@@ -65,13 +65,13 @@ async function udp(run: Run, { from, to, address, port }: Link): Promise<Seen> {
   return code === 0 || code === 1 ? 'open' : 'closed'
 }
 
-const check = (protocol: 'tcp' | 'udp', title: string, lookAt: (run: Run, way: Link) => Promise<Seen>): Check => ({
+const check = (protocol: 'tcp' | 'udp', title: string, probe: (run: Run, way: Link) => Promise<Seen>): Check => ({
   id: protocol,
   title,
   async look(run) {
     const ways = requiredLinks(run, answering(run), protocol)
     if (ways.length === 0) return 'no connections to check'
-    const seen = await Promise.all(ways.map(async way => ({ way, is: await lookAt(run, way) })))
+    const seen = await Promise.all(ways.map(async way => ({ way, is: await probe(run, way) })))
     const closed = seen.filter(({ is }) => is === 'closed')
     const said = closed.map(
       ({ way: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { judgeDiagnosis } from './command-checks.ts'
+import { evaluateDiagnosis } from './command-checks.ts'
 
 const files = {
   'cluster/nodes.json': '[{ "allocatable": {} }]',
@@ -17,7 +17,7 @@ const files = {
 
 const judge = (changes: Readonly<Record<string, string>>, why?: string) => {
   const parts = Object.entries({ ...files, ...changes }).map(([path, content]) => ({ path, content }))
-  return judgeDiagnosis([{ from: 'cp', parts, ...(why && { why }) }], ['cp'], ['cp'])
+  return evaluateDiagnosis([{ from: 'cp', parts, ...(why && { why }) }], ['cp'], ['cp'])
 }
 
 test('a diagnosis needs data in its files, not the text of an error', () => {

@@ -28,7 +28,7 @@ const expectedFiles = (
   ...controlPlanes.map(host => [`hosts/${host}/control-plane.log`, /^== .*kube-scheduler.*\n\d/m] as const),
 ]
 
-export function judgeDiagnosis(
+export function evaluateDiagnosis(
   gathered: readonly Gathered[],
   nodes: readonly string[],
   controlPlanes: readonly string[],
@@ -55,7 +55,7 @@ const diagnosis: Check = {
   title: 'diagnose gathers objects, events and logs from the cluster and its hosts',
   async look(run) {
     const { groups } = run.lab
-    return judgeDiagnosis(await gather(run), groups.get('cluster') ?? [], groups.get(controlPlaneGroup) ?? [])
+    return evaluateDiagnosis(await gather(run), groups.get('cluster') ?? [], groups.get(controlPlaneGroup) ?? [])
   },
 }
 

@@ -36,11 +36,11 @@ export function multipassHere() {
       hosts: Readonly<Record<string, object>> = { cp: size },
       settings = {},
       emit: Emit = () => undefined,
-      patience = { limit: 5, every: 0.01 },
+      polling = { limit: 5, every: 0.01 },
     ) =>
       multipassProvider(
         { ...labHere('multipass', hosts, settings, state), emit },
-        { client: new MultipassClient(undefined, call), patience },
+        { client: new MultipassClient(undefined, call), polling },
       ),
     calls: (words: string) => standIn.calls.filter(call => call.startsWith(words)),
     /** Expected name of one of our instances. */

@@ -106,8 +106,8 @@ export function fileManager(): void {
     const answers = await ask(changed, { session: async () => present(session) })
     const nothing = { change: () => false }
     const shown = changed.map(one => {
-      const is = answers.get(one)
-      return is && is.is !== 'unknown' ? [one.diff(is, nothing), one.texts?.(is)] : []
+      const current = answers.get(one)
+      return current && current.is !== 'unknown' ? [one.diff(current, nothing), one.texts?.(current)] : []
     })
     const text = JSON.stringify(shown)
     assert(text.includes('data.client-token'), 'the change is reported')

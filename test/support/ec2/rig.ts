@@ -155,7 +155,7 @@ export class Rig {
       keepsData: ['storage'],
       spread: ['control-plane'],
       clock: this.clock,
-      answers: async () => {
+      isReachable: async () => {
         if (interruptAt === 'SSH') killed.abort(new Error('interrupted'))
         killed.signal.throwIfAborted()
         return true

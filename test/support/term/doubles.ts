@@ -170,7 +170,8 @@ export class Doubles implements World {
       kind: 'power',
       id: host,
       probe: onOperator(async () => present(this.#running.has(host))),
-      diff: is => (is.is === 'present' && is.state === after ? [] : [{ attribute: 'running', before: !after, after }]),
+      diff: current =>
+        current.is === 'present' && current.state === after ? [] : [{ attribute: 'running', before: !after, after }],
       apply: async () => void (after ? this.#running.add(host) : this.#running.delete(host)),
     })
     const find = (host: string): Found => {

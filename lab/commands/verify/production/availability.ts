@@ -6,9 +6,9 @@ import { etcdGroup, nameOf } from '../../../../kube/control-plane/etcd.ts'
 import { controlPlaneRole } from '../../../../kube/kubeadm/cluster-parts.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import {
+  evaluateEach,
   type Inventory,
   type InventoryValues,
-  judgeEach,
   type Requirement,
   seeStatus,
   staticPodsOf,
@@ -39,7 +39,7 @@ const addControlPlanes = (inventory: Inventory) => addHosts(inventory, controlPl
 const readyHosts = (members: readonly (Node | Pod)[]): readonly string[] =>
   members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
 
-function judgeThree(ready: readonly string[], hosts: number): Verdict {
+function evaluateThree(ready: readonly string[], hosts: number): Verdict {
   const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
   return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { advice: seeStatus }) }
 }
@@ -50,7 +50,7 @@ const findWorkload = ({ workloads }: ClusterState, namespace: string, name: stri
   workloads.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name)
 
 /** A DaemonSet must be ready on each of its nodes, a Deployment once. */
-function judgeWorkload(state: ClusterState, namespace: string, name: string): Verdict {
+function evaluateWorkload(state: ClusterState, namespace: string, name: string): Verdict {
   const workload = findWorkload(state, namespace, name)
   if (!workload) return { isMet: false, saw: `${namespace}/${name} is not installed` }
   const [ready, desired = 1] = [countReady(workload), ...valuesAt(workload, 'status.desiredNumberScheduled')]
@@ -62,8 +62,8 @@ function judgeWorkload(state: ClusterState, namespace: string, name: string): Ve
 const timerSlackMs = 90_000
 
 /** The newest snapshot must come from the timer's last run, whatever its schedule. */
-function judgeSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdict {
-  const active = judgeEach(timers, ({ isActive }) => ({
+function evaluateSnapshots({ timers, newestSnapshot: newest }: ClusterState): Verdict {
+  const active = evaluateEach(timers, ({ isActive }) => ({
     isMet: isActive,
     saw: `etcd-snapshot.timer is ${isActive ? 'active' : 'not active'}`,
   }))
@@ -93,17 +93,17 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-control-planes',
     title: 'Three control planes',
-    judge: state => judgeThree(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
+    evaluate: state => evaluateThree(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
     fix: addControlPlanes,
     caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
   },
   {
     id: 'S4-30-etcd',
     title: 'Three etcd members',
-    judge({ etcd }) {
+    evaluate({ etcd }) {
       if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', advice: seeStatus }
       const voters = etcd.state.filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
-      return judgeThree(voters.map(nameOf).sort(), etcd.state.length)
+      return evaluateThree(voters.map(nameOf).sort(), etcd.state.length)
     },
     fix(inventory, { timers, controlPlanes }) {
       const isStacked = [...timers.keys()].some(host => controlPlanes.has(host))
@@ -113,7 +113,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-api-endpoint',
     title: 'Nodes reach the API through a load balancer',
-    judge(state) {
+    evaluate(state) {
       const [, endpoint] = /^controlPlaneEndpoint: (\S+)/m.exec(state.kubeadmConfig) ?? []
       return { isMet: endpoint !== undefined, saw: `controlPlaneEndpoint is ${endpoint ?? 'not set'}` }
     },
@@ -122,19 +122,19 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-workers',
     title: 'Three workers',
-    judge: ({ nodes }) => judgeThree(readyHosts(nodes.filter(isWorker)), nodes.filter(isWorker).length),
+    evaluate: ({ nodes }) => evaluateThree(readyHosts(nodes.filter(isWorker)), nodes.filter(isWorker).length),
     fix: inventory => addHosts(inventory, 'workers', 'worker'),
   },
   {
     id: 'S4-30-policies',
     title: 'NetworkPolicies are enforced',
-    judge: state => judgeWorkload(state, 'kube-system', 'policies'),
+    evaluate: state => evaluateWorkload(state, 'kube-system', 'policies'),
     fix: install('policies'),
   },
   {
     id: 'S4-30-dns',
     title: 'Two replicas of CoreDNS',
-    judge(state) {
+    evaluate(state) {
       const ready = countReady(findWorkload(state, 'kube-system', 'coredns'))
       const advice = 'Run kubectl -n kube-system scale deployment coredns --replicas=2; status shows pods that fail.'
       return { isMet: ready >= 2, saw: `${ready} ready`, advice }
@@ -143,7 +143,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-volumes',
     title: 'Volumes are replicated',
-    judge({ volumes }) {
+    evaluate({ volumes }) {
       if (volumes.length === 0) return { isMet: false, isMoot: true, saw: 'the cluster has no PersistentVolume' }
       const onOneHost = volumes.filter(
         volume => stringsAt(volume, 'spec.local.path', 'spec.hostPath.path', 'spec.nfs.path').length > 0,
@@ -155,26 +155,26 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-snapshots',
     title: 'Snapshots of etcd are automatic',
-    judge: judgeSnapshots,
+    evaluate: evaluateSnapshots,
     fix: () => ({ vars: { 'etcd-snapshots': { keep: 24 } } }),
   },
   {
     id: 'S4-30-metrics',
     title: 'Metrics Server runs',
-    judge: state => judgeWorkload(state, 'kube-system', 'metrics-server'),
+    evaluate: state => evaluateWorkload(state, 'kube-system', 'metrics-server'),
     fix: install('metrics'),
   },
   {
     id: 'S4-30-prometheus',
     title: 'Prometheus runs',
-    judge: state => judgeWorkload(state, 'monitoring', 'prometheus'),
+    evaluate: state => evaluateWorkload(state, 'monitoring', 'prometheus'),
     fix: install('monitoring', { privateLogs: true }),
   },
   {
     id: 'S4-30-alerting',
     title: 'Alerts cover etcd, control plane and nodes',
-    judge(state) {
-      const parts = ['alertmanager', 'control-plane-exporter'].map(name => judgeWorkload(state, 'monitoring', name))
+    evaluate(state) {
+      const parts = ['alertmanager', 'control-plane-exporter'].map(name => evaluateWorkload(state, 'monitoring', name))
       const missing = alerts.filter(name => !state.alertRules.includes(`alert: ${name}\n`))
       const saw = missing.length > 0 ? `no rule ${missing.join(', ')}` : `rules ${alerts.join(', ')}`
       return parts.find(({ isMet }) => !isMet) ?? { isMet: missing.length === 0, saw }

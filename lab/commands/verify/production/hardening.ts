@@ -3,8 +3,8 @@ import { type Component, encryptionFlag, type Flags, nodePaths } from '../../../
 import { identity } from '../../../../kube/kubeadm/encryption-config.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import {
+  evaluateEach,
   type InventoryValues,
-  judgeEach,
   mergeValues,
   type Requirement,
   staticPodsOf,
@@ -16,7 +16,7 @@ import type { ClusterState } from './state.ts'
 type Accepts<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
 
 /** Judges named values, and shows those that are refused, or else all. */
-function judgeValues<T>(accepts: Accepts<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
+function evaluateValues<T>(accepts: Accepts<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
   const names = Object.keys(accepts)
   const refused = names.filter(name => !accepts[name]?.(read(name)))
   const show = (name: string) => (read(name) === undefined ? `no ${prefix}${name}` : `${prefix}${name}=${read(name)}`)
@@ -37,12 +37,12 @@ function flagsOf(state: ClusterState, component: Component): ReadonlyMap<string,
   )
 }
 
-const judgeFlags = (component: Component, accepts: Accepts<string>) => (state: ClusterState) =>
-  judgeEach(flagsOf(state, component), flags => judgeValues(accepts, name => flags.get(name), '--'))
+const evaluateFlags = (component: Component, accepts: Accepts<string>) => (state: ClusterState) =>
+  evaluateEach(flagsOf(state, component), flags => evaluateValues(accepts, name => flags.get(name), '--'))
 
 /** `/configz` leaves out fields that are false or 0. */
-const judgeKubelets = (accepts: Accepts<Json>) => (state: ClusterState) =>
-  judgeEach(state.kubelets, config => judgeValues(accepts, path => valuesAt(config, path)[0]))
+const evaluateKubelets = (accepts: Accepts<Json>) => (state: ClusterState) =>
+  evaluateEach(state.kubelets, config => evaluateValues(accepts, path => valuesAt(config, path)[0]))
 
 const isSet = (value: string | undefined): boolean => Boolean(value)
 const isTrue = (value: Json | undefined): boolean => value === true
@@ -75,14 +75,14 @@ const apiServerFlag = (state: ClusterState, name: string): string | undefined =>
 const noProfiling = (id: string, component: Component, variable: string): Requirement => ({
   id: `CIS-profiling-${id}`,
   title: `${component} serves no profiles`,
-  judge: judgeFlags(component, { profiling: value => value === 'false' }),
+  evaluate: evaluateFlags(component, { profiling: value => value === 'false' }),
   fix: () => controlPlaneVars({ [variable]: { profiling: false } }),
 })
 
 const ofKubelet = (id: string, title: string, accepts: Accepts<Json>, config: InventoryValues): Requirement => ({
   id: `CIS-${id}`,
   title,
-  judge: judgeKubelets(accepts),
+  evaluate: evaluateKubelets(accepts),
   fix: () => kubeletConfig(config),
 })
 
@@ -96,12 +96,12 @@ export const hardening: readonly Requirement[] = [
   {
     id: 'CIS-encryption',
     title: 'Secrets are encrypted in etcd',
-    judge(state) {
-      const flags = judgeFlags('kube-apiserver', { [encryptionFlag]: isSet })(state)
+    evaluate(state) {
+      const flags = evaluateFlags('kube-apiserver', { [encryptionFlag]: isSet })(state)
       if (!flags.isMet) return flags
       if (apiServerFlag(state, encryptionFlag) !== nodePaths().encryption)
         return { isMet: true, saw: `${flags.saw}; the providers in your own file were not read` }
-      return judgeEach(state.controlPlanes, ({ encryptionKey = identity }) =>
+      return evaluateEach(state.controlPlanes, ({ encryptionKey = identity }) =>
         encryptionKey === identity
           ? { isMet: false, saw: 'the first provider is identity' }
           : { isMet: true, saw: `secretbox with ${encryptionKey}` },
@@ -113,7 +113,7 @@ export const hardening: readonly Requirement[] = [
     id: 'CIS-audit',
     title: 'Requests to the API are audited',
     // Without a policy, the log stays empty.
-    judge: judgeFlags('kube-apiserver', {
+    evaluate: evaluateFlags('kube-apiserver', {
       'audit-policy-file': isSet,
       'audit-log-path': isSet,
       'audit-log-maxage': atLeast(30),
@@ -135,7 +135,7 @@ export const hardening: readonly Requirement[] = [
   {
     id: 'CIS-admission',
     title: `Admission has ${plugins.join(', ')}`,
-    judge: judgeFlags('kube-apiserver', {
+    evaluate: evaluateFlags('kube-apiserver', {
       'enable-admission-plugins': (value = '') => plugins.every(plugin => value.split(',').includes(plugin)),
     }),
     fix({ role }, state) {
@@ -150,7 +150,7 @@ export const hardening: readonly Requirement[] = [
   {
     id: 'CIS-pod-security',
     title: 'The default Pod Security level is restricted',
-    judge: ({ restrictsPods }) => ({
+    evaluate: ({ restrictsPods }) => ({
       isMet: restrictsPods,
       saw: `a namespace without labels ${restrictsPods ? 'refuses' : 'admits'} a pod that may run as root`,
     }),
@@ -170,10 +170,10 @@ export const hardening: readonly Requirement[] = [
   {
     id: 'CIS-kubelet-tls',
     title: "The API server verifies the kubelets' certificates",
-    judge(state) {
-      const flags = judgeFlags('kube-apiserver', { 'kubelet-certificate-authority': isSet })(state)
+    evaluate(state) {
+      const flags = evaluateFlags('kube-apiserver', { 'kubelet-certificate-authority': isSet })(state)
       if (!flags.isMet) return flags
-      const kubelets = judgeKubelets({ serverTLSBootstrap: isTrue })(state)
+      const kubelets = evaluateKubelets({ serverTLSBootstrap: isTrue })(state)
       const advice = 'Approve pending requests (kubectl get csr), or find the cause with status.'
       return kubelets.advice ? { ...kubelets, advice } : kubelets
     },
@@ -222,7 +222,7 @@ export const hardening: readonly Requirement[] = [
   {
     id: 'CIS-kernel-defaults',
     title: 'Kubelets do not change kernel settings',
-    judge: judgeKubelets({ protectKernelDefaults: isTrue }),
+    evaluate: evaluateKubelets({ protectKernelDefaults: isTrue }),
     fix: ({ role }) => ({ ...withRole(role), ...kubeletConfig({ protectKernelDefaults: true }) }),
   },
 ]

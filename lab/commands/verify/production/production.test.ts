@@ -205,7 +205,7 @@ async function stateOf(
   return readState(cluster, { readOn, hostsOf: view.lab.hostsOf } as Reach)
 }
 
-const unmet = (state: ClusterState) => requirements.filter(({ judge }) => !judge(state).isMet).map(({ id }) => id)
+const unmet = (state: ClusterState) => requirements.filter(({ evaluate }) => !evaluate(state).isMet).map(({ id }) => id)
 const weakInventory = { hosts: parseLab(weak).hosts, role: pathOfRole(file) }
 const reportOf = (state: ClusterState) => requirements.map(each => lineOf(each, state, weakInventory))
 
@@ -316,7 +316,7 @@ test('one node that differs fails the line, and is named', () => {
     ['cp', { podPidsLimit: 100 }],
     ['worker2', { podPidsLimit: -1 }],
   ])
-  const verdict = requirements.find(({ id }) => id === 'CIS-pids')?.judge({ ...before, kubelets })
+  const verdict = requirements.find(({ id }) => id === 'CIS-pids')?.evaluate({ ...before, kubelets })
   expect(verdict).toEqual({ isMet: false, saw: 'podPidsLimit=-1 on worker2' })
 })
 

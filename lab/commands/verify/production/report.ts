@@ -26,11 +26,11 @@ export interface ReportLine extends Check {
 
 /** A requirement that neither a value nor a command can meet is reported as skipped, with what was seen. */
 export function lineOf(
-  { id, title, judge, fix, caution }: Requirement,
+  { id, title, evaluate, fix, caution }: Requirement,
   state: ClusterState,
   inventory: Inventory,
 ): ReportLine {
-  const { isMet, saw, advice, isMoot } = judge(state)
+  const { isMet, saw, advice, isMoot } = evaluate(state)
   const values = isMet || advice ? undefined : fix?.(inventory, state)
   const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
   return {

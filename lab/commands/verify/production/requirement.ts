@@ -11,7 +11,7 @@ export type InventoryValues = { readonly [key: string]: Json }
 export interface Verdict {
   readonly isMet: boolean
   readonly saw: string
-  /** There is nothing to judge, so the line is skipped. */
+  /** There is nothing to evaluate, so the line is skipped. */
   readonly isMoot?: boolean
   /** What to do if the inventory's values are not the cause. */
   readonly advice?: string
@@ -28,7 +28,7 @@ export interface Inventory {
 export interface Requirement {
   readonly id: string
   readonly title: string
-  judge(state: ClusterState): Verdict
+  evaluate(state: ClusterState): Verdict
   /** Inventory values that meet it; undefined if they are already set. Omitted if no value can. */
   fix?(inventory: Inventory, state: ClusterState): InventoryValues | undefined
   /** What to know before applying them. */
@@ -38,12 +38,12 @@ export interface Requirement {
 export const seeStatus = 'Find the cause with status.'
 
 /** Met if every host meets it. Reports those that do not, or else all, grouped by what was seen. */
-export function judgeEach<T>(hosts: ReadonlyMap<string, T | Error>, judge: (found: T) => Verdict): Verdict {
+export function evaluateEach<T>(hosts: ReadonlyMap<string, T | Error>, evaluate: (found: T) => Verdict): Verdict {
   const verdicts = [...hosts].map(([host, found]) => ({
     host,
     ...(found instanceof Error
       ? { isMet: false, saw: `no answer (${found.message})`, advice: seeStatus }
-      : judge(found)),
+      : evaluate(found)),
   }))
   if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', advice: seeStatus }
   const unmet = verdicts.filter(({ isMet }) => !isMet)

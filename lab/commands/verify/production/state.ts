@@ -24,7 +24,7 @@ interface SnapshotTimer {
   readonly lastRun: Date | undefined
 }
 
-/** What the production report judges, all read from the running cluster. An `Error` says why a host did not answer. */
+/** What the production report evaluates, all read from the running cluster. An `Error` says why a host did not answer. */
 export interface ClusterState {
   readonly nodes: readonly Node[]
   readonly pods: readonly Pod[]
