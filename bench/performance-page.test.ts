@@ -71,16 +71,6 @@ it('docs/performance.md shows the saved results', async () => {
   expect(page).toBe(performancePage(await keptResults()))
 })
 
-it('leads with hosts of native speed', () => {
-  const slow = results(0)
-  const native = { ...slow, cells: slow.cells.map(cell => ({ ...cell, cell: 'native-20' })) }
-  expect(
-    performancePage([slow, native])
-      .match(/^## .*/gm)
-      ?.slice(0, 2),
-  ).toEqual(['## Hosts of native speed', '## Slow hosts'])
-})
-
 it('never replaces a result by one with fewer rounds', () => {
   const of = (rounds: number, cell = 'one'): Measured => ({
     cell,

@@ -20,47 +20,58 @@ const ofControlPlanes = (answers: Record<string, Answer<Evidence>>) =>
   summarize('demo', withKeysAsData(findingsOf(answers)))
 const ofEtcd = (answers: Record<string, Answer<Evidence>>) => summarize('demo', findingsOf(answers))
 
-test("a group etcd with a node in it, as in Kubespray's inventories, is not external", () => {
-  const externalOf = (etcd: string[]) => externalEtcdHostsOf({ hostsOf: group => (group === 'etcd' ? etcd : ['cp']) })
-  expect([externalOf(['cp', 'other']), externalOf(['other'])]).toEqual([[], ['other']])
+const silent = unknown('no answer')
+const emptyMember = present({ ...member.state, isEmpty: true })
+
+test.each([
+  ["is stacked if its group has a node, as in Kubespray's inventories", ['cp', 'other'], []],
+  ['is external if its group has no node', ['other'], ['other']],
+])('etcd %s', (_, etcd, external) => {
+  expect(externalEtcdHostsOf({ hostsOf: group => (group === 'etcd' ? etcd : ['cp']) })).toEqual(external)
 })
 
-test('a lab whose control plane has data stays stacked, but not because of the data of another cluster', () => {
-  const stacked = (cluster: string) => isStacked('demo', findingsOf({ cp: host({ cluster, hasData: true }) }))
-  expect([stacked('demo'), stacked('other'), isStacked('demo', findingsOf({ cp: controlPlane }))]).toEqual([
-    true,
-    false,
-    false,
-  ])
+test.each([
+  ["the lab's etcd data stays stacked", host({ cluster: 'demo', hasData: true }), true],
+  ["another cluster's data is not stacked", host({ cluster: 'other', hasData: true }), false],
+  ['an external etcd is not stacked', controlPlane, false],
+])('a control plane with %s', (_, cp, expected) => {
+  expect(isStacked('demo', findingsOf({ cp }))).toBe(expected)
 })
 
-test("a control plane is a member by its keys, a restored one is not new, and etcd's CA alone is nothing", () => {
-  expect(ofControlPlanes({ cp: host(), cp2: controlPlane })).toMatchObject({ members: ['cp2'], founder: undefined })
-  expect(ofControlPlanes({ cp: host(), cp2: host({ sharedFiles }) })).toMatchObject({ founder: 'cp2', isNew: false })
-  expect(ofControlPlanes({ cp: host({ sharedFiles: etcdCaFiles }) })).toMatchObject({ founder: 'cp', isNew: true })
+test.each([
+  ["the cluster's keys is a member", { cp: host(), cp2: controlPlane }, { members: ['cp2'], founder: undefined }],
+  ['restored keys is not new', { cp: host(), cp2: host({ sharedFiles }) }, { founder: 'cp2', isNew: false }],
+  ["only etcd's CA is new", { cp: host({ sharedFiles: etcdCaFiles }) }, { founder: 'cp', isNew: true }],
+])('a host with %s', (_, hosts, expected) => {
+  expect(ofControlPlanes(hosts)).toMatchObject(expected)
 })
 
-test('a running cluster never gets an empty etcd, stacked or external', () => {
+test('a running cluster with external etcd never gets an empty stacked one', () => {
   expect(findMissingEtcd(findingsOf({ cp: controlPlane }))?.code).toBe('etcd-left')
   expect(findMissingEtcd(findingsOf({ cp: host({ usesExternalEtcd: true }) }))).toBeUndefined()
-  const lost = (cp: Answer<Evidence>, etcd1: Answer<Evidence>) =>
-    findSplitState('demo', withKeysAsData(findingsOf({ cp })), findingsOf({ etcd1, etcd2: absent }))?.code
-  expect([lost(controlPlane, host()), lost(unknown('no answer'), absent)]).toEqual(['etcd-left', 'etcd-left'])
-  for (const etcd1 of [member, unknown('no answer')]) expect(lost(controlPlane, etcd1)).toBeUndefined()
-  expect(lost(absent, absent)).toBeUndefined()
-  const empty = present({ ...member.state, isEmpty: true })
-  expect([lost(controlPlane, empty), lost(host(), empty), lost(host(), member)]).toEqual([
-    'etcd-left',
-    undefined,
-    'cluster-keys-lost',
-  ])
 })
 
-test("someone else's etcd, or a node, is not taken over", () => {
-  const codeOf = (etcd1: Answer<Evidence>) => findForeignMember('demo', findingsOf({ etcd1 }))?.code
-  expect([host({ hasData: true }), host({ hasKubelet: true }), member, host()].map(codeOf)).toEqual([
-    ...['foreign-cluster', 'foreign-cluster', undefined, undefined],
-  ])
+test.each([
+  ['refuses a control plane with a blank etcd host', controlPlane, host(), 'etcd-left'],
+  ['refuses a control plane with an empty member', controlPlane, emptyMember, 'etcd-left'],
+  ['refuses an unreachable control plane without etcd hosts', silent, absent, 'etcd-left'],
+  ['refuses a blank control plane with a member that has data', host(), member, 'cluster-keys-lost'],
+  ['accepts a control plane with its member', controlPlane, member, undefined],
+  ['accepts a control plane with an unreachable member', controlPlane, silent, undefined],
+  ['accepts a blank control plane with an empty member', host(), emptyMember, undefined],
+  ['accepts a lab without hosts', absent, absent, undefined],
+])('with external etcd, up %s', (_, cp, etcd1, code) => {
+  const failure = findSplitState('demo', withKeysAsData(findingsOf({ cp })), findingsOf({ etcd1, etcd2: absent }))
+  expect(failure?.code).toBe(code)
+})
+
+test.each([
+  ["refuses someone else's etcd", host({ hasData: true }), 'foreign-cluster'],
+  ['refuses a Kubernetes node', host({ hasKubelet: true }), 'foreign-cluster'],
+  ["accepts the lab's own member", member, undefined],
+  ['accepts a blank host', host(), undefined],
+])('the group etcd %s', (_, etcd1, code) => {
+  expect(findForeignMember('demo', findingsOf({ etcd1 }))?.code).toBe(code)
 })
 
 test("etcd's CA comes from its founder, or from a control plane if the members have lost it", () => {

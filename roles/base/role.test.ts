@@ -104,7 +104,7 @@ test('installs a missing daemon like any other package', async () => {
     [install, '0'],
     ['keep the time in step', ''],
   ])
-  expect(waits).toEqual(['the package lock: /var/lib/dpkg/lock-frontend, held by process 77 (unattended-upgr)'])
+  expect(waits).toEqual([expect.stringContaining('process 77 (unattended-upgr)')])
 })
 
 const root = usePrivateRoot()

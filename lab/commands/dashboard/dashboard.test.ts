@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
-import type { Event } from '../../../engine/report/events.ts'
+import { expect, test, vi } from 'vitest'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
+import type { Emit } from '../../../engine/report/events.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { viewOf } from '../../../roles/testing/role-fixture.ts'
@@ -16,18 +17,16 @@ test.each([
   [true, 'https://monitoring.example.test/#workloads'],
   [false, 'https://monitoring.example.test:8443/#workloads'],
 ])('prints the address that works from this machine; directly: %s', async (isDirect, url) => {
-  const events: Event[] = []
+  const emit = vi.fn<Emit>()
   const others = { monitoring: { installed: true }, ingress: { domain: 'example.test' } }
   const createToken = async (_: object, seconds: number) => ({ token: `for ${seconds}`, expirationTimestamp: 'then' })
-  const run = {
-    lab: { groups: new Map([['workers', ['worker1']]]) },
-    found: new Map(),
-    view: () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others }),
-    api: async () => present({ reader: { get: async () => ({}), createToken } }),
-    ports: { isDirect: async () => isDirect },
-    emit: (event: Event) => events.push(event),
-  }
-  await dashboard().perform(run as unknown as Run)
+  const run = createRun({ lab: labOf(['worker1'], { workers: ['worker1'] }), emit })
+  run.view = () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others })
+  run.ports.isDirect = async () => isDirect
+  const reader = { get: async () => ({}), createToken }
+  vi.spyOn(run, 'api').mockResolvedValue(present({ reader, writerFor: vi.fn(), roundTrips: () => 0, close: vi.fn() }))
+  await dashboard().perform(run)
+  const events = emit.mock.calls.flat()
   expect(events).toMatchObject([{ data: { url, token: 'for 3600', expires: 'then' } }])
   expect(JSON.stringify(events).includes('forward')).toBe(!isDirect)
 })
@@ -37,14 +36,8 @@ test.each([
   [{ installed: true, privateLogs: true }, []],
   [{ installed: false }, []],
 ])('even an `up` without changes warns while the logs are open: %o', async (monitoring, expected) => {
-  const reminders: string[] = []
-  const run = {
-    lab: { groups: new Map([['control-plane', ['cp']]]) },
-    counts: new Map(),
-    options: {},
-    view: () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others: { monitoring } }),
-    remind: (text: string) => reminders.push(text),
-  }
-  await whatNow().perform(run as unknown as Run)
-  expect(reminders).toEqual(expected)
+  const run = createRun({ lab: labOf(['cp'], { 'control-plane': ['cp'] }) })
+  run.view = () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others: { monitoring } })
+  await whatNow().perform(run)
+  expect(run.reminders).toEqual(expected)
 })

@@ -8,7 +8,8 @@ import { SshConfig } from '../../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../../engine/connection/ssh-config-endpoint.ts'
 import { type KeyPair, makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
 import { runForText } from '../../../engine/process/testing/children.ts'
 import { labLayout } from '../../../engine/state/layout.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
@@ -105,8 +106,11 @@ it('gives Ansible the groups, and arguments with which ssh logs in', async () =>
 it('knows a created host by its name, and leaves out those that are not running', async () => {
   const layout = labLayout(home).host('cp')
   const endpoint = labEndpoint('cp', layout, '192.0.2.7', { user: 'debian', identityFiles: [keys.user.file] })
-  const found = new Map<string, object>([['cp', { is: 'running', endpoint }]]).set('worker1', { is: 'stopped' })
-  const run = { lab: { name: 'small', hosts: [{ name: 'cp' }, { name: 'worker1' }] }, found } as unknown as Run
+  const run = createRun({ lab: { ...labOf(['cp', 'worker1']), name: 'small' }, options: { playbook: 'ssh-config', traits: {} } })
+  run.found = new Map([
+    ['cp', { is: 'running', endpoint, address: '192.0.2.7' }],
+    ['worker1', { is: 'stopped' }],
+  ])
   const [text = '', warning] = await printedBy(() => sshConfig().perform(run))
   writeFileSync(config, text)
   // -G prints the settings, and does not connect.
@@ -114,7 +118,6 @@ it('knows a created host by its name, and leaves out those that are not running'
     expect.arrayContaining(['hostkeyalias cp', 'identitiesonly yes', `userknownhostsfile ${layout.knownHosts}`]),
   )
   expect([text.includes('worker1'), warning]).toEqual([false, 'Left out, because not running: worker1\n'])
-  found.delete('cp')
-  const stopped = { ...run, options: { playbook: 'ssh-config' } } as Run
-  await expect(sshConfig().perform(stopped)).rejects.toMatchObject({ exit: 69, failure: { code: 'host-not-running' } })
+  run.found = new Map([['worker1', { is: 'stopped' }]])
+  await expect(sshConfig().perform(run)).rejects.toMatchObject({ exit: 69, failure: { code: 'host-not-running' } })
 })
