@@ -7,11 +7,13 @@ const list = (folder: string, recursive = false) =>
 const pages = [...list('.'), ...list('docs/', true).map(name => `docs/${name}`)].filter(name => name.endsWith('.md'))
 const read = (page: string | URL) => readFileSync(new URL(page, project), 'utf8')
 
-test('the guide for new users mentions every playbook', () => {
-  const guide = read('docs/getting-started.md')
-  const playbooks = list('playbooks/').flatMap(name => /^(.*)\.mjs$/.exec(name)?.[1] ?? [])
-  expect(playbooks).toContain('up')
-  expect(playbooks.filter(name => !new RegExp(`(andamio |\`)${name}\\b`).test(guide))).toEqual([])
+test('docs/testing.md has a row for each test of the release set', () => {
+  const calls = read('.ci/long').match(/(?<=^ {2}run ).*/gm)
+  const section = read('docs/testing.md')
+    .split('\n## ')
+    .find(text => text.startsWith('The release set'))
+  expect(calls).toContain('backup')
+  expect(section?.match(/(?<=^\| `)[^`]+/gm)).toEqual(calls)
 })
 
 test('every link between pages leads to a file and a heading that exist', () => {
