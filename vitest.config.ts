@@ -1,10 +1,12 @@
 import { defineConfig } from 'vitest/config'
 
+export const testedFolders = 'engine kube lab mirror providers roles systems playbooks scripts images bench'.split(' ')
+
 // Unit and integration tests only: `*.test.ts` beside what they test. End-to-end proofs live in test/ and are run by
 // `npm run e2e -- NAME`, for they boot hosts and take minutes.
 export default defineConfig({
   test: {
-    include: ['{engine,kube,lab,mirror,providers,roles,systems,playbooks,scripts,images,bench}/**/*.test.ts'],
+    include: testedFolders.map(folder => `${folder}/**/*.test.ts`),
     // For what hangs. A machine that is busy with labs starts a program in ten times the time that it takes alone.
     testTimeout: 120_000,
     hookTimeout: 120_000,
