@@ -67,15 +67,15 @@ describe('the first run on a bare machine', () => {
     // Except the bundled program, for the next start.
     expect([await readdir(home), await readdir(join(home, 'cache/andamio'))]).toEqual([['cache'], ['program']])
 
-    // The plan must match the run that the README shows.
-    const readme = await readFile(join(project, 'README.md'), 'utf8')
-    const shown = [...readme.matchAll(/^(\S+) +: ok=(\d+) +would-change=(\d+)/gm)]
+    // The plan must match the run that "Your first lab" shows.
+    const [guide = ''] = (await readFile(join(project, 'docs/getting-started.md'), 'utf8')).split('\n## 2.')
+    const shown = [...guide.matchAll(/^(\S+) +: ok=(\d+) +would-change=(\d+)/gm)]
     expect(shown.length).toBeGreaterThan(3)
     for (const [, target = '', ok, changed] of shown) {
       const count = counts[target]
       expect([target, count?.ok, count?.changed]).toEqual([target, Number(ok), Number(changed)])
     }
-    const shownLines = readme.split('\n').filter(line => line.startsWith('  would change '))
+    const shownLines = guide.split('\n').filter(line => line.startsWith('  would change '))
     expect(shownLines.length).toBeGreaterThan(3)
     const plain = (line: string) => line.replaceAll(/ +/g, ' ')
     const printed = stderr.split('\n').map(plain)

@@ -57,7 +57,10 @@ export default defineRole({ name: 'users', resources: () => [] })`,
 function writeProject(page: string, inventory: object) {
   const andamio = join(writeFolder({ 'andamio.mjs': library }), 'andamio.mjs')
   const shown = blocks.filter(block => block.page === page).map(({ file, text }) => [file, text] as const)
-  const files = [...Object.entries(mentioned), ...shown].map(([file, text]) => [file, text.replace("'andamio'", JSON.stringify(andamio))])
+  const files = [...Object.entries(mentioned), ...shown].map(([file, text]) => [
+    file,
+    text.replace("'andamio'", JSON.stringify(andamio)),
+  ])
   const folder = writeFolder({ ...Object.fromEntries(files), 'lab.yaml': stringify(inventory) })
   chmodSync(join(folder, '.ssh/id_ed25519'), 0o600)
   process.chdir(folder)

@@ -106,7 +106,10 @@ it('gives Ansible the groups, and arguments with which ssh logs in', async () =>
 it('knows a created host by its name, and leaves out those that are not running', async () => {
   const layout = labLayout(home).host('cp')
   const endpoint = labEndpoint('cp', layout, '192.0.2.7', { user: 'debian', identityFiles: [keys.user.file] })
-  const run = createRun({ lab: { ...labOf(['cp', 'worker1']), name: 'small' }, options: { playbook: 'ssh-config', traits: {} } })
+  const run = createRun({
+    lab: { ...labOf(['cp', 'worker1']), name: 'small' },
+    options: { playbook: 'ssh-config', traits: {} },
+  })
   run.found = new Map([
     ['cp', { is: 'running', endpoint, address: '192.0.2.7' }],
     ['worker1', { is: 'stopped' }],
