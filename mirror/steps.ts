@@ -1,6 +1,7 @@
 import { mirroredPatches } from '../kube/versions.ts'
 import { apt, aptKeys } from './apt.ts'
 import { baseImageSteps } from './base-images.ts'
+import { gatewayCrds } from './gateway-api.ts'
 import * as go from './go-modules.ts'
 import { debianGo } from './go-toolchain.ts'
 import { haproxySteps } from './haproxy.ts'
@@ -35,6 +36,7 @@ export const everyStep: readonly MirrorStep[] = [
     ...baseImageSteps,
     debianGo,
     go.crictlProgram,
+    gatewayCrds,
     ...mirroredPatches.flatMap(patchSteps),
   ]),
 ]

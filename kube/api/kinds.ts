@@ -87,3 +87,9 @@ export function pathOf(
   const object = name === undefined ? '' : `/${encodeURIComponent(name)}`
   return `${groupPath(apiVersion)}${scope}/${resource}${object}`
 }
+
+export const gatewayGroup = 'gateway.networking.k8s.io'
+
+/** The kind of an object of Gateway API; undefined for any other, such as Istio's Gateway. */
+export const gatewayKindOf = (ref: KindRef): string | undefined =>
+  groupOf(ref) === gatewayGroup ? ref.kind : undefined

@@ -3,8 +3,9 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Failure } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { nodePortsOf } from '../api/errors.ts'
-import { builtInKind, kindOf } from '../api/kinds.ts'
+import { builtInKind, gatewayKindOf, kindOf } from '../api/kinds.ts'
 import { type AnyObject, groupOf, type KindRef, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
+import { isGatewayCrd, parentsOf } from './gateway/routes.ts'
 import { normalize, restartAnnotation, withField } from './normalize.ts'
 import { isProvided, ownerLabel, ownerOf } from './ownership.ts'
 import type { Note, ReadObject } from './read/reading.ts'
@@ -121,6 +122,9 @@ export class Catalog {
     const references = referencesOf(object)
     return [
       this.crdOf(object),
+      // A controller is applied after its class, and starts only when it finds all its CRDs.
+      ...(gatewayKindOf(object) === 'GatewayClass' ? this.objects.filter(each => isGatewayCrd(each.object)) : []),
+      ...parentsOf(object).map(({ ref }) => this.find(ref)),
       ...references.map(ref => this.find(ref)),
       ...references.flatMap(ref => this.#bindings.get(keyOf(ref))),
       ...volumes.filter(volume => volume.bundle === bundle),

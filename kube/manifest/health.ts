@@ -8,6 +8,7 @@ import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { Declared } from './catalog.ts'
+import { readGatewayStatus } from './gateway/status.ts'
 import { fieldAt } from './read/reading.ts'
 import { isPausedByHand, statusOf } from './status.ts'
 
@@ -23,7 +24,12 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
   probe: {
     of: 'api',
     target: cluster,
-    read: async (reader: ClusterReader) => present(JSON.stringify(findProblem(object, await reader.find(ref)) ?? null)),
+    async read(reader: ClusterReader) {
+      const live = await reader.find(ref)
+      const status = live && (await readGatewayStatus(reader, live))
+      const problem = status?.rejected ? { state: `is rejected: ${status.why}` } : findProblem(object, live)
+      return present(JSON.stringify(problem ?? null))
+    },
   },
   findOutage(is) {
     const problem: Problem | null = is.is === 'present' ? JSON.parse(is.state) : null

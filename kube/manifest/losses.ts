@@ -11,6 +11,8 @@ import type { Catalog } from './catalog.ts'
 import { claimKind, dataOf, deletesClaims, dependentsOf } from './dependents.ts'
 import type { Difference } from './differences.ts'
 import { manifestsRoot } from './folders.ts'
+import { isRoute } from './gateway/routes.ts'
+import { isLabClass } from './gateway/status.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
 import { holdsData, isLabelledByUs, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
@@ -48,11 +50,21 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   return [
     ...(isRemovedApp ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
     ...(hasOperator ? [lossOf(show(object), 'with whatever its operator deletes')] : []),
+    ...(isLabClass(object) ? routeLosses(others) : []),
     ...podDataLosses(object),
     ...accessLosses(mounts, staying),
     ...terminatingClaimLosses([object], claims, volumes),
     ...along,
   ]
+}
+
+/** Traefik serves Gateway API for as long as the lab has its class. */
+function routeLosses(all: readonly KubeObject[]): readonly HostLoss[] {
+  const routes = all.filter(object => isRoute(object) && isMadeByHand(object)).map(show)
+  const detail = 'which `vars: { ingress: { gatewayApi: always } }` keeps'
+  return routes.length > 0
+    ? [lossOf(`the gateway that serves ${routes.join(', ')} (not created by andamio)`, detail)]
+    : []
 }
 
 function dataLosses(object: AnyObject, { volumes, others }: Leftovers): readonly HostLoss[] {

@@ -22,6 +22,7 @@ import type { Catalog, Declared } from './catalog.ts'
 import { claimKind, dataOf, deletesClaims, listPossibleDependents } from './dependents.ts'
 import { type Desired, readDesired } from './desired.ts'
 import { type Difference, differences, textOf } from './differences.ts'
+import { isGatewayCrd } from './gateway/routes.ts'
 import { explainHeldClaim } from './held-claim.ts'
 import { endsPods, findTerminatingClaimLosses, findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
@@ -363,15 +364,19 @@ async function write(on: ClusterWriter, object: AnyObject, place: string): Promi
 const kubectl = ({ inventory }: Catalog, verb: string, { kind, name, namespace }: ObjectRef): string =>
   `${commandFor({ asked: { inventory } }, 'kubectl')} ${verb} ${kind} ${name}${namespace ? ` -n ${namespace}` : ''}`
 
-function notOurs(catalog: Catalog, { ref, object }: Declared, live: AnyObject): Comparison {
+function notOurs(catalog: Catalog, { ref, object, bundle }: Declared, live: AnyObject): Comparison {
   const [found = null, owner = null] = [labelOf(live), labelOf(object)]
+  const keep =
+    bundle.system === 'ingress' && isGatewayCrd(object)
+      ? 'Keep your own Gateway API with `vars: { ingress: { gatewayApi: never } }`'
+      : 'Rename it in the manifest'
   return {
     differs: [{ attribute: 'owner', before: found, after: owner }],
     refusal: {
       code: 'manifest-not-ours',
       message: `${showRef(ref)} exists already and is not managed by this lab`,
       cause: found === null ? 'It does not have our label.' : `It belongs to ${found}.`,
-      next: `Rename it in the manifest, or transfer it with: ${kubectl(catalog, 'label --overwrite', ref)} ${ownerLabel}=${owner}`,
+      next: `${keep}, or transfer it with: ${kubectl(catalog, 'label --overwrite', ref)} ${ownerLabel}=${owner}`,
     },
   }
 }

@@ -2,6 +2,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
+import { gatewayKindOf } from '../api/kinds.ts'
 import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podStanding } from '../api/readiness.ts'
@@ -19,6 +20,7 @@ import {
   readPods,
   readWarnings,
 } from './diagnosis.ts'
+import { readGatewayStatus } from './gateway/status.ts'
 import { fieldAt } from './read/reading.ts'
 import { isObserved, isPausedByHand, needsOnlyOpenNodes, type Status, statusOf } from './status.ts'
 
@@ -42,7 +44,7 @@ async function findUnready(reader: ClusterReader, objects: readonly Declared[]):
 const listNodes = (reader: ClusterReader) => reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })
 
 async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Status> {
-  const status = statusOf(live)
+  const status = (await readGatewayStatus(reader, live)) ?? statusOf(live)
   if (status.ready || !needsOnlyOpenNodes(live) || !isObserved(live)) return status
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
   const open = (await listNodes(reader)).filter(isOpen).length
@@ -101,6 +103,9 @@ const secondsBeforeExamining = 3
 /** The controllers still scale a paused Deployment and replace its pods, which takes a moment to show. */
 const pausedSeconds = 20
 
+/** Time for an operator to make what a rejected Gateway lacks, such as its certificate. */
+const rejectedSeconds = 20
+
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
 class Rollout {
   readonly #on: ClusterWriter
@@ -114,6 +119,8 @@ class Rollout {
   readonly #wait: Wait
   /** Since when a paused Deployment has had no pod that is starting. */
   readonly #stalled = new Map<Declared, number>()
+  /** Since when only Gateways and routes have been left, one of them rejected. */
+  #rejectedSince: number | undefined
   #hasMadeRoom = false
 
   constructor(on: ClusterWriter, objects: readonly Declared[], wait: Wait) {
@@ -125,6 +132,7 @@ class Rollout {
   async poll(): Promise<Met> {
     const unready = await findUnready(this.#on, this.#objects)
     if (unready.length === 0) return true
+    this.#judgeRejections(unready)
     if (performance.now() >= this.#examineFrom) await this.#wait.unblock?.(this.#on)
     const failed = unready.find(({ status }) => status.failed)
     const examined = failed ? [failed] : unready.slice(0, mostExamined)
@@ -156,6 +164,18 @@ class Rollout {
     const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
     if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#warn(reason)
     return reason
+  }
+
+  #judgeRejections(unready: readonly Unready[]): void {
+    const [first, ...others] = unready.filter(({ status }) => status.rejected)
+    if (!first || !unready.every(({ declared }) => gatewayKindOf(declared.ref))) {
+      this.#rejectedSince = undefined
+      return
+    }
+    this.#rejectedSince ??= performance.now()
+    if (performance.now() - this.#rejectedSince < rejectedSeconds * 1000) return
+    const evidence = others.map(({ declared, status }) => `${declared.id}: ${status.why}`)
+    throw failure(first.declared, first.status.why, evidence, 'Correct it with the help of docs/guides/gateway-api.md.')
   }
 
   #judgePause(declared: Declared, { why }: Status, pods: readonly Pod[]): void {

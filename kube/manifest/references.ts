@@ -1,6 +1,6 @@
 /** What an object needs, read from its fields. No schema has checked the objects yet, so any field may be malformed. */
 import type { Json } from '../../engine/report/events.ts'
-import { builtIn, kindOf } from '../api/kinds.ts'
+import { builtIn, gatewayKindOf, kindOf } from '../api/kinds.ts'
 import { type AnyObject, type KindRef, keyOf, type ObjectRef } from '../api/objects.ts'
 import { type FieldPath, fieldAt, type Mapping } from './read/reading.ts'
 
@@ -94,13 +94,14 @@ type Dependence = 'needs' | 'reads' | 'prefers' | 'names'
 /** `at` leads to a mapping. Its field `name` has the name; `namespace`, `optional`, keys and ports are beside it. */
 type Row = readonly [at: string, name: string, kind: string, dependence: Dependence]
 
-/** In place of a kind: the mapping's own field `kind` has it. */
+/** A field `kind` beside `name` overrides the row's. This is for rows that have no default. */
 const anyKind = '*'
 
 const bindingRows: readonly Row[] = [
   ['roleRef', 'name', anyKind, 'needs'],
   ['subjects', 'name', anyKind, 'names'],
 ]
+const routeRows: readonly Row[] = [['spec.rules.backendRefs', 'name', 'Service', 'needs']]
 const webhookRows: readonly Row[] = [['webhooks.clientConfig.service', 'name', 'Service', 'names']]
 
 /** Every field that names another object, by the kind or the part of an object that has it. */
@@ -138,6 +139,10 @@ const table: Readonly<Record<string, readonly Row[]>> = {
     ['spec.tls', 'secretName', 'Secret', 'names'],
     ['metadata.annotations', 'nginx.ingress.kubernetes.io/auth-secret', 'Secret', 'names'],
   ],
+  Gateway: [['spec.listeners.tls.certificateRefs', 'name', 'Secret', 'needs']],
+  HTTPRoute: routeRows,
+  GRPCRoute: routeRows,
+  TLSRoute: routeRows,
   HorizontalPodAutoscaler: [['spec.scaleTargetRef', 'name', anyKind, 'names']],
   RoleBinding: bindingRows,
   ClusterRoleBinding: bindingRows,
@@ -175,13 +180,13 @@ export function listReferences(object: AnyObject): readonly Reference[] {
   collect('claim', claimFields(object))
   collect('pod', podFields(object))
   collect('container', containerFields(object))
-  collect(kindOf(object), root)
+  collect(gatewayKindOf(object) ?? kindOf(object), root)
   return references
 }
 
 function readRef(holder: Json, field: string, kind: string, { metadata }: AnyObject): ObjectRef | undefined {
   const written = fieldAt(holder, [field])
-  const served = kindsByName.get(kind === anyKind ? String(fieldAt(holder, ['kind'])) : kind)
+  const served = kindsByName.get(String((field === 'name' && fieldAt(holder, ['kind'])) || kind))
   if (!served || typeof written !== 'string' || written === '') return undefined
   // Annotations write `namespace/name`.
   const [name = '', prefix] = written.split('/').reverse()

@@ -5,8 +5,12 @@ import type { Readiness } from '../api/readiness.ts'
 import { isSetByUs } from './ownership.ts'
 import { fieldAt, type Mapping } from './read/reading.ts'
 
-/** `failed`: it will not become ready unless it is changed. */
-export type Status = Readiness & { readonly failed?: true }
+export interface Status extends Readiness {
+  /** It will not become ready unless it is changed. */
+  readonly failed?: true
+  /** Its controller objects to it, perhaps only until another object exists. */
+  readonly rejected?: true
+}
 
 const ready: Status = { ready: true, why: '' }
 const pending = (why: string): Status => ({ ready: false, why })

@@ -24,6 +24,7 @@ import type { AnySystem } from '../../kube/systems/system.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
 import { writeDeployment, writePath } from './entry-text.ts'
+import { fitGateways, needsLabGateway } from './gateways.ts'
 import { bindVolumes, fitToPlatform } from './platform.ts'
 import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
 import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
@@ -39,25 +40,38 @@ export interface App extends Findings {
   listFiles(): readonly string[]
 }
 
-type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> & Pick<ChartSource, 'kubernetesVersion'>
+type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> &
+  Pick<ChartSource, 'kubernetesVersion'> & {
+    /** The variable of the system `ingress`. */
+    readonly gatewayApi?: string
+  }
 
 /** Reads and renders all apps. Bad input does not throw: it is in `mistakes`. */
 export async function readApps(
-  { apps = {}, file, groups, kubernetesVersion }: AppsOfLab,
+  { apps = {}, file, groups, kubernetesVersion, gatewayApi }: AppsOfLab,
   progress?: Progress,
 ): Promise<readonly App[]> {
   const read = []
   for (const [name, entry] of Object.entries(apps))
     read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
   const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
+  const objects = read.flatMap(({ documents }) => objectsOf(documents))
+  const needsGatewayApi = gatewayApi !== 'never' && needsLabGateway(objects)
   const lab = {
-    objects: read.flatMap(({ documents }) => objectsOf(documents)),
+    objects,
+    needsGatewayApi,
     boundClaims: bindVolumes(read.map(({ documents }) => objectsOf(documents))),
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
-  return read.map(({ name, entry, documents, builds, findings }) => {
+  return read.map(({ name, entry, documents: written, builds, findings }) => {
+    const documents = needsGatewayApi ? fitGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
-    const use = { documents, builds: findings.mistakes.length > 0 ? {} : builds, ...(namespace && { namespace }) }
+    const use = {
+      documents,
+      builds: findings.mistakes.length > 0 ? {} : builds,
+      ...(namespace && { namespace }),
+      ...(needsGatewayApi && { data: { needsGatewayApi } }),
+    }
     const system = {
       name,
       summary: `An app of ${file}.`,

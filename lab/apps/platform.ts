@@ -1,6 +1,7 @@
 /** Fits objects that were written for minikube or a cloud to the lab's platform systems. */
 
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
+import { gatewayKindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { capacityOf, satisfies } from '../../kube/manifest/lint/volumes.ts'
 import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
@@ -20,6 +21,8 @@ export interface Surroundings {
   readonly boundClaims: ReadonlySet<ClaimSpec>
   /** Whether the lab has a storage host, and so the class `nfs`. */
   readonly hasNfs: boolean
+  /** Whether the lab's Traefik serves the apps' Gateways and routes. */
+  readonly needsGatewayApi?: boolean
   readonly ingress: AppEntry['ingress']
 }
 
@@ -35,6 +38,7 @@ export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, 
     const { kind } = object
     for (const claim of claimsOf(object)) if (fitClaim(claim, object, lab, findings)) need('volumes')
     if (kind === 'Ingress' && fitIngress(object, lab, findings)) need('ingress')
+    if (lab.needsGatewayApi && gatewayKindOf(object)) need('ingress')
     if (kind === 'Service' && fieldAt(object, ['spec', 'type']) === 'LoadBalancer' && !hasMetalLb)
       need('load-balancers')
     if (kind === 'HorizontalPodAutoscaler' && !hasMetrics) need('metrics')

@@ -5,7 +5,7 @@ import { stringify } from 'yaml'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { limits } from '../../kube/manifest/read/reading.ts'
 import { configMap } from '../../kube/manifest/read/testing/folder.ts'
-import { deployment } from '../../kube/manifest/testing/objects.ts'
+import { deployment, gateway, textOf } from '../../kube/manifest/testing/objects.ts'
 import { inProcess } from '../testing/in-process.ts'
 
 /** `up --check` with one app for each of these folders. Returns all that it prints, in one line. */
@@ -107,6 +107,12 @@ test('that fix supplies the Secret, whose values are neither printed nor saved',
   expect(output).not.toContain('refers to')
   for (const value of ['correct-horse', 'zq-47'].flatMap(text => [text, btoa(text)]))
     expect(output + readFileSync(plan, 'utf8')).not.toContain(value)
+  expect(exit).toBe(2)
+})
+
+test('a Gateway is planned with its CRDs, before the mirror has them', async () => {
+  const { exit, output } = await check({ 'shop/gateway.yaml': textOf([gateway('main')]) }, ['shop'])
+  expect(output).toMatch(/CustomResourceDefinition httproutes.*DaemonSet ingress\/traefik.*Gateway main/)
   expect(exit).toBe(2)
 })
 

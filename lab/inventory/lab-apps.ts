@@ -28,6 +28,7 @@ import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
 import { expectedServiceSubnet } from './network-needs.ts'
 import * as roles from './roles.ts'
+import { ingress } from './systems.ts'
 
 /** Apps share their names with systems, with the keys under `vars:`, and with the values of templates. */
 export const isReservedName = (name: string): boolean =>
@@ -64,7 +65,8 @@ export async function loadApps(
   if (!lab.apps || (playbook.ignoresApps && !appliesManifests(playbook.steps))) return []
   const { readApps } = await import('../apps/app.ts')
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
-  const apps = await readApps({ ...lab, kubernetesVersion }, message => stderr.write(`${message}\n`))
+  const { gatewayApi } = inventoryView(lab, sharedTarget).varsOf(ingress)
+  const apps = await readApps({ ...lab, kubernetesVersion, gatewayApi }, message => stderr.write(`${message}\n`))
   const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]
   return apps.map(app => {
     const { name, requires = [] } = app.system

@@ -22,6 +22,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { platformFact } from '../../kube/images/platform.ts'
+import { gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
 import { registryFact } from '../../kube/registry/identity.ts'
 import { sourceFact } from '../../kube/source.ts'
@@ -59,6 +60,7 @@ const labFacts = [
   upgradeFact,
   fillsExportFact,
   healthOnlyFact,
+  gatewayCrdsFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */

@@ -1,4 +1,4 @@
-/** Lists the addresses of an app's Ingress objects, and probes them. */
+/** Lists the addresses of an app's Ingress objects and routes, and probes them. */
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { isIP } from 'node:net'
@@ -8,6 +8,7 @@ import { within } from '../../engine/connection/failures.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
+import { listAttachments, listOpenPaths } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { nginxClass } from '../../systems/ingress/nginx.ts'
 
@@ -15,27 +16,45 @@ export interface Route {
   readonly scheme: 'http' | 'https'
   /** Undefined for any host. */
   readonly host: string | undefined
-  /** A path that an Ingress declares. Without it `/` is tried, where many APIs rightly return 404. */
+  /** A path that an Ingress or a route declares. Without it `/` is tried, where many APIs rightly return 404. */
   readonly path?: string
 }
 
-/** One route for each host that the lab's controller serves: its shortest path, up to where a pattern begins. */
-export function listRoutes(objects: readonly AnyObject[]): readonly Route[] {
-  const routes = new Map<string | undefined, Route>()
-  for (const ingress of objects.filter(object => kindOf(object) === 'Ingress')) {
-    const [className] = stringsAt(ingress, 'spec.ingressClassName')
-    if (className !== 'traefik' && className !== nginxClass) continue
-    const scheme = className === nginxClass && valuesAt(ingress, 'spec.tls').length === 0 ? 'http' : 'https'
-    const rules = valuesAt(ingress, 'spec.rules')
-    for (const rule of rules.length > 0 ? rules : [{}]) {
-      const host = stringsAt(rule, 'host')[0]?.replace('*', 'www') || undefined
-      const paths = stringsAt(rule, 'http.paths.path').map(path => path.replace(/(\.[*+]|[^-\w/.~]).*/, ''))
-      const [path = '/'] = paths.sort((one, other) => one.length - other.length)
-      if (path.length < (routes.get(host)?.path?.length ?? Number.POSITIVE_INFINITY))
-        routes.set(host, { scheme, host, path: path || '/' })
+/**
+ * One route for each host that the lab's controller serves: its shortest path, up to where a pattern begins. `all` has
+ * the objects of the whole lab, because a Gateway may be another app's.
+ */
+export function listRoutes(objects: readonly AnyObject[], all = objects): readonly Route[] {
+  const routes = new Map<string, Route>()
+  for (const object of objects)
+    for (const { scheme, host: pattern, paths } of listRules(object, all)) {
+      const host = pattern === '*' ? undefined : pattern.replace('*', 'www')
+      const [path] = paths
+        .map(written => written.replace(/(\.[*+]|[^-\w/.~]).*/, '') || '/')
+        .sort((one, other) => one.length - other.length)
+      const key = `${scheme} ${host}`
+      const known = routes.get(key)?.path
+      if (!known || (path && path.length < known.length)) routes.set(key, { scheme, host, ...(path && { path }) })
     }
-  }
   return [...routes.values()]
+}
+
+interface Rule extends Pick<Route, 'scheme'> {
+  readonly host: string
+  readonly paths: readonly string[]
+}
+
+function listRules(object: AnyObject, all: readonly AnyObject[]): readonly Rule[] {
+  if (kindOf(object) !== 'Ingress')
+    return listAttachments(object, all).map(attachment => ({ ...attachment, paths: listOpenPaths(object) }))
+  const [className] = stringsAt(object, 'spec.ingressClassName')
+  if (className !== 'traefik' && className !== nginxClass) return []
+  const scheme = className === nginxClass && valuesAt(object, 'spec.tls').length === 0 ? 'http' : 'https'
+  const rules = valuesAt(object, 'spec.rules')
+  return (rules.length > 0 ? rules : [{}]).map(rule => {
+    const paths = stringsAt(rule, 'http.paths.path')
+    return { scheme, host: stringsAt(rule, 'host')[0] || '*', paths: paths.length > 0 ? paths : ['/'] }
+  })
 }
 
 export interface Outcome {

@@ -10,9 +10,10 @@ import { clusterOf } from '../../kube/checks/cluster-reader.ts'
 import { withBuiltImage } from '../../kube/images/build.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
 import { allImages, buildsInLab } from '../../roles/images/role.ts'
+import { manifestObjects } from '../../roles/manifests/role.ts'
 import { type ClientPort, clientPorts, listServices, serviceName } from '../inventory/client-ports.ts'
 import { objectsOf } from '../inventory/lab-apps.ts'
-import { chosenSystems } from '../inventory/lab-systems.ts'
+import { chosenSystems, systems } from '../inventory/lab-systems.ts'
 import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
 import { needCluster } from './login.ts'
 import { buildEnvironmentOf } from './mirror.ts'
@@ -31,8 +32,11 @@ export const needPlatform = (): Step =>
         const objects = objectsOf(run, name)
         const workloads = objects.filter(({ apiVersion }) => apiVersion === 'apps/v1')
         // A new class comes with new arguments of its controller.
-        const needed = [...workloads.slice(0, 1), ...objects.filter(({ kind }) => kind === 'IngressClass')]
-        if ((await Promise.all(needed.map(object => reader.get(refOf(object))))).every(Boolean)) continue
+        const needed = [
+          ...workloads.slice(0, 1),
+          ...objects.filter(({ kind }) => /^(Ingress|Gateway)Class$/.test(kind)),
+        ]
+        if ((await Promise.all(needed.map(object => reader.find(refOf(object))))).every(Boolean)) continue
         throw usageError({
           code: 'needs-left-out',
           message: `${app} requires ${name}, which is not installed yet, or only in part`,
@@ -80,7 +84,7 @@ export const appAddresses = (): Step =>
       // The lab is complete by now: a hint must not fail the run.
       const live = await listServices(run).catch(() => [])
       for (const { system, use } of chosenSystems(run, selectedApp(view))) {
-        if (!use.documents) continue
+        if (!use.documents || systems.includes(system)) continue
         const objects = objectsOf(run, system.name)
         const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
         const services = live.filter(service => names.includes(serviceName(service)))
@@ -114,7 +118,7 @@ async function tryAddress(run: Run, app: string, { url, remark, via, route }: Ad
     run.signal,
   )
   if (isFailure) {
-    const next = `Compare the paths and ports of its Ingress and Service with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
+    const next = `Compare the paths and ports of its Service and its Ingress or route with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
     run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })
   }
   return `${url}${remark} (${text})`
@@ -140,8 +144,8 @@ async function listNodePorts(run: Run, services: readonly Service[]): Promise<re
 
 async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly Address[]> {
   const addresses: Address[] = []
-  for (const route of listRoutes(objects)) {
-    const { scheme, host, path } = route
+  for (const route of listRoutes(objects, manifestObjects(run.view(sharedTarget)))) {
+    const { scheme, host, path = '/' } = route
     const via = clientPorts(run, []).find(({ port }) => port === (scheme === 'https' ? 443 : 80))
     if (!via) continue
     const isDirect = await run.ports.isDirect(via.target, via.port)

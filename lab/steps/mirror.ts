@@ -16,6 +16,7 @@ import { onOperator, present, type Resource } from '../../engine/resource/resour
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
@@ -24,6 +25,7 @@ import { importPublished, isUrl, mayProvide, placeOf } from '../../mirror/archiv
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
+import { gatewayCrds } from '../../mirror/gateway-api.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
@@ -32,9 +34,10 @@ import { kernel } from '../../mirror/kernel.ts'
 import { patchSteps } from '../../mirror/other-kubernetes.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
-import { folderOf } from '../../mirror/step-key.ts'
+import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../mirror/steps.ts'
 import { allImages, imagesForLab } from '../../roles/images/role.ts'
+import { servesGatewayApi } from '../../systems/ingress/system.ts'
 
 /** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {
@@ -44,30 +47,43 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
-      const steps = await withSpares(run, mirrorStepsFor(run))
-      if (steps.length === 0) return
-      const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
-      const others = steps.filter(step => !kept.includes(step))
-      const archive = await findArchiveToImport(run)
-      if (archive) await announceImport(run, archive)
-      else await announceBuild(run, others)
-      const resource = builtMirror(run, steps, archive, kept)
-      await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
-      if (!run.options.check) await keepParts(cacheFolder(), run.stateFolder, steps)
+      await provideMirror(run, title)
+      if (servesGatewayApi(run.view(sharedTarget))) await provideGatewayCrds(run)
     },
   })
 }
 
-/** Parts that the lab needs only when it grows. Without them, its hosts ask Debian. */
+async function provideMirror(run: Run, title: string): Promise<void> {
+  const steps = await withSpares(run, mirrorStepsFor(run))
+  if (steps.length === 0) return
+  const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
+  const others = steps.filter(step => !kept.includes(step))
+  const archive = await findArchiveToImport(run)
+  if (archive) await announceImport(run, archive)
+  else await announceBuild(run, others)
+  const resource = builtMirror(run, steps, archive, kept)
+  await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
+  if (!run.options.check) await keepParts(cacheFolder(), run.stateFolder, steps)
+}
+
+/** In check mode the mirror may still lack them, and they stay unknown. */
+async function provideGatewayCrds(run: Run): Promise<void> {
+  if (await isBuilt(cacheFolder(), gatewayCrds))
+    run.setFact(gatewayCrdsFact, await readCrds(crdsFileIn(await folderOf(cacheFolder(), gatewayCrds))))
+  else if (run.lab.source === 'upstream' && (hasHosts(run) || !run.options.check))
+    run.setFact(gatewayCrdsFact, await readCrds(await downloadCrds()))
+}
+
+/** Parts that the lab needs only when it grows. Without them, it then needs the internet. */
 export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
-  lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
+  lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)])), gatewayCrds] : []
 
 /** They come with the first build, which needs the internet anyway: a built mirror must stay usable without it. */
 async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
   const isFirst =
     steps.includes(apt) &&
     (await stepsToBuild(cacheFolder(), [apt])).length > (await findKeptParts(cacheFolder(), stateFolder, [apt])).length
-  return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
+  return isFirst ? [...new Set([...steps, ...spareStepsOf(lab)])] : steps
 }
 
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
@@ -159,14 +175,15 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   })
 }
 
-/** Those of the inventory, and the base images that Dockerfiles name. `up --app` needs only the base images. */
+/** Those of the inventory, the base images that Dockerfiles name, and CRDs. `up --app` needs only the last two. */
 export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
   const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
   if (run.lab.source === 'upstream') return steps
   const host = registryHost(run)
   const images = host === undefined ? [] : allImages(run.view(host))
   const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
-  return [...new Set([...steps, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
+  const crds = servesGatewayApi(run.view(sharedTarget)) ? [gatewayCrds] : []
+  return [...new Set([...steps, ...crds, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
 }
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */

@@ -24,10 +24,27 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
-<% if (it.ingress.nginxClass) { %>
+<% if (it.ingress.nginxClass || it.ingress.hasGatewayApi) { %>
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
+<% } %>
+<% if (it.ingress.hasGatewayApi) { %>
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, backendtlspolicies, referencegrants]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources:
+      - gatewayclasses/status
+      - gateways/status
+      - httproutes/status
+      - grpcroutes/status
+      - tlsroutes/status
+      - backendtlspolicies/status
+    verbs: [update]
 <% } %>
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -17,6 +17,15 @@ metadata:
 spec:
   controller: andamio.dev/<%= it.ingress.nginxClass %>
 <% } %>
+<% if (it.ingress.hasGatewayApi) { %>
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: traefik
+spec:
+  controllerName: traefik.io/gateway-controller
+<% } %>
 ---
 # Certificate for every name of the lab, so that an Ingress needs none of its own.
 apiVersion: v1
@@ -74,15 +83,20 @@ spec:
         runAsGroup: 10001
         seccompProfile:
           type: RuntimeDefault
+<% if (it.ingress.hasGatewayApi) { %>
+        sysctls:
+          - name: net.ipv4.ip_unprivileged_port_start
+            value: "80"
+<% } %>
       containers:
         - name: traefik
           image: <%= it.image('ingress') %>
           args:
             # HTTP is redirected: the port is that of the node.
-            - --entrypoints.http.address=:8000
+            - --entrypoints.http.address=:<%= it.ingress.podPorts.http %>
             - --entrypoints.http.http.redirections.entrypoint.to=:443
             - --entrypoints.http.http.redirections.entrypoint.scheme=https
-            - --entrypoints.https.address=:8443
+            - --entrypoints.https.address=:<%= it.ingress.podPorts.https %>
             - --entrypoints.https.http.tls=true
             - --providers.kubernetesingress=true
             - --providers.kubernetesingress.ingressclass=traefik
@@ -96,7 +110,12 @@ spec:
             - --providers.kubernetesingressnginx.upstreamkeepalivetimeout=1
             # Otherwise a pattern with `pathType: Prefix` rejects the whole Ingress.
             - --providers.kubernetesingressnginx.strictvalidatepathtype=false
-            # Only this provider's routes answer on HTTP. The redirection comes after all of them, also a default backend.
+<% } %>
+<% if (it.ingress.hasGatewayApi) { %>
+            - --providers.kubernetesgateway=true
+<% } %>
+<% if (it.ingress.nginxClass || it.ingress.hasGatewayApi) { %>
+            # Only these providers' routes answer on HTTP. The redirection comes after all of them, also a default backend.
             - --entrypoints.https.asdefault=true
             - --entrypoints.http.http.redirections.entrypoint.priority=-2147483649
 <% } %>
@@ -114,10 +133,10 @@ spec:
             - --global.sendanonymoususage=false
           ports:
             - name: http
-              containerPort: 8000
+              containerPort: <%= it.ingress.podPorts.http %>
               hostPort: 80
             - name: https
-              containerPort: 8443
+              containerPort: <%= it.ingress.podPorts.https %>
               hostPort: 443
           startupProbe:
             httpGet:

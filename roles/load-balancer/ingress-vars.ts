@@ -8,6 +8,8 @@ export const ingressVars = {
   domain: 'lab.test',
   /** For HTTP. 30080 is free on a lab without the system `probe`. */
   nodePort: 30083,
+  /** When Traefik serves Gateway API: `auto` (if an app needs it), `always` or `never`. */
+  gatewayApi: 'auto',
 }
 
 export const domainOf = (view: RoleView): string => view.varsOf({ name: 'ingress', vars: ingressVars }).domain

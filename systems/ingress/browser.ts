@@ -5,6 +5,8 @@ import { loopback, unprivileged } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
 import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../engine/resources/host-names.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
+import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
 import { credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
 import type { Access } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
@@ -22,7 +24,7 @@ export const browserAccess: Access = {
     ),
     hostNames({
       lab: labKey(view.lab),
-      names: namesOf(view),
+      names: namesOf(listPages(view)),
       addresses: view.lab.fact(wayInFact),
       keep: view.asked.limited,
     }),
@@ -30,31 +32,33 @@ export const browserAccess: Access = {
   revoke: lab => [operatorFileAbsent(authorityFile(lab), [configsFolder()]), hostNamesAbsent(lab)],
 }
 
-interface Ingress {
-  readonly kind: string
-  readonly spec?: { readonly rules?: readonly { readonly host?: string }[] }
+/** The addresses of all Ingress objects and routes below the lab's domain: others are not the lab's to redirect. */
+function listPages(view: RoleView) {
+  const domain = domainOf(view)
+  const objects = manifestObjects(view)
+  const pages = objects.flatMap(object =>
+    object.kind === 'Ingress'
+      ? stringsAt(object, 'spec.rules.host').map(host => ({ scheme: 'https' as const, host }))
+      : listAttachments(object, objects),
+  )
+  return pages.filter(({ host }) => host.endsWith(`.${domain}`) && /^[a-z0-9.-]+$/.test(host))
 }
 
-/** Hosts of all Ingress objects in the lab's manifests, below its domain: others are not the lab's to redirect. */
-function namesOf(view: RoleView): readonly string[] {
-  const domain = domainOf(view)
-  const objects = manifestObjects(view) as readonly Ingress[]
-  const hosts = objects.flatMap(({ kind, spec }) =>
-    kind === 'Ingress' ? (spec?.rules ?? []).flatMap(({ host }) => host ?? []) : [],
-  )
-  return [...new Set(hosts)].filter(host => host.endsWith(`.${domain}`) && /^[a-z0-9.-]+$/.test(host)).sort()
-}
+const namesOf = (pages: readonly { readonly host: string }[]): readonly string[] =>
+  [...new Set(pages.map(({ host }) => host))].sort()
 
 /** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
 export function wayIn(view: RoleView, node?: string): string {
-  const names = namesOf(view)
+  const all = listPages(view)
+  const names = namesOf(all)
+  const secure = namesOf(all.filter(({ scheme }) => scheme === 'https'))
   const [address = 'ADDRESS'] = view.lab.fact(wayInFact).value ?? []
   const forwarded = node === loopback
   const port = forwarded ? `:${unprivileged(443)}` : ''
   // Lines that `up` wrote have the hosts' own addresses.
   const missing = forwarded && address !== loopback ? names : namesWithoutHost(names)
   const pages =
-    names.length === 0 ? 'an Ingress object for a name' : names.map(name => `https://${name}${port}`).join(', ')
+    secure.length === 0 ? 'an Ingress object for a name' : secure.map(name => `https://${name}${port}`).join(', ')
   return [
     `${pages}, in a browser that trusts ${authorityFile(labKey(view.lab))} (docs/systems/platform.md)`,
     ...(missing.length === 0

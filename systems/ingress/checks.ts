@@ -1,5 +1,8 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
 import { ask } from '../../kube/checks/http.ts'
+import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
+import { manifestObjects } from '../../roles/manifests/role.ts'
 import { siteOf } from '../site-address.ts'
 
 export const checks = (): readonly Check[] => [
@@ -8,6 +11,10 @@ export const checks = (): readonly Check[] => [
     title: "HTTPS is valid for the lab's CA on every worker, and HTTP is redirected",
     async look(run) {
       const workers = run.lab.groups.get('workers') ?? []
+      const objects = manifestObjects(run.view(sharedTarget))
+      const hasWildcardRoute = objects
+        .flatMap(object => listAttachments(object, objects))
+        .some(({ scheme, host }) => scheme === 'http' && host.startsWith('*'))
       const seen = workers.map(async worker => {
         const { url, ...way } = await siteOf(run, 'verify', worker)
         const options = { ...way, limitMs: 20_000, run }
@@ -17,10 +24,13 @@ export const checks = (): readonly Check[] => [
         const plain = await ask('GET', url.replace('https:', 'http:'), options)
         plain.destroy()
         const { location } = plain.headers
-        expect(location === url, `${worker} answers HTTP with ${plain.statusCode}, location ${location}`)
+        expect(
+          location === url || hasWildcardRoute,
+          `${worker} answers HTTP with ${plain.statusCode}, location ${location}`,
+        )
         return `${worker} ${plain.statusCode}`
       })
-      return `${(await Promise.all(seen)).join(', ')} to HTTPS`
+      return `${(await Promise.all(seen)).join(', ')} ${hasWildcardRoute ? 'on HTTP, where a route takes any name' : 'to HTTPS'}`
     },
   },
 ]

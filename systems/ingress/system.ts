@@ -1,6 +1,8 @@
 import { usageError } from '../../engine/errors.ts'
+import type { RoleView } from '../../engine/play/role.ts'
+import { declareCrds, gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
-import { defineSystem, type SystemView, systemsFact } from '../../kube/systems/system.ts'
+import { defineSystem, type SystemView, systemsFact, systemsOf, type Use } from '../../kube/systems/system.ts'
 import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { browserAccess, wayIn } from './browser.ts'
@@ -12,18 +14,25 @@ export default defineSystem({
   name: 'ingress',
   summary: 'Traefik: routes https://NAME.lab.test to the Service that an Ingress object names.',
   vars,
-  use({ installed, domain }, view) {
-    if (!installed && view.requiredBy.length === 0) return undefined
+  use({ installed, domain, gatewayApi }, view) {
+    if (!['auto', 'always', 'never'].includes(gatewayApi)) throw wrongMode(gatewayApi)
+    if (!installed && gatewayApi !== 'always' && view.requiredBy.length === 0) return undefined
     if (!/^[a-z0-9-]+(\.[a-z0-9-]+)*$/.test(domain)) throw noDomain(domain)
     const ports = nodePorts(view)
     if (!isNodePort(ports.http) || ports.http === ports.https) throw wrongPort(ports)
+    const users = listUsers(view)
+    const hasGatewayApi = gatewayApi === 'always' || users.some(({ data }) => data?.needsGatewayApi)
     return {
       images: ['ingress', 'toolbox'],
       manifests: ['ingress'],
+      ...(hasGatewayApi && { documents: declareCrds(view.lab.fact(gatewayCrdsFact)) }),
       data: {
         domain,
         ports,
-        nginxClass: hasNginxIngress(view) ? nginxClass : '',
+        hasGatewayApi,
+        // A Gateway's listeners must have Traefik's own ports.
+        podPorts: hasGatewayApi ? { http: 80, https: 443 } : { http: 8000, https: 8443 },
+        nginxClass: users.some(hasNginxIngress) ? nginxClass : '',
         // The system load-balancers gives it an address of its own.
         type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
       },
@@ -43,12 +52,27 @@ export default defineSystem({
   demo: ({ run }) => ways.checks(run),
 })
 
-/** Only then does Traefik get its second provider, and the right to read ConfigMaps. */
-const hasNginxIngress = (view: SystemView): boolean =>
+export const servesGatewayApi = (view: RoleView): boolean =>
+  systemsOf(view).some(({ system, use }) => system.name === 'ingress' && use.data?.hasGatewayApi)
+
+/** The apps and systems that require this one. Traefik gets only the providers and rights that they need. */
+const listUsers = (view: SystemView): readonly Use[] =>
   (view.lab.fact(systemsFact).value ?? [])
     .filter(({ name }) => view.requiredBy.includes(name))
-    .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] })?.documents ?? [])
-    .some(({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass))
+    .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] }) ?? [])
+
+const hasNginxIngress = ({ documents = [] }: Use): boolean =>
+  documents.some(
+    ({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass),
+  )
+
+const wrongMode = (mode: string) =>
+  usageError({
+    code: 'system-invalid',
+    message: `gatewayApi cannot be ${JSON.stringify(mode)}`,
+    place: 'vars: { ingress: { gatewayApi } }',
+    next: 'Write auto, always or never.',
+  })
 
 const noDomain = (domain: string) =>
   usageError({

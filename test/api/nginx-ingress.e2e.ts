@@ -1,34 +1,24 @@
 /** The real Traefik, with the arguments and rights of the system `ingress`, serves Ingress objects written for nginx. */
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createServer, get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { beforeAll, expect, test } from 'vitest'
-import { parse, stringify } from 'yaml'
 import type { RoleView } from '../../engine/play/role.ts'
-import type { Run } from '../../engine/play/run.ts'
-import type { Notice } from '../../engine/report/events.ts'
-import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { stringsAt } from '../../kube/manifest/references.ts'
-import { ingress, objectOf, service, textOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
+import { ingress, objectOf, textOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
 import { readApps } from '../../lab/apps/app.ts'
 import { tryRoute } from '../../lab/steps/app-addresses.ts'
-import { appAddresses } from '../../lab/steps/apps.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 import { Cluster, viewOfLab } from '../support/manifests/cluster.ts'
+import { backend, podAddress, printAddresses, startTraefik } from '../support/manifests/traefik.ts'
 
 suiteNeeds('traefik')
 
-/** In the test's network namespace, all of 10.0.0.0/8 is local. */
-const podAddress = '10.244.0.9'
 const ports = { http: 8000, https: 8443 }
-const connectToNode = async (_: string, hostPort: number) =>
-  connect(hostPort === 80 ? ports.http : ports.https, '127.0.0.1')
 
 const annotated = (object: AnyObject, annotations: Readonly<Record<string, string>>) =>
   withMetadata(object, {
@@ -39,13 +29,7 @@ const annotated = (object: AnyObject, annotations: Readonly<Record<string, strin
 
 const files = {
   shop: [
-    service('web'),
-    objectOf('discovery.k8s.io/v1', 'EndpointSlice', 'web', {
-      metadata: { name: 'web', labels: { 'kubernetes.io/service-name': 'web' } },
-      addressType: 'IPv4',
-      endpoints: [{ addresses: [podAddress], conditions: { ready: true, serving: true } }],
-      ports: [{ port: 8080 }],
-    }),
+    ...backend('web', 8080),
     ingress('plain', { spec: { ingressClassName: 'nginx' } }),
     annotated(ingress('pattern', { path: '/?(.*)' }), { 'use-regex': 'true' }),
     annotated(ingress('rewrite', { path: '/api(/|$)(.*)' }), { 'use-regex': 'true', 'rewrite-target': '/$2' }),
@@ -63,7 +47,7 @@ let view: RoleView
 
 beforeAll(async () => {
   cluster = await Cluster.start({ controllers: false })
-  const { folder, kubeconfig } = cluster.controlPlane
+  const { folder } = cluster.controlPlane
   for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), textOf(content))
   const entries = { shop: { manifests: ['shop'], ingress: 'nginx' }, old: { manifests: ['old'] } } as const
   const apps = await readApps({ apps: entries, file: join(folder, 'lab.yaml'), groups: new Map() })
@@ -75,16 +59,7 @@ beforeAll(async () => {
   const objects = manifestObjects(view)
   for (const object of objects) await cluster.api.apply(object)
 
-  const config = parse(readFileSync(kubeconfig, 'utf8'))
-  config.users[0].user = {
-    token: (await cluster.api.createToken({ namespace: 'ingress', name: 'traefik' }, 3600)).token,
-  }
-  const KUBECONFIG = join(folder, 'traefik.conf')
-  writeFileSync(KUBECONFIG, stringify(config))
-  const args = stringsAt({ objects }, 'objects.spec.template.spec.containers.args').filter(
-    arg => !arg.includes('providers.file'),
-  )
-  const traefik = spawn('traefik', args, { env: { PATH: process.env.PATH, KUBECONFIG }, stdio: 'inherit' })
+  const traefik = await startTraefik(cluster, view)
   const pod = createServer((request, response) => response.end(request.url)).listen(8080, podAddress)
   return async () => {
     traefik.kill('SIGKILL')
@@ -104,7 +79,9 @@ async function fetchPage(address: string): Promise<string> {
 
 test('an Ingress without `tls` answers on plain HTTP, and on HTTPS', async () => {
   await expect.poll(() => fetchPage('plain.test/'), { timeout: 60_000 }).toBe('200 /')
-  expect(await tryRoute(() => connectToNode('', 443), { scheme: 'https', host: 'plain.test' }, 0)).toMatchObject({
+  expect(
+    await tryRoute(async () => connect(ports.https, '127.0.0.1'), { scheme: 'https', host: 'plain.test' }, 0),
+  ).toMatchObject({
     text: '200 OK',
   })
 })
@@ -122,18 +99,7 @@ test.each([
 ])('http://%s: %s', async (address, answer) => expect(await fetchPage(address)).toBe(answer))
 
 test('the addresses that `up` prints answer, except a pattern without `ingress: nginx`', async () => {
-  const printed = { info: '', warning: '' }
-  await appAddresses().perform({
-    options: {},
-    lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
-    counts: new Map([['cluster', { changed: 1 }]]),
-    view: () => view,
-    api: async () => present({ reader: cluster.api }),
-    ports: { connect: connectToNode, isDirect: async () => true, addressOf: () => '10.55.0.12' },
-    emit({ level, text }: Notice) {
-      printed[level] += `${text}\n`
-    },
-  } as unknown as Run)
+  const printed = await printAddresses(cluster, view)
   expect(printed.info).toContain('http://rewrite.test/api, with `10.55.0.12 rewrite.test` in /etc/hosts (200 OK)')
   expect(printed.info.match(/\(200 OK\)/g), printed.info).toHaveLength(9)
   expect(printed.warning).toMatch(/^old: GET https:\/\/lost.test failed: 404 Not Found\n.*\n$/)

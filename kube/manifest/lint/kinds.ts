@@ -1,7 +1,7 @@
 /** Objects of kinds that the lab lacks, and the way to their operators. */
 import { counted } from '../../../engine/report/text.ts'
 import { isUnknownKind } from '../../api/errors.ts'
-import { isCustom } from '../../api/kinds.ts'
+import { gatewayGroup, isCustom } from '../../api/kinds.ts'
 import { groupOf, type ObjectRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
@@ -83,6 +83,7 @@ function adviseOnVersion({ ref }: Declared, catalog: Catalog): string {
 function adviseOnOperators(kinds: readonly ObjectRef[], made: readonly Finding[], app: string | undefined): string {
   const groups = [...new Set(kinds.filter(({ kind }) => !secretStandIn.test(kind)).map(groupOf))]
   const additions = groups.map(group => {
+    if (group === gatewayGroup) return 'Add the CRDs and a controller of your own as apps: docs/guides/gateway-api.md'
     const [name, repository, file] = operators[group] ?? []
     return name
       ? `Add under apps: \`${name}: { manifests: https://github.com/${repository}/releases/download/VERSION/${file} }\``

@@ -8,6 +8,7 @@ import { valuesAt } from '../references.ts'
 import { findDatabaseProblems } from './databases.ts'
 import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
+import { findGatewayProblems, findHostClashes } from './gateways.ts'
 import { findUnknownKinds } from './kinds.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
@@ -66,6 +67,8 @@ export function lint(
     ...findUnschedulable(catalog, objects, nodes),
     ...findVolumeProblems(catalog, objects, nodes),
     ...findDatabaseProblems(catalog, objects),
+    ...findGatewayProblems(catalog, objects),
+    ...findHostClashes(catalog, objects),
     ...findLostPaths(objects),
     ...findEarlyHooks(catalog, objects),
     ...findMissingPrograms(objects, buildOf),

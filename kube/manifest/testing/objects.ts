@@ -97,3 +97,23 @@ export function ingress(name: string, { path = '/', port = 80, spec = {} } = {})
     spec: { rules: [{ host: `${name}.test`, http: { paths } }], ...spec },
   })
 }
+
+export const gatewayObject = (kind: string, name: string, spec: object) =>
+  objectOf('gateway.networking.k8s.io/v1', kind, name, { spec })
+
+export const httpListener = { name: 'http', protocol: 'HTTP', port: 80 }
+
+export const gateway = (name: string, listeners: readonly object[] = [httpListener], spec = {}) =>
+  gatewayObject('Gateway', name, { gatewayClassName: 'envoy', listeners, ...spec })
+
+/** A rule of a route that leads to a Service. */
+export const ruleTo = (name: string, backend = {}) => ({ backendRefs: [{ name, port: 80, ...backend }] })
+
+/** Routes the host `NAME.test` of the Gateway main to the Service web. */
+export const route = (name: string, spec = {}, kind = 'HTTPRoute') =>
+  gatewayObject(kind, name, {
+    parentRefs: [{ name: 'main' }],
+    hostnames: [`${name}.test`],
+    rules: [ruleTo('web')],
+    ...spec,
+  })

@@ -28,7 +28,7 @@ import { buildEnvironmentOf, mirrorStepsFor, spareStepsOf } from '../../steps/mi
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = [...mirrorStepsFor(run), ...spareStepsOf(run.lab)]
+    const steps = [...new Set([...mirrorStepsFor(run), ...spareStepsOf(run.lab)])]
     await buildMirror(options, steps)
     const images = listImages(run)
     const addImages = async (cache: ImageCache) => {

@@ -37,6 +37,8 @@ export interface Lab {
   readonly vars?: Readonly<Record<string, Readonly<Record<string, Json>>>>
   readonly pruneData?: boolean
   readonly app?: string
+  /** What earlier steps of `up` provide. */
+  readonly known?: Readonly<Record<string, unknown>>
 }
 
 export const appOf = (
@@ -59,7 +61,7 @@ export const credentials = new Proxy<Record<PropertyKey, unknown>>(
 )
 
 export function viewOfLab(
-  { name = 'demo', systems = [], vars = {}, pruneData = false, app }: Lab,
+  { name = 'demo', systems = [], vars = {}, pruneData = false, app, known }: Lab,
   writes = false,
 ): RoleView {
   const facts = {
@@ -67,6 +69,7 @@ export function viewOfLab(
     [systemsFact]: [...shipped, ...systems],
     [selectedAppFact]: app,
     [writesFact]: writes,
+    ...known,
   }
   const others = { ...vars, manifests: { folders: [], readySeconds: 180, ...vars.manifests } }
   const view = viewOf({ host: 'cluster', facts, others })

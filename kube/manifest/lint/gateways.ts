@@ -1,0 +1,192 @@
+/** Gateways and routes that will not get their requests. */
+import { gatewayKindOf, kindOf } from '../../api/kinds.ts'
+import { type AnyObject, showRef } from '../../api/objects.ts'
+import type { ClusterReader } from '../../api/reader.ts'
+import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { gatewayApi } from '../gateway/crds.ts'
+import {
+  findMismatch,
+  isControllerRole,
+  isGateway,
+  isGatewayCrd,
+  isRoute,
+  labClass,
+  listAttachments,
+  listenerPorts,
+  listOpenPaths,
+  type Parent,
+  parentsOf,
+} from '../gateway/routes.ts'
+import { isLabClass } from '../gateway/status.ts'
+import { isOurs } from '../ownership.ts'
+import { fieldAt } from '../read/reading.ts'
+import { fieldsAt, listReferences, rootOf, stringsAt, valuesAt } from '../references.ts'
+import type { Finding } from './finding.ts'
+
+export function findGatewayProblems(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
+  // An unknown kind has a finding of its own.
+  const own = objects.filter(({ ref }) => gatewayKindOf(ref) && catalog.crdOf(ref))
+  if (!catalog.objects.some(({ object }) => isLabClass(object))) return findMissingController(catalog, own)
+  return own.flatMap(declared => [
+    ...parentsOf(declared.object).flatMap(parent => findDetachment(catalog, declared, parent)),
+    ...findClosedPorts(declared),
+    ...findMissingGrants(catalog, declared),
+    ...findUnsupported(declared),
+  ])
+}
+
+/** The lab leaves an app's own CRDs alone, because a controller that was installed by hand may depend on them. */
+function findMissingController(catalog: Catalog, [user]: readonly Declared[]): readonly Finding[] {
+  const declared = user && catalog.crdOf(user.ref)
+  if (!declared || catalog.objects.some(({ object }) => isControllerRole(object))) return []
+  const { bundle, object } = declared
+  const version = object.metadata.annotations?.['gateway.networking.k8s.io/bundle-version'] ?? 'of an unknown version'
+  const crds = catalog.ofKind(object.kind).filter(crd => crd.bundle === bundle)
+  const names = crds.filter(crd => isGatewayCrd(crd.object)).map(({ ref }) => `${ref.kind}/${ref.name}`)
+  const omit = names.length === crds.length ? object.kind : names.join(', ')
+  return [
+    {
+      declared,
+      path: [],
+      message: `Nothing serves ${user.id}: ${bundle.name} brings the CRDs of Gateway API ${version}, but no app has a controller`,
+      next: `Write under apps.${bundle.name}: \`omit: [${omit}]\`. The lab then installs ${gatewayApi.version}, and its Traefik serves the routes. Or add your controller as an app.`,
+      isFatal: true,
+      async isResolved(reader) {
+        const roles = await reader.list({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole' })
+        return roles.some(role => isControllerRole(role) && !isOurs(catalog.lab, role))
+      },
+    },
+  ]
+}
+
+function findDetachment(catalog: Catalog, declared: Declared, parent: Parent): readonly Finding[] {
+  const gateway = catalog.find(parent.ref)
+  if (!gateway) return [describeMissingGateway(catalog, declared, parent)]
+  const listeners = valuesAt(gateway.object, 'spec.listeners')
+  const reasons = listeners.flatMap(listener => {
+    const mismatch = findMismatch(declared.object, parent, listener)
+    return mismatch ? `${fieldAt(listener, ['name'])} ${mismatch}` : []
+  })
+  if (reasons.length < listeners.length) return []
+  return [
+    {
+      declared,
+      path: parent.path,
+      message: `${showRef(declared.ref)} fits no listener of ${showRef(gateway.ref)}: ${reasons.join('; ')}`,
+      next: `Change the route, or the Gateway at ${gateway.place}.`,
+      isFatal: true,
+    },
+  ]
+}
+
+/** Many projects leave the Gateway to the cluster's administrator. */
+function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, path, value }: Parent): Finding {
+  const [section = 'http'] = stringsAt(value, 'sectionName')
+  const listener = `{ name: ${section}, protocol: HTTP, port: 80, allowedRoutes: { namespaces: { from: All } } }`
+  const manifest = `{ apiVersion: ${ref.apiVersion}, kind: Gateway, metadata: { name: ${ref.name}, namespace: ${ref.namespace} }, spec: { gatewayClassName: ${labClass.name}, listeners: [${listener}] } }`
+  const others = catalog.objects.flatMap(other => (isGateway(other.ref) ? showRef(other.ref) : []))
+  return {
+    declared,
+    path,
+    message: `${showRef(declared.ref)} refers to ${showRef(ref)}, which no file declares`,
+    next: `${others.length > 0 ? `Name ${others.join(' or ')}, or add` : 'Add'} a file with \`${manifest}\``,
+    isFatal: true,
+    missing: [ref.kind, ref.name],
+    async isResolved(reader) {
+      const live = await reader.find(ref)
+      return live !== undefined && !isOurs(catalog.lab, live)
+    },
+  }
+}
+
+const findClosedPorts = (declared: Declared): readonly Finding[] =>
+  fieldsAt([rootOf(declared.object)], 'spec.listeners').flatMap(({ value, path }) => {
+    const [protocol, port] = [fieldAt(value, ['protocol']), fieldAt(value, ['port'])]
+    if (listenerPorts[String(protocol)] === port) return []
+    return {
+      declared,
+      path: [...path, 'port'],
+      message: `${showRef(declared.ref)} listens for ${protocol} on port ${port}, which the lab's Traefik does not`,
+      next: 'Use HTTP on port 80, and HTTPS or TLS on 443. For any other port, use a Service of type NodePort.',
+      isFatal: true,
+    }
+  })
+
+function findMissingGrants(catalog: Catalog, declared: Declared): readonly Finding[] {
+  const from = declared.ref
+  return listReferences(declared.object).flatMap(({ ref: to, path }) => {
+    if (to.namespace === undefined || to.namespace === from.namespace) return []
+    const lists = (grant: AnyObject, side: string, kind: string, field: string, wanted?: string) =>
+      valuesAt(grant, `spec.${side}`).some(
+        item => fieldAt(item, ['kind']) === kind && (fieldAt(item, [field]) ?? wanted) === wanted,
+      )
+    const permits = (grant: AnyObject) =>
+      gatewayKindOf(grant) === 'ReferenceGrant' &&
+      grant.metadata.namespace === to.namespace &&
+      lists(grant, 'from', from.kind, 'namespace', from.namespace) &&
+      lists(grant, 'to', to.kind, 'name', to.name)
+    if (catalog.objects.some(({ object }) => permits(object))) return []
+    return {
+      declared,
+      path,
+      message: `${showRef(from)} refers to ${showRef(to)} in another namespace, which no ReferenceGrant permits`,
+      next: `Add one in ${to.namespace}, from the kind ${from.kind} of ${from.namespace} to the kind ${to.kind}.`,
+      isFatal: true,
+      isResolved: async (reader: ClusterReader) =>
+        (await reader.list({ apiVersion: labClass.apiVersion, kind: 'ReferenceGrant' })).some(permits),
+    }
+  })
+}
+
+/** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether requests fail for it. */
+const unsupported: readonly { readonly at: string; readonly values?: RegExp; readonly isFatal: boolean }[] = [
+  { at: 'kind', values: /^ListenerSet$/, isFatal: true },
+  { at: 'spec.rules.filters.type', values: /^(RequestMirror|CORS|ExternalAuth|ExtensionRef)$/, isFatal: true },
+  { at: 'spec.rules.backendRefs.filters', isFatal: false },
+  { at: 'spec.rules.timeouts', isFatal: false },
+  { at: 'spec.parentRefs.kind', values: /^Service$/, isFatal: false },
+  { at: 'spec.addresses', isFatal: false },
+  { at: 'spec.tls.frontend', isFatal: false },
+]
+
+const findUnsupported = (declared: Declared): readonly Finding[] =>
+  unsupported.flatMap(({ at, values, isFatal }) =>
+    fieldsAt([rootOf(declared.object)], at)
+      .filter(({ value }) => values?.test(String(value)) ?? true)
+      .map(({ value, path }) => ({
+        declared,
+        path,
+        message: `${showRef(declared.ref)} has \`${at}${values ? `: ${value}` : ''}\`, which Traefik ${isFatal ? 'does not support' : 'ignores'}`,
+        next: `${isFatal ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/guides/gateway-api.md`,
+        isFatal,
+      })),
+  )
+
+/** Apps may share a host name, but only one of them gets the requests for a path. */
+export function findHostClashes(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
+  const gateways = catalog.objects.flatMap(({ object }) => (isGateway(object) ? object : []))
+  const claims = indexBy(catalog.objects, ({ object }) => listClaims(object, gateways))
+  return [...claims].flatMap(([address, claimants]) => {
+    const declared = claimants.findLast(each => objects.includes(each))
+    const rival = claimants.find(({ bundle }) => bundle.name !== declared?.bundle.name)
+    if (!declared || !rival) return []
+    return {
+      declared,
+      path: ['spec'],
+      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(rival.ref)} of ${rival.bundle.name} both claim ${address.replace(/^\*(\/.*)/, '$1 on every host name')}, and only one gets its requests`,
+      next: `Give one of them another host name or path. The other is at ${rival.place}.`,
+      // One of two Ingress objects may be a canary.
+      isFatal: isRoute(declared.ref) || isRoute(rival.ref),
+    }
+  })
+}
+
+/** `shop.lab.test/api`. */
+function listClaims(object: AnyObject, gateways: readonly AnyObject[]): readonly string[] {
+  if (kindOf(object) !== 'Ingress')
+    return listAttachments(object, gateways).flatMap(({ host }) => listOpenPaths(object).map(path => host + path))
+  const [className = labClass.name] = stringsAt(object, 'spec.ingressClassName')
+  return valuesAt(className.startsWith(labClass.name) && object, 'spec.rules').flatMap(rule =>
+    stringsAt(rule, 'http.paths.path').map(path => (stringsAt(rule, 'host')[0] || '*') + path),
+  )
+}

@@ -1,0 +1,51 @@
+/** Fits Gateways that were written for another controller to the lab's Traefik. */
+import { gatewayKindOf } from '../../kube/api/kinds.ts'
+import type { AnyObject } from '../../kube/api/objects.ts'
+import {
+  isControllerRole,
+  isGateway,
+  isGatewayCrd,
+  labClass,
+  listenerPorts,
+  parentsOf,
+} from '../../kube/manifest/gateway/routes.ts'
+import { fieldAt, isMapping, type ReadObject } from '../../kube/manifest/read/reading.ts'
+import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
+import type { Findings } from './project.ts'
+
+/** Whether the objects of all apps use Gateway API, and bring neither its CRDs nor a controller. */
+export const needsLabGateway = (all: readonly AnyObject[]): boolean =>
+  all.some(gatewayKindOf) && !all.some(object => isGatewayCrd(object) || isControllerRole(object))
+
+/** Changes classes and ports in place. Returns the documents without their GatewayClasses, which nothing serves. */
+export function fitGateways(
+  documents: readonly ReadObject[],
+  all: readonly AnyObject[],
+  { notes }: Findings,
+): readonly ReadObject[] {
+  const namedPorts = all.flatMap(parentsOf).map(({ value }) => fieldAt(value, ['port']))
+  for (const { object } of documents) {
+    if (!isGateway(object)) continue
+    const [name] = stringsAt(object, 'spec.gatewayClassName')
+    Object.assign(object.spec ?? {}, { gatewayClassName: labClass.name })
+    if (name && name !== labClass.name) notes.push(`the gateway class ${name} becomes ${labClass.name}`)
+
+    // Listeners that only their ports tell apart must keep them.
+    const listeners = valuesAt(object, 'spec.listeners').filter(isMapping)
+    const movable = listeners.filter(
+      ({ protocol, port }) =>
+        !namedPorts.includes(port) && listeners.every(other => other.protocol !== protocol || other.port === port),
+    )
+    for (const listener of movable) {
+      const port = listenerPorts[String(listener.protocol)]
+      if (port === undefined || port === listener.port) continue
+      notes.push(`port ${listener.port} of Gateway ${object.metadata.name} becomes ${port}`)
+      Object.assign(listener, { port })
+    }
+  }
+  const classes = documents.filter(({ object }) => gatewayKindOf(object) === labClass.kind)
+  notes.push(
+    ...classes.map(({ object }) => `leaves out GatewayClass ${object.metadata.name}, as no app has its controller`),
+  )
+  return documents.filter(document => !classes.includes(document))
+}

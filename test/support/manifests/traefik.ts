@@ -1,0 +1,70 @@
+/** The real Traefik, with the arguments and rights that the system `ingress` gives it. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { parse, stringify } from 'yaml'
+import type { RoleView } from '../../../engine/play/role.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import type { Notice } from '../../../engine/report/events.ts'
+import { present } from '../../../engine/resource/resource.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { fieldAt } from '../../../kube/manifest/read/reading.ts'
+import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { objectOf, service, withMetadata } from '../../../kube/manifest/testing/objects.ts'
+import { appAddresses } from '../../../lab/steps/apps.ts'
+import { manifestObjects } from '../../../roles/manifests/role.ts'
+import type { Cluster } from './cluster.ts'
+
+/** In the test's network namespace, all of 10.0.0.0/8 is local. */
+export const podAddress = '10.244.0.9'
+
+/** A Service that leads to a port of that address. */
+export const backend = (name: string, port: number, namespace = 'default'): readonly AnyObject[] => [
+  { ...withMetadata(service(name), { namespace }), spec: { ports: [{ port: 80 }] } },
+  objectOf('discovery.k8s.io/v1', 'EndpointSlice', name, {
+    metadata: { name, namespace, labels: { 'kubernetes.io/service-name': name } },
+    addressType: 'IPv4',
+    endpoints: [{ addresses: [podAddress], conditions: { ready: true, serving: true } }],
+    ports: [{ port }],
+  }),
+]
+
+const containerOf = (view: RoleView) =>
+  valuesAt(
+    manifestObjects(view).find(({ kind }) => kind === 'DaemonSet'),
+    'spec.template.spec.containers',
+  )[0]
+
+export async function startTraefik({ api, controlPlane }: Cluster, view: RoleView): Promise<ChildProcess> {
+  const config = parse(readFileSync(controlPlane.kubeconfig, 'utf8'))
+  config.users[0].user = { token: (await api.createToken({ namespace: 'ingress', name: 'traefik' }, 3600)).token }
+  const KUBECONFIG = join(controlPlane.folder, 'traefik.conf')
+  writeFileSync(KUBECONFIG, stringify(config))
+  const args = stringsAt(containerOf(view), 'args').filter(arg => !arg.includes('providers.file'))
+  return spawn('traefik', [...args, '--log.level=FATAL'], {
+    env: { PATH: process.env.PATH, KUBECONFIG },
+    stdio: 'inherit',
+  })
+}
+
+/** What `up` prints about the apps, after a request to each address. */
+export async function printAddresses({ api }: Cluster, view: RoleView) {
+  const printed = { info: '', warning: '' }
+  async function connectToNode(_: string, hostPort: number) {
+    const port = valuesAt(containerOf(view), 'ports').find(each => fieldAt(each, ['hostPort']) === hostPort)
+    return connect(Number(fieldAt(port, ['containerPort'])), '127.0.0.1')
+  }
+  await appAddresses().perform({
+    options: {},
+    lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
+    counts: new Map([['cluster', { changed: 1 }]]),
+    view: () => view,
+    api: async () => present({ reader: api }),
+    ports: { connect: connectToNode, isDirect: async () => true, addressOf: () => '10.55.0.12' },
+    emit({ level, text }: Notice) {
+      printed[level] += `${text}\n`
+    },
+  } as unknown as Run)
+  return printed
+}
