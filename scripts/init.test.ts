@@ -405,3 +405,51 @@ describe.runIf(needs('docker-compose'))('a project with a Compose file', () => {
     expect(await init({ ...files, 'k8s/web.yaml': '# draft' })).toMatchObject({ exit: 64, text: '' })
   })
 })
+
+const workloads = ['web', 'db'].map(name => deployment({}).replaceAll('web', name)).join('\n---\n')
+const overlay = 'resources: [../plain]'
+
+it.each<readonly [string, Files]>([
+  ['  manifests: ./k8s\n', { 'k8s/pod.yaml': pod('redis'), 'k8s.old/more.yaml': configMap('more') }],
+  ['  manifests: ./k8s/nodeport.yaml\n', { 'k8s/cloud.yaml': workloads, 'k8s/nodeport.yaml': workloads }],
+  [
+    'ana/big-shop-web-app: ./bs-webapp',
+    {
+      'a.yaml': pod('ana/api', 'ana/big-shop-web-app'),
+      'api/Dockerfile': emptyImage,
+      'bs-webapp/Dockerfile': emptyImage,
+    },
+  ],
+  [
+    'PART: shop-b',
+    {
+      'a.yaml': pod('ana/shop-a', 'ana/shop-b'),
+      Dockerfile: `${emptyImage}ARG PART\nCOPY $PART/ /`,
+      'shop-a/main': '',
+      'shop-b/main': '',
+    },
+  ],
+])('init writes %j', async (line, files) => expect((await init(files)).text).toContain(line))
+
+it.runIf(needs('kustomize'))('init prefers a base to its variations', async () => {
+  const { text } = await init({
+    'k8s/plain/kustomization.yaml': 'resources: [pod.yaml]',
+    'k8s/plain/pod.yaml': pod('redis'),
+    'k8s/mesh/kustomization.yaml': overlay,
+    'k8s/tracing/kustomization.yaml': overlay,
+  })
+  expect(text).toContain('  manifests: ./k8s/plain\n')
+})
+
+it('the plan warns of a server without a Service, but not of settings that are off', async () => {
+  const { plan } = await init({
+    'web.yaml': deployment({
+      image: 'shop',
+      ports: [{ containerPort: 80 }],
+      env: [{ name: 'MAIL_HOST', value: 'null' }],
+    }),
+    Dockerfile: `${emptyImage}ARG KEY\nRUN if [ -n "$KEY" ]; then register; fi`,
+  })
+  const { stdout, stderr } = await plan()
+  expect((stdout + stderr).match(/^ {2}! .*/gm)).toEqual([expect.stringContaining('no Service leads to it')])
+})

@@ -146,7 +146,10 @@ function findUnsetArgs(key: string, build: ImageBuild) {
       const stage = stages.find(({ instructions }) => instructions.some(each => each.line === line))
       const later = stage?.instructions.filter(each => each.line > line) ?? []
       const uses = later.filter(({ text }) => new RegExp(`\\$\\{?${name}\\b`).test(text))
-      const isOptional = uses.some(use => use.name === 'LABEL' || new RegExp(`\\$\\{${name}:?[-+]`).test(use.text))
+      const isOptional = uses.some(
+        use =>
+          use.name === 'LABEL' || new RegExp(`\\$\\{${name}:?[-+]|if \\[+ -[nz] "?\\$\\{?${name}\\b`).test(use.text),
+      )
       return !isOptional && (uses.length > 0 || later.some(each => each.name === 'RUN'))
     })
     .map(({ name, line }) => ({ key, name, place: `${showPath(build.dockerfile)}:${line}` }))

@@ -1,4 +1,5 @@
 /** Env files as Compose reads them, without interpolation: docs.docker.com/reference/compose-file/services/#env_file */
+import { existsSync } from 'node:fs'
 import { usageError } from '../../engine/errors.ts'
 import { readText } from '../../kube/manifest/read/files.ts'
 import { showPath } from '../../kube/manifest/read/reading.ts'
@@ -49,3 +50,9 @@ export function readEnvFile(path: string, warn?: (message: string) => void): Rec
   }
   return Object.fromEntries(variables)
 }
+
+/** The file that a project commits in place of this one: `.env.example`, `.env.dev-sample`. */
+export const findExample = (file: string): string | undefined =>
+  ['example', 'sample', 'template', 'dist']
+    .flatMap(suffix => ['.', '-', '_', ''].map(separator => file + separator + suffix))
+    .find(existsSync)

@@ -5,6 +5,7 @@ import { gatewayKindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { capacityOf, satisfies } from '../../kube/manifest/lint/volumes.ts'
 import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
+import { podSpecOf, valuesAt } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 import {
   isNginxAnnotation,
@@ -50,7 +51,19 @@ export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, 
     }
   }
   for (const [system, object] of needs) findings.notes.push(`gets the system ${system}, for ${describe(object)}`)
+  findings.warnings.push(...warnOfMissingService(objects, lab))
   return [...needs.keys()]
+}
+
+/** Some projects leave `kubectl expose` to their README. */
+function warnOfMissingService(objects: readonly AnyObject[], lab: Objects): readonly string[] {
+  const portsOf = (object: AnyObject, field: string) => valuesAt(podSpecOf(object), `containers.ports.${field}`)
+  const server = objects.find(object => object.kind === 'Deployment' && portsOf(object, 'containerPort').length > 0)
+  if (!server || lab.objects.some(object => object.kind === 'Service' || portsOf(object, 'hostPort').length > 0))
+    return []
+  return [
+    `${describe(server)} has a port, but no Service leads to it, so the app gets no address. Add one of type NodePort`,
+  ]
 }
 
 const describe = (object: AnyObject): string => showRef(refOf(object))

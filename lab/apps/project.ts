@@ -1,6 +1,6 @@
 /** Finds the files of a project, and among them what it deploys. */
 import { type Dirent, readdirSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { usageError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -74,29 +74,37 @@ export type Deployment = { readonly manifests: readonly string[] } | { readonly 
 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
 const setAside = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
+const suffixSetAside = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
+const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
 const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
 /**
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
  * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
  *
- * Only a new entry leaves out Components and keeps twin workloads apart: one with just `folder` deploys what it did.
+ * An entry with just `folder` must deploy what it did, so finer rules apply only to one that `isNew`.
  */
 export function findDeployments(
   root: string,
   { isNew = false } = {},
 ): { choices: readonly Deployment[]; skipped: readonly string[] } {
   const all = findSources(root)
-  const sources = chooseSources(isNew ? all.filter(({ path }) => !isComponent(path)) : all, root)
+  const isOptional = (path: string) =>
+    isComponent(path) || (all.length > 1 && suffixSetAside.test(relative(root, path)))
+  const sources = chooseSources(isNew ? all.filter(({ path }) => !isOptional(path)) : all, root)
   const define = (files: readonly string[]) => (isNew ? withWorkloads(definitionsIn(files)) : definitionsIn(files))
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
   const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
-  const folders = combine(pathsOf('plain'), rank, path => define(ownFiles(path)))
+  const variants = isNew ? pathsOf('plain').flatMap(listVariants) : []
+  const plain = pathsOf('plain').filter(path => !variants.map(dirname).includes(path))
+  const folders = combine(plain, rank, path => define(ownFiles(path)))
   const overlays = combine(
     pathsOf('kustomization'),
     rank,
     path => new Map([...define(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
   )
+  const hasEnvironments = overlays.flat().some(path => rank(path) === 0 || forEnvironment.test(relative(root, path)))
+  const bases = isNew && !hasEnvironments ? findNamedBase(overlays) : []
   // Folders are read recursively, so one that contains an alternative is listed file by file.
   const spell = (chosen: readonly string[]): readonly string[] => {
     const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
@@ -110,7 +118,9 @@ export function findDeployments(
   }
   return {
     choices: [
-      ...[...overlays, ...folders.map(spell)].map(manifests => ({ manifests })),
+      ...[...bases, ...overlays, ...variants.map(file => [file]), ...folders.map(spell)].map(manifests => ({
+        manifests,
+      })),
       ...pathsOf('chart').map(chart => ({ chart })),
     ],
     skipped: all
@@ -130,6 +140,24 @@ function chooseSources(all: Sources, root: string): Sources {
     type === 'plain' ? containersIn([...definitionsIn(ownFiles(path)).values()]).length > 0 : type === 'kustomization',
   )
   return inUse.filter(source => usual.includes(source) || (source.path === root && !runsApp))
+}
+
+/** Overlays that are not environments are variations of their base, unless its name says that it is only a base. */
+function findNamedBase(overlays: readonly (readonly string[])[]): readonly (readonly string[])[] {
+  const bases = [...new Set(overlays.flat().flatMap(findBases))]
+  const [only, other] = bases
+  return overlays.length > 1 && only && !other && !/base|common|shared/i.test(basename(only)) ? [bases] : []
+}
+
+/** The files of a folder if each has the same several workloads, and so the whole app. NodePorts work on any lab. */
+function listVariants(folder: string): readonly string[] {
+  const files = ownFiles(folder).filter(isManifest)
+  const [first = [], ...others] = files.map(file =>
+    [...definitionsIn([file])].flatMap(([name, object]) => (podSpecOf(object) ? name : [])).sort(),
+  )
+  if (first.length < 2 || others.length === 0 || !others.every(other => isDeepStrictEqual(other, first))) return []
+  const rank = (file: string) => [forLabs, /nodeport/i].filter(pattern => !pattern.test(basename(file))).length
+  return files.toSorted((one, other) => rank(one) - rank(other))
 }
 
 /** An optional part, which a kustomization may list under `components`. */

@@ -1,8 +1,9 @@
 /** The builds that `init` writes into an entry. `up` only warns where an entry falls short of them. */
 import { readFileSync } from 'node:fs'
-import { basename, dirname, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { ImageEntry } from '../../engine/inventory/app-entry.ts'
+import { isFolder } from '../../kube/images/context.ts'
 import { readAssignments, readDockerfile, readFrom } from '../../kube/images/dockerfile.ts'
 import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.ts'
 import type { DeclaredBuild } from './declared-builds.ts'
@@ -42,6 +43,14 @@ export function proposeBuilds(
         fitting.map(({ file }) => file),
       )
   }
+  // A folder may abbreviate the project's name: `ana/big-shop-web-app` and `bs-webapp`.
+  const accounts = [...matches.keys()].filter(image => image.includes('/')).map(accountOf)
+  for (const { image } of uses.filter(use => !matches.has(use.image) && accounts.includes(accountOf(use.image)))) {
+    const joined = repositoryOf(image).replace(/[-_]/g, '')
+    const endOf = ({ name }: FoundDockerfile) => name.toLowerCase().replace(/^\w{1,3}-(?=\w{4})|[-_]/g, '')
+    const fitting = dockerfiles.filter(file => imagesOf(file).length === 0 && joined.endsWith(endOf(file)))
+    if (fitting.length === 1) matches.set(image, fitting)
+  }
   return new Map(
     uses.flatMap(use => {
       const files = matches.get(use.image)?.toSorted(byLikelihood)
@@ -65,7 +74,9 @@ const forDevelopment = /(?<![a-z])(dev|develop|development|debug|tests?|override
 
 /** If the declared builds that fit best disagree, what they have in common comes first, and then each of them. */
 function propose(root: string, file: FoundDockerfile, use: Container, isShared: boolean): readonly Proposal[] {
-  const { stages, args: known } = readOutline(file.path)
+  const { stages, args: known, folderArg } = readOutline(file.path)
+  const part = basename(repositoryOf(use.image))
+  const implied = isShared && folderArg && isFolder(join(root, part)) ? { [folderArg]: part } : {}
   const fit = (build: DeclaredBuild) => score({ name: '', declared: [build] }, use)
   // A stage for development expects its sources to be mounted.
   const usable = file.declared.filter(
@@ -75,7 +86,7 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
   function optionsOf(declared?: DeclaredBuild): BuildOptions {
     const stage =
       declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => isCalled(use, name)) : undefined)
-    const args = Object.entries(declared?.args ?? {}).filter(
+    const args = Object.entries({ ...implied, ...declared?.args }).filter(
       ([name, value]) => known.has(name) && known.get(name) !== value,
     )
     return {
@@ -123,6 +134,8 @@ interface Outline {
   readonly stages: readonly (string | undefined)[]
   /** With their defaults. */
   readonly args: ReadonlyMap<string, string | undefined>
+  /** An argument without a default that names the folder to copy: `COPY $SERVICE/ .` */
+  readonly folderArg?: string | undefined
 }
 
 /** Empty for a Dockerfile that cannot be read. */
@@ -130,9 +143,12 @@ function readOutline(path: string): Outline {
   try {
     const instructions = readDockerfile(readFileSync(path, 'utf8'), path)
     const all = (keyword: string) => instructions.filter(({ name }) => name === keyword)
+    const args = new Map(all('ARG').flatMap(readAssignments).toReversed())
+    const copied = all('COPY').flatMap(({ text }) => /^(?:\.\/)?\$\{?(\w+)\}?[/\s]/.exec(text)?.[1] ?? [])
     return {
       stages: all('FROM').map(from => readFrom(from, path).stage),
-      args: new Map(all('ARG').flatMap(readAssignments).toReversed()),
+      args,
+      folderArg: copied.find(name => args.get(name) === undefined),
     }
   } catch {
     return { stages: [], args: new Map() }

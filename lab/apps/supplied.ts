@@ -17,7 +17,7 @@ import { access } from '../../kube/manifest/read/files.ts'
 import { failedReading, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
 import { hasInvalidName } from '../../kube/manifest/read/schema.ts'
 import { listReferences } from '../../kube/manifest/references.ts'
-import { readEnvFile } from './env-file.ts'
+import { findExample, readEnvFile } from './env-file.ts'
 import type { Findings } from './project.ts'
 
 /** Returns the objects that `omit` does not name. */
@@ -160,7 +160,7 @@ async function readData(
     throw invalid(`${metadata.name} is not a valid name for a ${kind}`, 'Use lower-case letters, digits and dashes.')
   for (const path of listSources(source, resolve)) {
     if (!existsSync(path)) {
-      const example = ['example', 'sample', 'template'].map(suffix => `${path}.${suffix}`).find(existsSync)
+      const example = findExample(path)
       const create = example
         ? `Copy ${showPath(example)} to it and fill it in.`
         : 'Create it; paths are relative to the inventory.'

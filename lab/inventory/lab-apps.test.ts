@@ -119,6 +119,7 @@ test('a Gateway is planned with its CRDs, before the mirror has them', async () 
 test('a missing env file stops the run before it can touch the Secret', async () => {
   const { exit, output } = await check({ ...needsSecret, '.env.example': 'A=' }, ['shop'], { secrets: { db: '.env' } })
   expect(output).toMatch(/\.env does not exist.*Copy \S+\.env\.example/)
+  expect(output).not.toContain('which no file declares')
   expect([exit, output.includes('PLAY')]).toEqual([64, false])
 })
 

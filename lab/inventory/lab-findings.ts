@@ -59,7 +59,10 @@ export function refuseFiles(
   } catch (error) {
     const unread = readFlawedFiles(mistakes)
     const mayBeUnread = ({ missing }: Finding) => unread.some(words => missing?.every(word => words.has(word)))
-    const known = listValid(findings).filter(finding => !mayBeUnread(finding))
+    // An entry supplies the object, from a file that cannot be read.
+    const isSupplied = ({ missing: [kind, name] = [] }: Finding) =>
+      mistakes.some(({ place }) => place?.toLowerCase().endsWith(`.${kind}s.${name}`.toLowerCase()))
+    const known = listValid(findings).filter(finding => !mayBeUnread(finding) && !isSupplied(finding))
     if (error instanceof AndamioError) error.warnings = [...warnings, ...toNotices(known.map(unconfirmed))]
     throw error
   }

@@ -43,7 +43,7 @@ export function readAddress(variable: string, value: unknown, workload: AnyObjec
   const text = String(value)
   const authority = networkUrl.exec(text)?.[1] ?? (hostVariable.test(variable) ? text : '')
   const [, host, port] = /^([^:@/]+)(?::(\d+))?$/.exec(authority) ?? []
-  if (!host || /^(true|false|yes|no)$/.test(host)) return undefined
+  if (!host || /^(true|false|yes|no|null|none)$/.test(host)) return undefined
   const [, name, namespace = workload.metadata.namespace ?? 'default'] = serviceHost.exec(host) ?? []
   const service = name ? { apiVersion: 'v1', kind: 'Service', namespace, name } : undefined
   return {

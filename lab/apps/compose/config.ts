@@ -7,9 +7,10 @@ import { lastLines } from '../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { askTool } from '../../../kube/images/tool.ts'
+import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
 import { readDocuments, readHint } from '../declared-builds.ts'
-import { readEnvFile } from '../env-file.ts'
+import { findExample, readEnvFile } from '../env-file.ts'
 import { listProject } from '../project.ts'
 
 type ByName<T> = Readonly<Record<string, T>>
@@ -184,7 +185,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     }))
     return [key, { ...service, env_file }]
   })
-  if (services.length === 0) throw noService(file, written)
+  if (services.length === 0) throw noService(file, written, envFile)
   return {
     ...model,
     services: Object.fromEntries(services),
@@ -218,7 +219,7 @@ async function detachEnvFiles<T>({ services = {} }: Model, use: (override: strin
 
 /** ` (see .env.example)`, if the project has such a file. */
 export function mentionExample(envFile: string): string {
-  const example = ['example', 'sample', 'template', 'dist'].map(suffix => `${envFile}.${suffix}`).find(existsSync)
+  const example = findExample(envFile)
   return example ? ` (see ${showPath(example)})` : ''
 }
 
@@ -318,14 +319,18 @@ function refused(file: string, stderr: string): AndamioError {
   })
 }
 
-function noService(file: string, { services = {} }: Model): AndamioError {
+function noService(file: string, { services = {} }: Model, envFile: string): AndamioError {
   const profiles = [...new Set(Object.values(services).flatMap(({ profiles = [] }) => profiles))]
   if (!profiles[0]) return refused(file, 'the file has no service')
+  const example = existsSync(envFile) ? undefined : findExample(envFile)
   return usageError({
     code: 'compose-invalid',
     message: 'Every service of the Compose file has a profile, and none of these is selected',
     place: showPath(file),
     cause: `The profiles are ${profiles.join(', ')}.`,
-    next: `Choose one, or several with commas, by running the command with COMPOSE_PROFILES=${quote(profiles[0])} before it.`,
+    next:
+      example && /^(export )?COMPOSE_PROFILES=/m.test(readText(example))
+        ? `Copy ${showPath(example)}, which selects some, to ${showPath(envFile)}, and run the command again.`
+        : `Choose one, or several with commas, by running the command with COMPOSE_PROFILES=${quote(profiles[0])} before it.`,
   })
 }

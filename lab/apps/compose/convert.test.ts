@@ -157,6 +157,10 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     await expect(convert({ web: { image: 'web', profiles: ['app', 'all'] } })).rejects.toMatchObject({
       failure: { cause: 'The profiles are app, all.', next: expect.stringContaining('COMPOSE_PROFILES=app') },
     })
+    const example = { '.env-sample': 'export COMPOSE_PROFILES=app' }
+    await expect(convert({ web: { image: 'web', profiles: ['app'] } }, example)).rejects.toMatchObject({
+      failure: { next: expect.stringContaining('.env-sample, which selects some') },
+    })
   })
 
   test.each([
