@@ -1,5 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { type Options, optionsOf } from '../engine/play/options.ts'
 import type { Read } from '../engine/play/read-arguments.mjs'
@@ -158,7 +158,7 @@ async function gradeSubmissions(
   const minutes = Number(timeLimit)
   if (!(minutes > 0 && minutes <= 24 * 60))
     throw usageError({ message: `--time-limit ${timeLimit} is not a number of minutes`, next: 'Give 1 to 1440.' })
-  const { gradeClass, tableName } = await import('../lab/commands/grade/class/class.ts')
+  const { gradeClass } = await import('../lab/commands/grade/class/class.ts')
   const { runCommand } = await import('../lab/commands/grade/class/commands.ts')
   const options = {
     submissions,
@@ -184,20 +184,14 @@ async function gradeSubmissions(
   }
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
   for (const name of signals) process.on(name, interrupt)
-  const { lines, incomplete, leftOut, unmarked, warnings } = await gradeClass({
-    ...options,
-    signal: stop.signal,
-  }).finally(() => {
+  try {
+    const { summary, isComplete } = await gradeClass({ ...options, signal: stop.signal })
+    stdout.write(`\n${summary}\n`)
+    if (stop.signal.aborted) return exitCode.interrupted
+    return isComplete ? exitCode.done : exitCode.unknownsFound
+  } finally {
     for (const name of signals) process.off(name, interrupt)
-  })
-  stdout.write(`\n${lines.join('\n')}\n`)
-  if (!stop.signal.aborted) for (const line of [...leftOut, ...unmarked, ...warnings]) stdout.write(`  ${line}\n`)
-  stdout.write(
-    `${lines.length - incomplete} of ${counted(lines.length, 'submission')} graded: ${join(out, tableName)}\n`,
-  )
-  if (incomplete > 0) stdout.write(`The same command continues with the rest. Each has its log.txt in ${out}.\n`)
-  if (stop.signal.aborted) return exitCode.interrupted
-  return incomplete + leftOut.length + unmarked.length > 0 ? exitCode.unknownsFound : exitCode.done
+  }
 }
 
 async function collect(

@@ -131,11 +131,11 @@ step(
     }
     expect(rows).toMatchObject([
       { student: 'empty', points: '0', note: expect.stringContaining('no manifests') },
-      { student: 'failing-build', points: '0', note: expect.stringContaining('Dockerfile:4') },
+      { student: 'failing-build', points: '0', note: expect.stringContaining('RUN') },
       { student: 'half-right', points: '5', replicas: '0', page: '0' },
       { student: 'littering', points: '8', 'no-objects': '0', 'no-files': '0' },
       { student: 'never-ready', points: '5', ready: '0', page: '0', note: expect.stringContaining('Timed out') },
-      { student: 'right', points: '10', note: '' },
+      { student: 'right', points: '10', note: 'its andamio.yaml was not used' },
     ])
     expect([code, existsSync(at('MARKER')), await listLeftovers()]).toEqual([0, false, []])
   },

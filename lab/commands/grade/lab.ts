@@ -18,7 +18,7 @@ import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
 import { judgeAccess } from './access.ts'
 import { compare } from './expectations.ts'
-import { type Graded, type Mark, markChecks, NotGraded, type Target, type Warn } from './marks.ts'
+import { type Graded, type Mark, markChecks, NotGraded, needsDisturb, type Target, type Warn } from './marks.ts'
 import { ClusterObjects, requireReady } from './objects.ts'
 import { judgeRequest } from './requests.ts'
 import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
@@ -123,7 +123,7 @@ class GradedLab implements Target {
 
   async look(check: RubricCheck, warn: Warn): Promise<string> {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
-    if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded('needs --disturb')
+    if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded(needsDisturb)
     if ('get' in check) return this.#objects.judge(check, warn)
     if ('as' in check) return judgeAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)

@@ -33,6 +33,8 @@ export interface Graded {
 /** The check could not be made, which says nothing about the work. */
 export class NotGraded extends Error {}
 
+export const needsDisturb = 'needs --disturb'
+
 /** A lab, or the cluster of a kubeconfig. */
 export interface Target {
   /** Returns what it saw. Only `CheckFailed` fails the check; any other error leaves it not graded. */

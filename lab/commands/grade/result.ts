@@ -29,7 +29,7 @@ export interface Result {
   readonly checks: readonly Mark[]
   /** From `--submissions`. */
   readonly submission?: {
-    /** Of its files and the rubric's checks. */
+    /** Of its files, the rubric's checks and the inventory. */
     readonly hash: string | undefined
     readonly note: string
     /** Of each command, and of `all`. */

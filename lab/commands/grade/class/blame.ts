@@ -11,7 +11,6 @@ export type Blame = 'rejected' | 'partial' | 'unknown'
 const mistakesInFiles = [
   'app-invalid',
   'compose-invalid',
-  'dockerfile-invalid',
   'image-folder',
   'manifest-folder',
   'manifest-invalid',
@@ -20,11 +19,29 @@ const mistakesInFiles = [
 
 /** As Go, curl, apt, pip, npm and the kubelet report a failing network, registry, disk or memory. */
 const outage =
-  /dial tcp|no such host|TLS handshake|x509: |certificate verif|proxy(connect|error| auth)|connection (reset|refused|timed out)|timed? ?out|ended after|(could not|unable to) (resolve|connect)|failed to (connect|fetch|establish)|temporary (failure|error)|unreachable|download failed|ENOTFOUND|EAI_AGAIN|ECONN|too ?many ?requests|unauthorized|forbidden|\bE?(40[137]|429|50[0234])\b|bad gateway|service unavailable|no space left|ENOSPC|quota exceeded|input\/output error|out of memory|cannot allocate|killed|status 137|not permitted/i
+  /dial tcp|(no such|unknown) host|TLS handshake|x509: |certificate verif|proxy(connect|error| auth)|connection (reset|refused|timed out)|timed? ?out|ended after|(could not|unable to) (resolve|connect)|failed to (connect|fetch|establish)|temporary (failure|error)|unreachable|download failed|ENOTFOUND|EAI_AGAIN|ECONN|too ?many ?requests|unauthorized|forbidden|\bE?(40[137]|429|50[0234])\b|bad gateway|service unavailable|no space left|ENOSPC|quota exceeded|input\/output error|out of memory|cannot allocate|killed|status 137|not permitted/i
 
 /** A pod's own log and probes may say anything, so only the kubelet's and the scheduler's reasons count. */
-const podOutage = /Evicted|(disk|memory|pid)-?pressure|Insufficient|PodSandBox|no space left/i
-const failedPull = /ErrImagePull|ImagePullBackOff/
+const podOutage = /Evicted|(disk|memory|pid)-?pressure|Insufficient|PodSandBox|mount\.nfs|no space left/i
+/** A pod that is being created, and has no warning, still pulls its image. */
+const unpulled = /ErrImagePull|ImagePullBackOff|(ContainerCreating|PodInitializing)[^:;|\n]*(;|\||$)/m
+
+/** With Docker, and with the folders that the copy lacks, these work. */
+const ourLimit =
+  /only supports|unknown flag|invalid mount|not supported|has a profile|Compose file has other files|copies .*(node_modules|venv|\.git)/i
+
+/** For an image without a base, only buildah's output names the instruction. */
+const findFailedStep = ({ place = '', stderr = [] }: Failure): string | undefined =>
+  place.startsWith('buildah ') ? /building at STEP "(.*)":/.exec(stderr.join('\n'))?.[1] : undefined
+
+export function describeFailure(failure: Failure): string {
+  const step = findFailedStep(failure)
+  return step ? `Dockerfile: ${step} failed` : [failure.place, failure.message].filter(Boolean).join(': ')
+}
+
+/** Whether it is of the hosts or of this machine, whatever is submitted. */
+export const isLabFailure = ({ code }: Failure): boolean =>
+  /^(host|local-hosts|machine|mirror|subnet|ec2|go|no)-|^(disk-full|hypervisor-missing|unreachable)$/.test(code)
 
 const detailsOf = ({ cause, stderr = [], next }: Failure): string => [cause, ...stderr, next].join('\n')
 
@@ -35,13 +52,16 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   // Commands run in the folder above it.
   const isOwn = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
   if (code === 'manifest-invalid' && isOwn) return 'rejected'
+  const isExcused = outage.test(details) || ourLimit.test(`${message}\n${details}`)
+  if (findFailedStep(failure))
+    return apps.some(app => place.includes(`/andamio-build/${app}`)) && !isExcused ? 'rejected' : 'unknown'
   if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
-    return isOwn && !outage.test(details) ? 'rejected' : 'unknown'
+    return isOwn && !isExcused ? 'rejected' : 'unknown'
   if (podOutage.test(details)) return 'unknown'
   if (code === 'workload-failed') return isOwn ? 'partial' : 'unknown'
   // An image that does not exist ends the wait early, as `workload-failed`.
   const isAwaited = code === 'wait-timeout' && apps.some(app => message.includes(`waiting for ${app} `))
-  return isAwaited && !failedPull.test(details) ? 'partial' : 'unknown'
+  return isAwaited && !unpulled.test(details) ? 'partial' : 'unknown'
 }
 
 /** What the events of `status` say against the lab itself. Its exit status also counts the submission's pods. */

@@ -19,7 +19,7 @@ import { markAll } from './grader.ts'
 
 const rubric = parseRubric('shop.yaml', 'name: shop\nchecks: [{ id: web, points: 2, get: configmap/web }]')
 const web = 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: web }\n'
-const done: Ending = { exit: 0, events: [], failures: [] }
+const done: Ending = { exit: 0, stderr: '', events: [], failures: [] }
 const failing = (failure: Omit<Failure, 'message'> & { message?: string }) => () => ({
   ...done,
   exit: 70,
@@ -59,7 +59,7 @@ const answerWith =
     const inventory = parse(readFileSync(after('--inventory'), 'utf8'))
     if (command === 'up') createLab(inventory.lab)
     if (answers[command]) return answers[command](call, inventory)
-    if (command === 'grade') write(after('--out'), JSON.stringify({ checks: markAll(rubric, 'passed', '').marks }))
+    if (command === 'grade') write(after('--out'), JSON.stringify({ checks: markAll(rubric, 'passed', '') }))
     else if (command === 'down') rmSync(stateFolder(inventory.lab), { recursive: true })
     else expect(command).toBe('up')
     return done
@@ -99,8 +99,8 @@ test("a lab has the teacher's hosts, no sample application, and no login", async
   expect(inventory).toMatchObject({ lab: expect.stringMatching(/^grade-/), hosts: { cp: {} }, apps: { app: {} } })
   expect(inventory).not.toHaveProperty('vars.file-manager')
   expect(call?.env).toMatchObject({ ANDAMIO_UNTRUSTED_BUILDS: '1', DOCKER_CONFIG: expect.stringContaining('.work') })
-  const [own = '', ...rest] = readdirSync(at('marks'))
-  expect(rest).toEqual([expect.stringMatching(/^ben-/), 'class.csv', 'class.log'])
+  const [, own = '', ...rest] = readdirSync(at('marks'))
+  expect(rest).toEqual([expect.stringMatching(/^ben-/), 'class.csv'])
   expect(readdirSync(at('marks', own))).toEqual(['log.txt', 'result.html', 'result.json'])
 })
 
@@ -115,7 +115,7 @@ test('no npm file, inventory or role of a submission runs', async () => {
     'ana/andamio.yaml': 'default: true\nroles: [./marker.cjs]',
   }
   const up = vi.fn<Answers[string]>(() => done)
-  expect(await grade(files, { up })).toEqual([['ana', '2', '']])
+  expect(await grade(files, { up })).toEqual([['ana', '2', 'its andamio.yaml was not used']])
   expect(up.mock.calls[0]?.[1]).not.toHaveProperty('roles')
   expect(existsSync(at('MARKER'))).toBe(false)
 })
@@ -154,17 +154,25 @@ test('two students with one name, and a name that is a formula, get a row each',
 })
 
 const build = { code: 'image-build-failed', place: 'shop/Dockerfile:2' }
+const scratchBuild = { ...build, place: 'buildah bud --tag localhost/andamio-build/app-web:1' }
 const unready = { code: 'wait-timeout', message: 'Timed out after 600 s waiting for app to be ready' }
 
 test.each<[string, string, Answers]>([
   ['a failing build', '0', { up: failing({ ...build, stderr: ['syntax error'] }) }],
+  ['one without a base', '0', { up: failing({ ...scratchBuild, stderr: ['building at STEP "RUN /web": 1'] }) }],
   ['a build without a network', '', { up: failing({ ...build, stderr: ['Temporary failure in name resolution'] }) }],
   ['a build on a full disk', '', { up: failing({ ...build, stderr: ['No space left on device'] }) }],
   ["a failing build of the lab's own", '', { up: failing({ ...build, place: '/images/probe/Dockerfile:2' }) }],
+  ['a flag that buildah lacks', '', { up: failing({ ...build, stderr: ['COPY only supports the --chmod flag'] }) }],
+  ['a slow pull', '', { up: failing({ ...unready, cause: 'pod web: ContainerCreating' }), status: showing({}) }],
   ['a host that does not boot', '', { up: failing({ code: 'host-did-not-boot' }) }],
   ['an unready pod', '2', { up: failing(unready), status: showing({ namespace: 'default' }) }],
   ['an unready pod on a broken node', '', { up: failing(unready), status: showing({ node: { ready: false } }) }],
-  ['an unready pod without a registry', '', { up: failing({ ...unready, cause: 'ImagePullBackOff' }) }],
+  [
+    'an unready pod without a registry',
+    '',
+    { up: failing({ ...unready, cause: 'ImagePullBackOff' }), status: showing({}) },
+  ],
   ['a lab that is lost after up', '', { grade: failing({ code: 'unreachable' }) }],
 ])('%s gives the points "%s"', async (_, points, answers) => {
   expect(await grade(ana, answers)).toEqual([['ana', points, expect.stringMatching(/failed|Timed out/)]])
@@ -221,4 +229,28 @@ test.each([
 test('refuses a folder without submissions, and a folder for the marks that has other files', async () => {
   await expect(grade({ 'README.md': '' })).rejects.toThrow('has no submissions')
   await expect(grade(ana, {}, { out: at('in') })).rejects.toThrow('not a folder of earlier marks')
+})
+
+test('an archive that was not unpacked may be the work, so there is no 0', async () => {
+  expect(await grade({ 'ana/notes.yaml': 'a: 1', 'ana/work.rar': '' })).toEqual([
+    ['ana', '', expect.stringContaining('work.rar')],
+  ])
+})
+
+test('stops when two labs fail in the same way', async () => {
+  const up = failing({ code: 'no-room' })
+  await expect(grade({ ...ana, 'ben.yaml': web, 'eva.yaml': web }, { up })).rejects.toThrow('Two labs in a row')
+  expect(commands).toEqual(['up', 'down', 'up', 'down'])
+})
+
+test('another inventory grades again, an edited table is kept, and another task is refused', async () => {
+  await grade(ana)
+  write(at('marks/class.csv'), 'by hand')
+  await grade({}, {}, { inventory: 'local' })
+  expect(commands).toContain('up')
+  const edited = readdirSync(at('marks')).filter(name => name.startsWith('class-edited'))
+  expect(edited.map(name => readFileSync(at('marks', name), 'utf8'))).toEqual(['by hand'])
+  await expect(grade({}, {}, { rubric: { ...rubric, name: 'next' } })).rejects.toThrow(
+    'has the marks of the rubric shop',
+  )
 })

@@ -1,16 +1,19 @@
 // `grade --submissions`: grades every project of a class on a lab of its own, and keeps the marks in one folder.
-import { appendFileSync, existsSync, mkdirSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { usageError } from '../../../../engine/errors.ts'
+import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
+import { AndamioError, usageError } from '../../../../engine/errors.ts'
 import { lockLab } from '../../../../engine/play/lab-lock.ts'
-import { writeReport } from '../../../../engine/report/file.ts'
-import { duration } from '../../../../engine/report/text.ts'
+import type { Failure } from '../../../../engine/report/events.ts'
+import { counted, duration, shortened } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
+import { showPath } from '../../../../kube/manifest/read/reading.ts'
 import { type Collection, type CollectOptions, tabulateResults } from '../collect.ts'
+import { type Mark, needsDisturb } from '../marks.ts'
 import { createResult, type Result, showTotal, writeResultFiles } from '../result.ts'
 import { cleanText, type Submission } from '../submissions.ts'
-import { Grader, markAll, type Setup, type Verdict } from './grader.ts'
+import { openMarksFolder, tableName, writeTable } from './folder.ts'
+import { Grader, markAll, type Setup } from './grader.ts'
 import { openLabInventory } from './inventory.ts'
 import { listProjects, type Project, readProject } from './projects.ts'
 
@@ -22,124 +25,143 @@ export interface ClassOptions extends CollectOptions, Omit<Setup, 'inventory' | 
   readonly out: string
 }
 
-export interface ClassMarks extends Collection {
-  /** `STUDENT: POINTS; NOTE` of every submission. */
-  readonly lines: readonly string[]
-  /** The number of submissions with a check that was not graded. */
-  readonly incomplete: number
+export interface ClassMarks {
+  /** A line for every submission, and what is left to do. */
+  readonly summary: string
+  readonly isComplete: boolean
 }
-
-export const tableName = 'class.csv'
-/** It has the commands that are for no student, and tells a folder of marks from any other. */
-const classLog = 'class.log'
 
 /** After an interruption it returns what has been graded. */
 export async function gradeClass(options: ClassOptions): Promise<ClassMarks> {
-  const out = openFolder(options.out)
+  const task = `the rubric ${options.rubric.name} for ${basename(resolve(options.submissions))}`
+  const out = openMarksFolder(options.out, task)
   const lock = await lockLab(out, 'grade')
   const work = join(out, '.work')
   try {
     rmSync(work, { recursive: true, force: true })
     const inventory = await openLabInventory(options.inventory, out)
-    const ownFiles = [out, ...(options.ownFiles ?? [])].filter(existsSync).map(file => realpathSync(file))
+    const ownFiles = (options.ownFiles ?? []).filter(existsSync).map(file => realpathSync(file))
+    if (ownFiles.includes(join(out, tableName)))
+      throw usageError({ message: '--out would overwrite the roster', next: 'Keep the roster in another folder.' })
     const projects = listProjects(options.submissions, join(work, 'export'), ownFiles)
-    return await gradeProjects(projects, { ...options, out, inventory, scratch: join(work, 'submission') })
+    return await gradeProjects(projects, { ...options, out, task, inventory, scratch: join(work, 'submission') })
   } finally {
     rmSync(work, { recursive: true, force: true })
     await lock.release()
   }
 }
 
-function openFolder(out: string): string {
-  if (existsSync(out) && !existsSync(join(out, classLog)) && !isEmptyFolder(out))
-    throw usageError({
-      code: 'file-unwritable',
-      message: `${out} exists, and is not a folder of earlier marks`,
-      next: 'Name a new folder with --out.',
-    })
-  mkdirSync(out, { recursive: true, mode: 0o700 })
-  appendFileSync(join(out, classLog), '')
-  return realpathSync(out)
-}
+type ClassSetup = Setup & CollectOptions & { readonly out: string; readonly task: string }
+type Results = Map<Project, Result | undefined>
 
-const isEmptyFolder = (path: string): boolean => existsSync(`${path}/.`) && readdirSync(path).length === 0
+const listGaps = (result: Result): readonly string[] =>
+  result.checks.flatMap(({ outcome, saw }) => (outcome === 'not-graded' ? saw : []))
 
-type ClassSetup = Setup & CollectOptions & Pick<ClassOptions, 'out'>
+/** Those that could not be graded may fail again, so they wait for the others. */
+const listOpen = (results: Results): readonly Project[] =>
+  [...results]
+    .filter(([, result]) => !result || listGaps(result).some(why => why !== needsDisturb))
+    .sort(([, one], [, other]) => Number(one !== undefined) - Number(other !== undefined))
+    .map(([project]) => project)
 
 async function gradeProjects(projects: readonly Project[], setup: ClassSetup): Promise<ClassMarks> {
-  const { rubric, out, signal, progress } = setup
-  const results = new Map(projects.map(project => [project, readEarlierResult(project, setup)]))
-  async function writeTable(): Promise<Collection> {
-    const submissions = [...results].map(([project, result]) => toSubmission(project, result, setup))
-    const collection = tabulateResults(submissions, { rubric, checks: rubric.checks }, { ...setup, total: 'points' })
-    await writeReport(join(out, tableName), collection.csv)
-    return collection
-  }
-  // Those that could not be graded may fail again, so they wait for the others.
-  const listOpen = () => [
-    ...projects.filter(project => !results.get(project)),
-    ...projects.filter(project => results.get(project)?.checks.some(({ outcome }) => outcome === 'not-graded')),
-  ]
-  const open = listOpen()
-  await writeTable()
-  const first = new Grader(setup, join(out, classLog))
+  const { rubric, out, task, signal, progress } = setup
+  const results: Results = new Map(projects.map(project => [project, readEarlierResult(project, setup)]))
+  const open = listOpen(results)
+  const kept = projects.length - open.length
+  const names = shortened(projects.map(labelOf), 8).join(', ')
+  progress(`${counted(projects.length, 'submission')}${kept > 0 ? `, ${kept} graded before` : ''}: ${names}`)
+  const first = new Grader(setup, join(out, 'class.log'))
   await first.removeLab()
   if (open.length > 0) await first.checkInventory().finally(setup.inventory.remove)
+
+  const moves: string[] = []
+  function tabulate(): Collection {
+    const submissions = [...results].map(([project, result]) => toSubmission(project, result, setup))
+    const collection = tabulateResults(submissions, { rubric, checks: rubric.checks }, { ...setup, total: 'points' })
+    moves.push(...writeTable(out, task, collection.csv))
+    return { ...collection, warnings: [...collection.warnings, ...moves] }
+  }
+  tabulate()
+  let previous: Failure | undefined
   for (const [index, project] of open.entries()) {
     if (signal.aborted) break
     const began = performance.now()
-    const place = `[${projects.length - open.length + index + 1}/${projects.length}] ${labelOf(project)}`
+    const place = `[${kept + index + 1}/${projects.length}] ${labelOf(project)}`
     const show = (text: string) => progress(`${place}  ${duration((performance.now() - began) / 1000)}  ${text}`)
-    await gradeProject(project, { ...setup, progress: show }, result => results.set(project, result)).finally(
-      writeTable,
-    )
+    const failure = await gradeProject(project, results, { ...setup, progress: show }).finally(tabulate)
     show(summarize(results.get(project)))
+    if (failure && failure.code === previous?.code)
+      throw new AndamioError({ ...failure, message: `Two labs in a row have failed: ${failure.message}` })
+    previous = failure
   }
-  const lines = projects.map(project => `${labelOf(project)}: ${summarize(results.get(project))}`)
-  return { ...(await writeTable()), lines, incomplete: listOpen().length }
+  return summarizeClass(results, tabulate(), setup)
 }
 
-/** The result is kept even if its lab cannot be removed. */
-async function gradeProject(project: Project, setup: ClassSetup, report: (result: Result) => void): Promise<void> {
+function summarizeClass(results: Results, table: Collection, { out, signal }: ClassSetup): ClassMarks {
+  const graded = [...results].filter(([, result]) => result && listGaps(result).length === 0)
+  const doubtful = graded
+    .filter(([, result]) => result?.submission?.note && result.total.earned < result.total.possible)
+    .map(([project]) => labelOf(project))
+  const unmatched = signal.aborted ? [] : [...table.leftOut, ...table.unmarked]
+  const lines = [
+    ...[...results].map(([project, result]) => `${labelOf(project)}: ${summarize(result)}`),
+    ...[...unmatched, ...table.warnings].map(line => `  ${line}`),
+    `${graded.length} of ${counted(results.size, 'submission')} graded: ${showPath(join(out, tableName))}`,
+    doubtful.length > 0 && `Before you publish, read the note and log.txt of: ${doubtful.join(', ')}`,
+    graded.length < results.size && 'For the rest, remove the cause and run the same command, or mark them by hand.',
+  ]
+  return {
+    summary: lines.filter(Boolean).join('\n'),
+    isComplete: graded.length === results.size && unmatched.length === 0,
+  }
+}
+
+/** Returns the failure of a lab that could not be built. The result is kept even if its lab cannot be removed. */
+async function gradeProject(project: Project, results: Results, setup: ClassSetup): Promise<Failure | undefined> {
   const { rubric, inventory, out } = setup
   const began = performance.now()
   const folder = join(out, folderOf(project))
   const log = join(folder, 'log.txt')
-  const files = { out: join(folder, 'result.json'), html: join(folder, 'result.html') }
   mkdirSync(folder, { recursive: true })
-  for (const file of Object.values(files)) rmSync(file, { force: true })
-  writeFileSync(log, `${cleanText(project.path)}\n`)
+  appendFileSync(log, `==> ${cleanText(project.path)}, ${new Date().toISOString()}\n`)
   const grader = new Grader(setup, log)
-  let [hash, verdict]: [string?, Verdict?] = []
+  let hash: string | undefined
+  let marks: readonly Mark[]
   try {
     const { tree, notes } = readProject(project)
     hash = hashInputs(tree.hash(), setup)
-    const graded = await grader.grade(tree)
-    verdict = { ...graded, notes: [...graded.notes, ...notes] }
+    marks = await grader.grade(tree, notes)
   } catch (error) {
-    verdict = markAll(rubric, 'not-graded', cleanText((error as Error).message))
+    marks = markAll(rubric, 'not-graded', cleanText((error as Error).message))
   }
-  const { marks, notes } = verdict
   try {
     await grader.removeLab()
   } finally {
+    const graded = await createResult(rubric, { target: inventory.title, marks }, project.name)
     const seconds = { ...grader.seconds, all: Math.round(performance.now() - began) / 1000 }
-    const reasons = marks.flatMap(({ outcome, saw }) => (outcome === 'not-graded' ? saw : []))
-    const note = cleanText([...new Set([...notes, ...reasons])].join('; '))
-    const result: Result = {
-      ...(await createResult(rubric, { target: `lab ${inventory.lab}`, marks }, project.name)),
-      selfReported: false,
-      submission: { hash, note, seconds },
+    const note = cleanText([...new Set([...listGaps(graded), ...grader.notes])].join('; '))
+    const result: Result = { ...graded, selfReported: false, submission: { hash, note, seconds } }
+    appendFileSync(log, `\n${summarize(result)}\n\n`)
+    // An earlier attempt on the same files may have graded more.
+    if (result.total.notGraded <= (results.get(project)?.total.notGraded ?? result.total.possible)) {
+      await replaceResult(folder, result)
+      results.set(project, result)
     }
-    await writeResultFiles(files, result)
-    appendFileSync(log, `\n${summarize(result)}\n`)
-    report(result)
   }
+  return grader.labFailure
 }
 
-const hashInputs = (files: string, { rubric }: Setup): string => hashOf([files, rubric.scoring, rubric.namespace ?? ''])
+async function replaceResult(folder: string, result: Result): Promise<void> {
+  const files = { out: join(folder, 'result.json'), html: join(folder, 'result.html') }
+  for (const file of Object.values(files)) rmSync(file, { force: true })
+  await writeResultFiles(files, result)
+}
 
-/** Undefined if the files or the checks have changed since. */
+const hashInputs = (files: string, { rubric, inventory, gradeArgs: [, ...flags] }: Setup): string =>
+  hashOf([files, rubric.scoring, inventory.hash, ...flags])
+
+/** Undefined if the files, the checks or the inventory have changed since. */
 function readEarlierResult(project: Project, setup: ClassSetup): Result | undefined {
   try {
     const result = readJson<Result>(join(setup.out, folderOf(project), 'result.json'))

@@ -19,6 +19,7 @@ export interface Call {
 
 export interface Ending {
   readonly exit: number | null
+  readonly stderr: string
   /** With `--json`. */
   readonly events: readonly Event[]
   /** At least one, unless it has exited with 0. */
@@ -54,7 +55,7 @@ export const runCommand: RunCommand = async (args, { log, onEvent, ...options })
   const failures = events.flatMap(event => ('failure' in event && event.failure) || [])
   if (ended.code !== 0 && failures.length === 0)
     failures.push(parseFailure(ended.stderr, `${args[0]} ended with ${ended.code ?? ended.signal}`))
-  return { exit: ended.code, events, failures }
+  return { exit: ended.code, stderr: ended.stderr, events, failures }
 }
 
 /** For commands without `--json`. */

@@ -1,7 +1,8 @@
+import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { Files } from '../../../../engine/testing/files.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
-import { confineApps, refuseOutsideSources } from './confinement.ts'
+import { confineApps, confineSources } from './confinement.ts'
 
 const service = (fields: string) => `services: { web: { ${fields} } }`
 const compose = (text: string): Files => ({ 'compose.yaml': text })
@@ -23,6 +24,13 @@ test.each<[Files, string]>([
   [{ ...compose('include: [a/part]'), 'a/part': 'include: [../b]' }, 'nests or merges'],
   [compose(service('env_file: !!binary Li4vYQ==')), 'has the tag'],
   [compose('# a\u2028include: [../a]'), 'unusual line breaks'],
+])('leaves out %j', (files, why) => {
+  const root = writeFolder(files)
+  expect(confineSources(root)).toEqual([expect.stringContaining(why)])
+  expect(readdirSync(root)).not.toContain('compose.yaml')
+})
+
+test.each<[Files, string]>([
   [kustomization('resources: [../../ana]'), '../../ana'],
   [kustomization('Components: [../../ana]'), '../../ana'],
   [kustomization('resources: ["git@example.invalid:teacher/solution"]'), 'teacher/solution'],
@@ -33,7 +41,7 @@ test.each<[Files, string]>([
   [{ '.a/Chart.yaml': 'dependencies: [{ name: a, repository: "file://../../ana" }]' }, '../../ana'],
   [{ 'values.schema.json': '{ "$ref": "file:///teacher.json" }' }, 'teacher.json'],
 ])('refuses %j', (files, why) => {
-  expect(() => refuseOutsideSources(writeFolder(files))).toThrow(why)
+  expect(() => confineSources(writeFolder(files))).toThrow(why)
 })
 
 test('accepts paths inside, and values that are no paths', () => {
@@ -42,7 +50,7 @@ test('accepts paths inside, and values that are no paths', () => {
     ...kustomization('resources: [../base]\npatches: [{ patch: "[{ op: remove, path: /spec }]" }]'),
     'web/Chart.yaml': 'dependencies: [{ repository: "file://../db" }, { repository: "https://example.invalid" }]',
   })
-  expect(() => refuseOutsideSources(root)).not.toThrow()
+  expect(confineSources(root)).toEqual([])
 })
 
 test.each<[object, string]>([

@@ -1,5 +1,5 @@
 // Keeps a submission to its own folder. Its copy has no links, so a path is inside if it looks so.
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { parseAllDocuments, visit } from 'yaml'
 import * as z from 'zod'
@@ -62,8 +62,11 @@ function formatOf(file: string): Format | undefined {
 /** An address, a home folder, a variable or an escape: the tool decides where that leads. */
 const notPlain = /^[~/]|[:@$%\\]|^github\.com/i
 
-/** Call it before any tool reads the project. Throws `NotGraded`. */
-export function refuseOutsideSources(root: string): void {
+/**
+ * Call it before any tool reads the project. Throws `NotGraded`. Compose files often lie unused beside manifests, so
+ * those are removed instead, and it returns a note.
+ */
+export function confineSources(root: string): readonly string[] {
   const included = new Set<string>()
   function check(file: string, format: Format, project = dirname(file)): void {
     const refuse = (why: string) => new NotGraded(`${relative(root, file)} ${why}`)
@@ -88,9 +91,15 @@ export function refuseOutsideSources(root: string): void {
       check(path, format, project)
     })
   }
-  for (const path of readdirSync(root, { recursive: true, encoding: 'utf8' })) {
-    const [file, format] = [join(root, path), formatOf(path)]
-    if (format && !isFolder(file)) check(file, format)
+  const files = readdirSync(root, { recursive: true, encoding: 'utf8' }).map(path => join(root, path))
+  const filesOf = (format: Format) => files.filter(file => formatOf(file) === format && !isFolder(file))
+  for (const format of [kustomization, chart, valuesSchema]) for (const file of filesOf(format)) check(file, format)
+  try {
+    for (const file of filesOf(compose)) check(file, compose)
+    return []
+  } catch (error) {
+    for (const file of filesOf(compose)) rmSync(file)
+    return [`Compose files left out: ${(error as Error).message}`]
   }
 }
 

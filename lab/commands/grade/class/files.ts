@@ -26,6 +26,8 @@ const ignored = /(^|\/)(\.git|\.DS_Store|__MACOSX|node_modules|\.?venv|__pycache
 /** Files by their relative paths. Its methods throw `NotGraded`. */
 export class FileTree {
   readonly #files = new Map<string, File>()
+  /** A Dockerfile may copy an empty one, and an export has one for a student without files. */
+  readonly #folders = new Set([''])
   readonly #limits: Limits
   readonly #used = { bytes: 0, files: 0 }
 
@@ -42,8 +44,10 @@ export class FileTree {
     if (ignored.test(path)) return
     const stats = lstatSync(source)
     this.#count(stats.isFile() ? stats.size : 0)
-    if (stats.isDirectory()) for (const name of readdirSync(source)) this.read(join(source, name), join(path, name))
-    else if (stats.isSymbolicLink()) this.#add(path, { bytes: readlinkSync(source, 'buffer'), mode: stats.mode })
+    if (stats.isDirectory()) {
+      this.#folders.add(path)
+      for (const name of readdirSync(source)) this.read(join(source, name), join(path, name))
+    } else if (stats.isSymbolicLink()) this.#add(path, { bytes: readlinkSync(source, 'buffer'), mode: stats.mode })
     else if (stats.isFile()) this.#add(path, { bytes: readFileSync(source), mode: stats.mode })
   }
 
@@ -59,9 +63,11 @@ export class FileTree {
           modes.set(name, attrs >>> 16 || 0o755)
           const parts = splitZipPath(name)
           if (parts.includes('..')) throw new NotGraded(`${zip} has the path ${name}, which leaves its folder`)
-          const isWanted = !/[\\/]$/.test(name) && !ignored.test(parts.join('/'))
-          if (isWanted) this.#count(Math.max(size, originalSize))
-          return isWanted
+          if (ignored.test(parts.join('/'))) return false
+          this.#count(Math.max(size, originalSize))
+          const isFolder = /[\\/]$/.test(name)
+          if (isFolder) this.#folders.add(join(dirname(zip), ...parts))
+          return !isFolder
         },
       })
       for (const [name, mode] of modes)
@@ -90,7 +96,7 @@ export class FileTree {
   }
 
   write(folder: string): void {
-    mkdirSync(folder, { recursive: true })
+    for (const path of this.#folders) mkdirSync(join(folder, path), { recursive: true })
     for (const [path, file] of this.#files) {
       mkdirSync(dirname(join(folder, path)), { recursive: true })
       writeFileSync(join(folder, path), file.bytes, { mode: modeOf(file), flag: 'wx' })

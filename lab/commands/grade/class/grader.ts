@@ -9,12 +9,13 @@ import type { Failure } from '../../../../engine/report/events.ts'
 import { duration } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'
 import { listLabsNamed } from '../../../identity/record.ts'
+import { projectInventory } from '../../../inventory/default-inventory.ts'
 import { type Mark, NotGraded } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
-import { blameFailure, findLabTrouble, hasStartingPod } from './blame.ts'
+import { blameFailure, describeFailure, findLabTrouble, hasStartingPod, isLabFailure } from './blame.ts'
 import { createEnvironments, type Ending, type RunCommand } from './commands.ts'
-import { confineApps, refuseOutsideSources } from './confinement.ts'
+import { confineApps, confineSources } from './confinement.ts'
 import type { FileTree } from './files.ts'
 import type { LabInventory } from './inventory.ts'
 import { findWrapper } from './projects.ts'
@@ -33,22 +34,19 @@ export interface Setup {
   progress(text: string): void
 }
 
-export interface Verdict {
-  readonly marks: readonly Mark[]
-  readonly notes: readonly string[]
-}
-
 /** One outcome for all checks. */
-export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: string): Verdict => ({
-  marks: checks.map(({ id, title, points }) => ({ id, title, points, outcome, saw })),
-  notes: [saw],
-})
+export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: string): readonly Mark[] =>
+  checks.map(({ id, title, points }) => ({ id, title, points, outcome, saw }))
 
 const settleSeconds = 120
 
 export class Grader {
   /** Of each command that has run. */
   readonly seconds: Record<string, number> = {}
+  /** What the teacher should know about the marks. */
+  readonly notes: string[] = []
+  /** Of an `up` that would have failed for any submission. */
+  labFailure: Failure | undefined
   readonly #setup: Setup
   readonly #log: string
   readonly #cwd: string
@@ -70,35 +68,34 @@ export class Grader {
     this.#setup.inventory.write()
     const { exit, failures } = await this.#run(['up', '--check', ...this.#labFlags], this.#setup.signal)
     if (exit === exitCode.usage && failures[0]) throw usageError(failures[0])
+    if (exit === exitCode.failed && failures[0]) throw new AndamioError(failures[0])
   }
 
-  /** Leaves the lab to `removeLab`. Throws `NotGraded`. */
-  async grade(tree: FileTree): Promise<Verdict> {
+  /** `leftOut` is what the tree lacks of the submission. Leaves the lab to `removeLab`. Throws `NotGraded`. */
+  async grade(tree: FileTree, leftOut: readonly string[]): Promise<readonly Mark[]> {
     const { rubric, inventory, scratch } = this.#setup
     const wrapper = findWrapper(tree)
     const root = join(this.#cwd, wrapper ?? rubric.name)
     tree.write(wrapper ? dirname(root) : root)
-    refuseOutsideSources(root)
+    this.notes.push(...leftOut, ...confineSources(root))
+    if (existsSync(join(root, projectInventory))) this.notes.push(`its ${projectInventory} was not used`)
 
     const draftFile = join(scratch, 'draft.yaml')
     const init = await this.#runInTime(['init', root, '--from', 'single', '--out', draftFile])
-    if (init.exit !== exitCode.done) return markAll(rubric, 'failed', this.#blame(init, root, []).note)
+    if (init.exit !== exitCode.done) return this.#markFailure(init, root, [])
     const draft = readFileSync(draftFile, 'utf8')
     const found = confineApps(parse(draft).apps, scratch, root)
     // The name of an app is that of its Helm release, and so a part of the names that the rubric asks for.
     const apps = Object.keys(found).length === 1 ? { app: Object.values(found)[0] } : found
-    const notes = /^ +# (or|left out:) /m.test(draft) ? ['init chose among its files'] : []
+    const hasGuessed = /^warning: .*(is a guess|download failed|not mounted|not carried over)/m.test(init.stderr)
+    if (hasGuessed || /^ +# (or|left out:|fits no image:) /m.test(draft))
+      this.notes.push('init guessed or left out a part')
     inventory.write(apps)
 
     const up = await this.#runInTime(['up', '--yes', ...this.#labFlags])
-    if (up.exit !== exitCode.done) {
-      const { isRejected, note } = this.#blame(up, root, Object.keys(apps))
-      notes.push(note)
-      if (isRejected) return { ...markAll(rubric, 'failed', note), notes }
-      // `up` has not waited for the other workloads after one has failed.
-      await this.#requireSoundLab(up.failures.some(({ code }) => code === 'workload-failed') ? settleSeconds : 0)
-    }
-    return { marks: await this.#mark(), notes }
+    if (up.exit === exitCode.done) return this.#mark()
+    this.labFailure = up.failures.find(isLabFailure)
+    return this.#markFailure(up, root, Object.keys(apps))
   }
 
   /** Also one that a killed run has left. Throws `lab-remains`: the next student must not get it. */
@@ -143,12 +140,18 @@ export class Grader {
   }
 
   /** Throws `NotGraded` unless all failures are the submission's. */
-  #blame({ failures }: Ending, root: string, apps: readonly string[]) {
+  async #markFailure({ failures }: Ending, root: string, apps: readonly string[]): Promise<readonly Mark[]> {
     const blames = failures.map(failure => blameFailure(failure, root, apps))
-    const { place, message } = (failures[blames.indexOf('unknown')] ?? failures[0]) as Failure
-    const note = [place?.replace(`${this.#cwd}/`, ''), message].filter(Boolean).join(': ')
-    if (blames.includes('unknown')) throw new NotGraded(note)
-    return { isRejected: blames.includes('rejected'), note }
+    const failure = (failures[blames.indexOf('unknown')] ?? failures[0]) as Failure
+    const note = describeFailure(failure).replaceAll(`${this.#cwd}/`, '')
+    const isRejected = blames.includes('rejected')
+    // What was left out or guessed may be the cause.
+    if (blames.includes('unknown') || (isRejected && this.notes.length > 0)) throw new NotGraded(note)
+    this.notes.unshift(note)
+    if (isRejected) return markAll(this.#setup.rubric, 'failed', note)
+    // `up` has not waited for the other workloads after one has failed.
+    await this.#requireSoundLab(failure.code === 'workload-failed' ? settleSeconds : 0)
+    return this.#mark()
   }
 
   async #runInTime(args: readonly string[]): Promise<Ending> {

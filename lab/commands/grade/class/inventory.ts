@@ -1,7 +1,7 @@
 // The teacher's inventory, as the pattern for the lab of each submission.
 import { rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseDocument } from 'yaml'
 import { usageError } from '../../../../engine/errors.ts'
@@ -13,6 +13,10 @@ export interface LabInventory {
   /** It follows from the folder of the marks, so the next run finds a lab that a killed one has left. */
   readonly lab: string
   readonly file: string
+  /** For results. */
+  readonly title: string
+  /** Of its values. */
+  readonly hash: string
   write(apps?: object): void
   remove(): void
 }
@@ -55,6 +59,8 @@ export async function openLabInventory(given: string, marks: string): Promise<La
   return {
     lab,
     file,
+    title: `lab ${lab} (${basename(given)})`,
+    hash: hashOf([JSON.stringify({ ...document.toJS(), lab: undefined })]),
     write(apps) {
       const copy = document.clone()
       if (apps) copy.set('apps', apps)

@@ -68,3 +68,15 @@ test('the copy keeps programs executable, and has no links', () => {
   expect(readFileSync(join(copy, 'same.yaml'), 'utf8')).toBe('own')
   expect(['run', 'web.yaml'].map(path => statSync(join(copy, path)).mode & 0o7100)).toEqual([0o100, 0])
 })
+
+test('refuses the folder above a class, and that of one project', () => {
+  expect(() => list(writeFolder({ 'task/ana.zip': work, 'task/ben/web.yaml': text }))).toThrow('has no submissions')
+  expect(() => list(writeFolder({ Dockerfile: '', 'k8s/web.yaml': text }))).toThrow('has no submissions')
+})
+
+test('keeps empty folders, also that of a student', () => {
+  const folder = writeFolder({ 'all.zip': zip({ ana: { 'web.yaml': text, uploads: {} }, ben: {} }) })
+  expect(listPaths(join(folder, 'all.zip'))).toEqual([['ana', 'web.yaml'], ['ben']])
+  readFirst(join(folder, 'all.zip')).tree.write(folder)
+  expect(statSync(join(folder, 'uploads')).isDirectory()).toBe(true)
+})

@@ -7,6 +7,7 @@ import { indexBy } from '../../../../kube/manifest/catalog.ts'
 import { NotGraded } from '../marks.ts'
 import { clutter, maxZipDepth, nameOf, ownerOf, type Submission, senderOf, zipName } from '../submissions.ts'
 import { FileTree, type Limits } from './files.ts'
+import { hasMarks } from './folder.ts'
 
 export interface Project extends Pick<Submission, 'path' | 'name' | 'sender'> {
   /** Absolute paths of its files and folders. */
@@ -24,7 +25,7 @@ export function listProjects(given: string, scratch: string, ownFiles: readonly 
     const isExport = !statSync(given).isDirectory()
     const root = isExport ? unpackExport(given, scratch) : realpathSync(given)
     const entries = listEntries(root, '', ownFiles)
-    if (entries.length === 0) throw new Error('it is empty')
+    refuseWrongLevel(root, entries)
     return [...indexBy(entries, entry => [ownerOf(entry)]).values()].map(group => {
       const first = group[0] as Entry
       const sources = group.map(({ path }) => join(root, path))
@@ -40,14 +41,26 @@ export function listProjects(given: string, scratch: string, ownFiles: readonly 
   }
 }
 
+const partOfProject = /^(Dockerfile|k8s|kubernetes|manifests|src|(Chart|kustomization|(docker-)?compose)\.ya?ml)$/
+
+function refuseWrongLevel(root: string, entries: readonly Entry[]): void {
+  const [first, second] = entries
+  if (!first) throw new Error('it is empty')
+  const isPart = ({ path }: Entry) => partOfProject.test(basename(path))
+  if (entries.some(isPart)) throw new Error('it is one project; name the folder above it')
+  const inner = first.children && !second && !senderOf(first) ? listEntries(root, first.path, []) : []
+  if (inner.filter(({ path, children }) => children || zipName.test(path)).length > 1 && !inner.some(isPart))
+    throw new Error(`the class seems to be in its folder ${first.path}; name that one`)
+}
+
 /** A link becomes a file with the name of its target. */
 function unpackExport(zip: string, folder: string): string {
   const tree = new FileTree(exportLimits)
   tree.read(realpathSync(zip), basename(zip))
   tree.unpack(basename(zip))
   tree.write(folder)
-  const wrapper = findWrapper(tree)
-  return wrapper && !senderOf({ path: wrapper }) ? join(folder, wrapper) : folder
+  const [first, second] = listEntries(folder, '', [])
+  return first?.children && !second && !senderOf(first) ? join(folder, first.path) : folder
 }
 
 interface Entry {
@@ -61,7 +74,7 @@ function listEntries(root: string, parent: string, ownFiles: readonly string[]):
     .sort()
     .flatMap(name => {
       const [path, source] = [join(parent, name), join(root, parent, name)]
-      if (clutter.test(name) || ownFiles.includes(source)) return []
+      if (clutter.test(name) || ownFiles.includes(source) || hasMarks(source)) return []
       const isSent = senderOf({ path }) !== undefined
       if (!lstatSync(source).isDirectory()) return isSent || !teachersFile.test(name) ? { path } : []
       return !isSent && isExportFolder(source) ? listEntries(root, path, ownFiles) : { path, children: [] }
