@@ -148,7 +148,7 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
 async function prepareContext(context: ImageContext, into: string, environment: BuildEnvironment): Promise<void> {
   const { program, platform } = context
   await copyContext(context, into)
-  await program?.build(context, into, environment.go)
+  await program?.build(context, into, environment.go, environment.emit)
   if (program?.runtime)
     await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), environment)
   // A layer contains file times: the same sources must give the same layer tomorrow.

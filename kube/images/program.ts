@@ -1,3 +1,4 @@
+import type { Emit } from '../../engine/report/events.ts'
 import type { ImageBuild } from './dockerfile.ts'
 
 /** An image's sources, and the platform of its nodes. */
@@ -33,7 +34,7 @@ export interface ImageProgram {
   /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
   needs?(source: ImageSource, go?: GoSupply): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
-  build(source: ImageSource, into: string, go?: GoSupply): Promise<void>
+  build(source: ImageSource, into: string, go?: GoSupply, emit?: Emit): Promise<void>
   /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
   compilation?(source: ImageSource): ImageBuild
   /** What the program runs on: a build like `compilation`, whose last stage holds the same files. */
