@@ -30,7 +30,7 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
       if (expected === undefined || after.some(other => will.change(other))) return undefined
       return {
         code: 'assertion-failed',
-        message: `Not so: ${id}`,
+        message: `Assertion failed: ${id}`,
         cause: `found ${JSON.stringify(is.is === 'present' ? is.state : null)}, expected ${JSON.stringify(expected)}`,
         next,
       }
