@@ -29,6 +29,7 @@ export function performancePage(all: readonly Results[]): string {
     firstUpSection(all),
     newLabSection(all),
     labSection(all),
+    rootlessSection(all),
     everydaySection(all),
     statusSection(all),
     manifestsSection(all),
@@ -200,6 +201,20 @@ function labSection(all: readonly Results[]): string | undefined {
 Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on ${machine?.processors}.
 
 ${table(['', ''], lines)}`
+}
+
+function rootlessSection(all: readonly Results[]): string | undefined {
+  const found = ['rootless-new', 'rootless-up'].flatMap(name => findCell(all, name) ?? [])
+  if (!found[0]) return undefined
+  const { date, machine } = found[0].results
+  const lines = found.map(({ cell: { title, samples } }) => {
+    const { andamio = [], release = [] } = samples
+    return [title, timeOf(andamio, andamio), timeOf(release, andamio)]
+  })
+  return `## Without root
+${table(['', "an ordinary user's lab", "root's lab of release 0.5.0"], lines)}
+
+Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${date}, on ${machine.processors}.`
 }
 
 function everydaySection(all: readonly Results[]): string | undefined {
