@@ -7,7 +7,7 @@ const module = `sigs.k8s.io/gateway-api@${gatewayApi.version}`
 
 /** Needed only by a lab that serves Gateway API. */
 export const gatewayCrds: MirrorStep = {
-  name: 'gateway-api',
+  name: 'go-gateway-api',
   summary: `The CRDs of Gateway API ${gatewayApi.version} from their Go module`,
   needs: [],
   debianPackages: [],
