@@ -1,5 +1,5 @@
 // A PersistentVolume's server is immutable, so a volume follows its server to a new address by being created again.
-import type { AnyResource, WillChange } from '../../engine/resource/resource.ts'
+import { type AnyResource, absent, type WillChange } from '../../engine/resource/resource.ts'
 import { isNotFound } from '../api/errors.ts'
 import { type AnyObject, type PersistentVolume, refOf } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -44,6 +44,8 @@ export function afterAddressChange(resource: AnyResource): AnyResource {
   const hasFollowed = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
   if (resource.kind === 'manifest' && resource.id.startsWith('PersistentVolume '))
     return { ...resource, diff: (is, will) => (hasFollowed(will, resource.id) ? [] : resource.diff(is, will)) }
+  if (resource.kind === 'manifest' && resource.id.startsWith('Pod '))
+    return { ...resource, diff: (is, will) => resource.diff(hasFollowed(will, resource.id) ? absent : is, will) }
   if (resource.kind !== 'manifest-ready') return resource
   return {
     ...resource,

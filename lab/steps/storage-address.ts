@@ -1,4 +1,5 @@
 // Volumes name the storage host by its address, which DHCP or a new subnet may change while the files stay.
+import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { retiredHosts } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
@@ -22,17 +23,17 @@ import type { ClusterReader } from '../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { followerKind, moveNfsVolume } from '../../kube/backup/nfs-volumes.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { isLabelledByUs, labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../kube/manifest/pods-deleted.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { controllerOf, showWorkload, volumeKind } from '../../kube/nodes/data.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { folderOf, followsExport, hasFiles } from './export-move.ts'
-import { tryRead } from './host-data.ts'
+import { isOnHost, tryRead } from './host-data.ts'
 import { listMountingPods } from './stale-mounts.ts'
 
-export interface AddressChange {
+interface Move {
   readonly host: string
   readonly from: string
   readonly to: string
@@ -40,79 +41,183 @@ export interface AddressChange {
   readonly volumes: readonly PersistentVolume[]
 }
 
-/** Has the volumes from before the first is deleted until their pods are replaced. In etcd, so that a backup has it too. */
+interface Obstacle {
+  readonly text: string
+  readonly next: string
+  readonly isWarning?: true
+}
+
+export interface AddressChange {
+  readonly move?: Move & { readonly unmoved: readonly PersistentVolume[] }
+  /** Why the volumes stay as they are. */
+  readonly blocked?: Obstacle
+  /** The storage host's earlier addresses, and the manifests that still name one. */
+  readonly former: readonly string[]
+  readonly pinned: readonly Obstacle[]
+}
+
+/**
+ * Has the `former` addresses, and the `change` from before its first volume is deleted until the pods are replaced. In
+ * etcd, so that a backup has it too.
+ */
 const journal = { apiVersion: 'v1', kind: 'ConfigMap', namespace: 'kube-system', name: 'andamio-storage-address' }
 
 const serverOf = (volume: unknown): string => stringsAt(volume, 'spec.nfs.server').join()
 
-/** Reads only. Undefined unless it is certain that the volumes' files are on the storage host. */
+const serverFields = [
+  'spec',
+  'spec.volumes',
+  'spec.template.spec.volumes',
+  'spec.jobTemplate.spec.template.spec.volumes',
+].map(place => `${place}.nfs.server`)
+
+/** Reads only. There is a move only if it is certain that the volumes' files are on the storage host. */
 export async function findAddressChange(run: Run, reader: ClusterReader): Promise<AddressChange | undefined> {
   const [host] = run.lab.groups.get('storage') ?? []
   if (host === undefined || run.found.get(host)?.is !== 'running') return undefined
-  const [live, unfinished] = await Promise.all([
-    reader.list<PersistentVolume>(volumeKind),
-    reader.get<ConfigMap>(journal),
-  ])
+  const [live, record] = await Promise.all([reader.list<PersistentVolume>(volumeKind), reader.get<ConfigMap>(journal)])
   const to = run.view(host).lab.addressOf(host).now()
-  if (unfinished?.data?.change) {
-    const change: AddressChange = JSON.parse(unfinished.data.change)
-    const volumes = change.volumes.map(old => live.find(({ metadata }) => metadata.name === old.metadata.name) ?? old)
-    return { ...change, to, volumes }
+  const unfinished: Move | undefined = record?.data?.change && JSON.parse(record.data.change)
+  const recorded = [...(record?.data?.former?.split(' ') ?? []), unfinished?.to ?? to].filter(old => old && old !== to)
+  const move = unfinished
+    ? { ...unfinished, from: unfinished.to === to ? unfinished.from : unfinished.to, to }
+    : findMove(run, host, to, live, recorded)
+  const obstacle = move && (await findObstacle(run, host, move))
+  const former = move && !obstacle ? [...new Set([...recorded, move.from])] : recorded
+  const pinned = findPinned(run, former).map(object => ({
+    text: `The manifest of ${object} names a former address of ${host}`,
+    next: `Write ${to} there, then: ${commandFor(run.lab, 'up')}`,
+  }))
+  if (!move) return { former, pinned }
+  if (obstacle) {
+    const text = `Volumes name ${move.from}, and cannot follow ${host} to ${to}: ${obstacle.text}`
+    // After a move of the export, the provisioner's volumes rightly stay with the old host.
+    if (unfinished || move.volumes.some(isLabelledByUs)) return { former, pinned, blocked: { ...obstacle, text } }
+    const isServed = run.lab.hosts.some(({ name }) => move.volumes.every(volume => isOnHost(run, volume, name)))
+    return { former, pinned, ...(!isServed && { blocked: { ...obstacle, text, isWarning: true } }) }
   }
+  const volumes = move.volumes.map(old => live.find(({ metadata }) => metadata.name === old.metadata.name) ?? old)
+  const unmoved = volumes.filter(one => serverOf(one) !== to || !live.includes(one) || one.metadata.deletionTimestamp)
+  return { former, pinned, move: { ...move, volumes, unmoved } }
+}
+
+const findPinned = (run: Run, servers: readonly string[]): readonly string[] =>
+  (servers.length > 0 ? manifestObjects(run.view(cluster.name)) : [])
+    .filter(object => stringsAt(object, ...serverFields).some(server => servers.includes(server)))
+    .map(object => showRef(refOf(object)))
+
+function findMove(
+  run: Run,
+  host: string,
+  to: string,
+  live: readonly PersistentVolume[],
+  former: readonly string[],
+): Move | undefined {
   const { path } = run.view(host).varsOf(nfsServer)
-  const others = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(folderOf(volume), path))
+  const stale = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(folderOf(volume), path))
+  const pinned = findPinned(run, stale.map(serverOf))
+  const free = stale.filter(volume => !pinned.includes(showRef(refOf(volume))))
   // Only an address that andamio has written was the storage host's. A user's volume may name any server.
-  const ours = others.filter(volume => followsExport(run, volume) || labelOf(volume) === ownerOf(run.lab.name, 'probe'))
-  const from = serverOf(ours[0])
-  const isStale = (volume: unknown): boolean => serverOf(volume) === from
-  if (!from || !(await isOnlyHolder(run, host, path, ours.filter(isStale).map(folderOf)))) return undefined
-  const pinned = manifestObjects(run.view(cluster.name))
-    .filter(isStale)
-    .map(({ metadata }) => metadata.name)
-  for (const name of pinned)
-    run.warnOnce(`The manifest of PersistentVolume ${name} names ${from}, but ${host} has the address ${to} now.`)
-  const volumes = others.filter(volume => isStale(volume) && !pinned.includes(volume.metadata.name))
-  return volumes.length > 0 ? { host, from, to, volumes } : undefined
+  const from = serverOf(
+    free.find(volume => labelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
+      free.find(volume => followsExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume)))),
+  )
+  return from ? { host, from, to, volumes: free.filter(volume => serverOf(volume) === from) } : undefined
 }
 
 /** Tells a new address from a new storage host, whose predecessor still has the files. */
-async function isOnlyHolder(run: Run, host: string, path: string, folders: readonly string[]): Promise<boolean> {
-  if (retiredHosts(run).length > 0) return false
-  const others = run.lab.hosts.filter(({ name }) => name !== host && run.found.get(name)?.is !== 'absent')
+async function findObstacle(run: Run, host: string, move: Move): Promise<Obstacle | undefined> {
+  const { path, uid } = run.view(host).varsOf(nfsServer)
+  const up = commandFor(run.lab, 'up')
+  if (move.host !== host)
+    return { text: `their move to ${move.host} is unfinished`, next: `Make it the storage host again, then: ${up}` }
+  const leaving = retiredHosts(run).join(', ')
+  if (leaving)
+    return { text: `${leaving} may have their files`, next: `List ${leaving} in the inventory for one more run: ${up}` }
+  const folders = move.volumes
+    .filter(volume => followsExport(run, volume) && stringsAt(volume, 'status.phase').includes('Bound'))
+    .map(folderOf)
+  const others = run.lab.hosts
+    .map(({ name }) => name)
+    .filter(name => name !== host && run.found.get(name)?.is !== 'absent')
   const [missing, ...exports] = await Promise.all([
-    tryRead(run, host, sh`for folder in ${folders}; do [ -d "$folder" ] || echo "$folder"; done`),
-    ...others.map(({ name }) => tryRead(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
+    tryRead(run, host, sh`for folder in ${[path, ...folders]}; do [ -d "$folder" ] || echo "$folder"; done`),
+    ...others.map(name => tryRead(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
   ])
-  if (missing !== '' || exports.some(list => list === undefined || list.split('\n').includes(path))) return false
+  const silent = missing === undefined ? host : others[exports.indexOf(undefined)]
+  if (silent) return { text: `${silent} does not answer, and may have their files`, next: up }
+  const rival = others.find((_, index) => exports[index]?.split('\n').includes(path))
+  if (rival) return { text: `${rival} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
+  const lacks = (what: string, script: string): Obstacle => ({
+    text: `${host} lacks ${what}`,
+    next: `Put the files there, or start without them: ${commandFor(run.lab, 'exec', host, '--', script)} && ${up}`,
+  })
+  const gone = missing?.split('\n').filter(Boolean) ?? []
+  if (gone.length > 0) return lacks(gone.join(', '), sh`install -d -m 750 -o ${uid} ${gone}`)
   // Among existing hosts, another address may be another machine.
-  return !run.provider.hostsStay || (await hasFiles(run, host, path)) === true
+  const isEmpty = run.provider.hostsStay && !(await hasFiles(run, host, path))
+  return isEmpty ? lacks(`any file in ${path}`, sh`touch ${`${path}/.keep`}`) : undefined
 }
 
 /** Gives the volumes the new address, and replaces their pods: a kubelet never reads a pod's volume again. */
-export async function followAddress(run: Run, play: string, change: AddressChange): Promise<void> {
-  const { host, from, to, volumes } = change
+export async function followAddress(
+  run: Run,
+  play: string,
+  { move, blocked, former, pinned }: AddressChange,
+): Promise<void> {
+  if (blocked && !blocked.isWarning) throw toError(blocked)
+  for (const { text, next } of blocked ? [blocked, ...pinned] : pinned) run.remind(`${text}. ${next}`)
+  if (!move) return
+  const { host, from, to, volumes, unmoved } = move
   const { apiVersion, kind, ...metadata } = journal
-  const list = async () => [
-    taskFor(host, { attribute: 'address', before: from, after: to }, api =>
-      api.create({ apiVersion, kind, metadata, data: { change: JSON.stringify(change) } }),
-    ),
-    ...volumes
-      .filter(volume => serverOf(volume) !== to)
-      .map(volume =>
-        taskFor(showRef(refOf(volume)), { attribute: 'server', before: serverOf(volume), after: to }, api =>
-          moveNfsVolume(api, volume, to),
-        ),
+  const hung = await findHungNodes(run, move)
+  const moves = [
+    taskFor(host, { attribute: 'address', before: from, after: to }, async api => {
+      await api.create({ apiVersion, kind, metadata })
+      await api.patch(journal, {
+        data: { former: former.join(' '), change: JSON.stringify({ host, from, to, volumes }) },
+      })
+    }),
+    ...unmoved.map(volume =>
+      taskFor(showRef(refOf(volume)), { attribute: 'server', before: from, after: to }, api =>
+        moveNfsVolume(api, volume, to),
       ),
-    ...volumes.flatMap(claimOf).map(claimRebound),
-    ...(await podsReplaced(run, volumes)),
-    taskFor(showRef(journal), { attribute: 'copy of the volumes', before: 'kept', after: null }, api =>
-      api.delete(journal),
     ),
+    ...volumes.flatMap(claimOf).map(claimRebound),
   ]
-  await playList(run, play, cluster.name, false, async () =>
-    (await list()).map(resource => ({ resource, role: nfsServer.name })),
+  const end = taskFor(showRef(journal), { attribute: 'copy of the volumes', before: 'kept', after: null }, api =>
+    api.patch(journal, { data: { change: null } }),
   )
+  const list = hung ? moves : [...moves, ...(await podsReplaced(run, move)), end]
+  await playList(run, play, cluster.name, false, async () => list.map(resource => ({ resource, role: nfsServer.name })))
   stopIfFailed(run)
+  if (hung) throw toError(hung)
+}
+
+const toError = ({ text, next }: Obstacle) => new AndamioError({ code: 'export-moved', message: text, next })
+
+/**
+ * A hard mount of a dead address blocks for ever, and so does the kubelet, which calls stat before it unmounts. A new
+ * mount of the same server may share the dead connection. So no pod is deleted until these nodes have restarted.
+ */
+async function findHungNodes(run: Run, { host, to }: Move): Promise<Obstacle | undefined> {
+  const { path } = run.view(host).varsOf(nfsServer)
+  // statfs is never answered from the cache.
+  const script = sh`findmnt -rno SOURCE,TARGET -t nfs,nfs4 | while read -r source target; do
+  case $(/usr/bin/printf %b "$source") in
+    ${to}:*) ;;
+    *:${path} | *:${path}/*) timeout -s KILL 5 stat -f "$target" >/dev/null 2>&1 || { echo hung; break; } ;;
+  esac
+done`
+  const nodes = run.hostsIn('cluster')
+  const answers = await Promise.all(nodes.map(node => tryRead(run, node, script)))
+  const hung = nodes.filter((_, index) => answers[index])
+  if (hung.length === 0) return undefined
+  const restart = run.provider.stop
+    ? `${commandFor(run.lab, 'stop', '--limit', hung.join())} &&`
+    : `${commandFor(run.lab, 'exec', hung.join(), '--', 'systemctl', 'reboot')}\nAfter the reboot:`
+  const text = `NFS mounts of the old address of ${host} hang on ${hung.join(', ')}, and need a restart to end`
+  return { text, next: `${restart} ${commandFor(run.lab, 'up')}` }
 }
 
 const taskFor = (id: string, change: Change, perform: (api: ClusterWriter) => Promise<void>): AnyResource =>
@@ -133,11 +238,16 @@ const claimRebound = (claim: ObjectRef): AnyResource =>
     ),
   )
 
-/** One resource for each workload. A pod without a controller would not come back, so it is only named. */
-async function podsReplaced(run: Run, volumes: readonly PersistentVolume[]): Promise<readonly AnyResource[]> {
-  const pods = await listMountingPods(await clusterOf(run), volumes)
-  for (const pod of pods.filter(pod => !controllerOf(pod))) run.remind(describeBarePod(run, pod))
-  return [...new Set(pods.filter(controllerOf).map(showWorkload))].map(workload => ({
+/** One resource for each workload. A pod that would not come back, or only with the old address, is named instead. */
+async function podsReplaced(run: Run, { from, to, volumes }: Move): Promise<readonly AnyResource[]> {
+  const reader = await clusterOf(run)
+  const declared = manifestObjects(run.view(cluster.name)).map(object => showRef(refOf(object)))
+  for (const workload of new Set((await listMountingPods(reader, [], from)).map(showWorkload)))
+    if (!declared.includes(workload)) run.remind(`${workload} names the NFS server ${from}. Change it to ${to}.`)
+  const pods = await listMountingPods(reader, volumes)
+  const comesBack = (pod: Pod) => controllerOf(pod) || declared.includes(showWorkload(pod))
+  for (const pod of pods.filter(pod => !comesBack(pod))) run.remind(describeBarePod(run, pod))
+  return [...new Set(pods.filter(comesBack).map(showWorkload))].map(workload => ({
     ...podsDeleted(workload, async reader =>
       (await listMountingPods(reader, volumes)).filter(pod => showWorkload(pod) === workload),
     ),
@@ -147,5 +257,5 @@ async function podsReplaced(run: Run, volumes: readonly PersistentVolume[]): Pro
 }
 
 const describeBarePod = ({ lab }: Run, { metadata: { namespace = 'default', name } }: Pod): string =>
-  `Pod ${namespace}/${name} has no controller, and keeps the storage host's old address. ` +
+  `Pod ${namespace}/${name} has no controller, and may keep the storage host's old address. ` +
   `Delete it, and create it again: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', name)}`

@@ -1,6 +1,7 @@
 // What has been begun and not completed: a run, a restore, the deletion of a claim, a change of address.
 
 import { existsSync, readFileSync } from 'node:fs'
+import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { readUnfinishedRun } from '../../../engine/play/unfinished-run.ts'
@@ -39,9 +40,14 @@ export async function findDeletedClaims(
 }
 
 export async function findStaleAddress(run: Run, reader: ClusterReader): Promise<readonly Cause[]> {
-  const change = await findAddressChange(run, reader)
-  if (!change) return []
-  const { host, from, to, volumes } = change
-  const text = `The address of ${host} has changed from ${from} to ${to}, which cuts pods off from ${counted(volumes.length, 'volume')}`
-  return [{ part: `the address of ${host}`, text, next: commandFor(run.lab, 'up') }]
+  // An invalid manifest and a silent API are causes of their own.
+  const change = await findAddressChange(run, reader).catch(error =>
+    error instanceof AndamioError ? undefined : Promise.reject(error),
+  )
+  const { move, blocked, pinned = [] } = change ?? {}
+  const moved = move && {
+    text: `The address of ${move.host} has changed from ${move.from} to ${move.to}, which cuts pods off from ${counted(move.volumes.length, 'volume')}`,
+    next: commandFor(run.lab, 'up'),
+  }
+  return [moved, blocked, ...pinned].flatMap(cause => (cause ? [{ part: "the storage host's address", ...cause }] : []))
 }
