@@ -17,11 +17,17 @@ const build = z.object({
   time: z.iso.datetime(),
 })
 export type Build = z.infer<typeof build>
+export type Tagged = Pick<Build, 'name' | 'tag'>
+
+export const without = (builds: readonly Build[], others: readonly Tagged[]): Build[] =>
+  builds.filter(({ name, tag }) => !others.some(other => other.name === name && other.tag === tag))
 
 const buildLog = z.object({
   /** Oldest first. */
   builds: z.array(build),
   pushesSinceCollection: z.number(),
+  /** The tags that each backup needs, by its time. They are in this file so that no damage can lose only them. */
+  backups: z.record(z.string(), z.array(z.string())).default({}),
 })
 type BuildLog = z.infer<typeof buildLog>
 
@@ -32,10 +38,22 @@ export const readBuildLog = async (stateFolder: string): Promise<BuildLog> =>
   (await readPrivateJson(fileIn(stateFolder), buildLog).catch(() => undefined)) ?? {
     builds: [],
     pushesSinceCollection: 0,
+    backups: {},
   }
 
-export const writeBuildLog = (stateFolder: string, log: BuildLog): Promise<void> =>
-  writePrivateFile(fileIn(stateFolder), `${JSON.stringify(log, undefined, 2)}\n`)
+export async function updateBuildLog(stateFolder: string, change: (log: BuildLog) => Partial<BuildLog>): Promise<void> {
+  const log = await readBuildLog(stateFolder)
+  await writePrivateFile(fileIn(stateFolder), `${JSON.stringify({ ...log, ...change(log) }, undefined, 2)}\n`)
+}
+
+export const recordBuild = (stateFolder: string, build: Build): Promise<void> =>
+  updateBuildLog(stateFolder, log => ({
+    builds: [...without(log.builds, [build]), build],
+    pushesSinceCollection: log.pushesSinceCollection + 1,
+  }))
+
+export const pinBuilds = (stateFolder: string, time: string, tags: string[]): Promise<void> =>
+  updateBuildLog(stateFolder, ({ backups }) => ({ backups: { ...backups, [time]: tags } }))
 
 /** ReplicaSets and ControllerRevisions are the rollout history. A ConfigMap may name the images that an operator starts. */
 const kindsWithImages = Object.entries({

@@ -5,6 +5,7 @@ import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.t
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
 import { LoginRefused } from './authorization.ts'
+import { recordBuild, type Tagged } from './builds.ts'
 import { RegistryClient, RegistryError } from './client.ts'
 import { labRegistry, registryAccess } from './identity.ts'
 import type { Image } from './oci-layout.ts'
@@ -65,7 +66,14 @@ function session(
         }
       },
     },
-    writerFor: () => pushing(pusher, lab.signal),
+    writerFor: () => ({
+      ...pushing(pusher, lab.signal),
+      async record({ name, tag }) {
+        // The probe that follows reports a registry that does not answer.
+        const digest = await puller.digestOf(name, tag).catch(() => undefined)
+        if (digest) await recordBuild(lab.stateFolder, { name, tag, digest, time: new Date().toISOString() })
+      },
+    }),
     roundTrips: () => puller.roundTrips + pusher.roundTrips,
     close: async () => {
       puller.close()
@@ -81,6 +89,8 @@ export interface RegistryReader {
 
 export interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>
+  /** Marks a pushed image as a build, which the lab's registry may remove when it is old. */
+  record?(build: Tagged): Promise<void>
 }
 
 /**

@@ -4,7 +4,7 @@
 export { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 export { forgetLab } from '../../engine/play/forget-lab.ts'
 export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
-export { removeOldBuilds } from '../commands/up/old-builds.ts'
+export { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'
 export { appAddresses, buildAhead, needPlatform, needRunningHosts } from '../steps/apps.ts'
 export { credentials, noClients } from '../steps/credentials.ts'
 export { remindOfDrill } from '../steps/drill-record.ts'

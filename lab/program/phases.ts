@@ -6,7 +6,7 @@ import { inOrder, parallel, play } from '../../engine/play/play.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { nfsServerNarrowed } from '../../roles/nfs-server/role.ts'
 import type { RestoreSteps } from '../commands/backup/restore.ts'
-import { removeOldBuilds } from '../commands/up/old-builds.ts'
+import { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'
 import { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import {
@@ -64,7 +64,14 @@ export interface Phases {
 export const upPhases = (ownRoles: OwnRoles): Phases => ({
   preflight: () => [storeProtection(), needNoRestore(), ...prepareSources()],
   createHosts: () => [hosts(), needLaterVersion()],
-  surveyLab: () => [supply(), surveyControlPlane(), needExportedData(), prepareUpgrade(), ...applyEarlyRoles(ownRoles)],
+  surveyLab: () => [
+    supply(),
+    surveyControlPlane(),
+    needExportedData(),
+    prepareRegistry(),
+    prepareUpgrade(),
+    ...applyEarlyRoles(ownRoles),
+  ],
   buildCluster: plays =>
     inOrder(
       overlapIfNew(parallel(plays.prepare, prepareEtcdHosts()), ...startControlPlane(plays)),

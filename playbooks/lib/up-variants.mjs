@@ -42,6 +42,7 @@ const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
   internal.imageBuilder(),
   internal.mirror(),
   parallel(internal.needPlatform(), internal.buildAhead()),
+  internal.prepareRegistry(),
   play('Push images', { on: registry, roles: [roles.images] }),
   internal.removeOldBuilds(),
   internal.credentials(),

@@ -37,9 +37,16 @@ export const images = defineRole({
     const place = imagePlace(vars)
     const environment = view.lab.fact(buildEnvironmentFact)
     const buildInLab = view.lab.fact(builderFact)
-    return allImages(view).map(context =>
-      image(context, place, environment, () => buildInLab.value?.(context, vars, view.host)),
-    )
+    return allImages(view).map((context): ReturnType<typeof image> => {
+      const resource = image(context, place, environment, () => buildInLab.value?.(context, vars, view.host))
+      return {
+        ...resource,
+        async apply(on, ...rest) {
+          await resource.apply(on, ...rest)
+          await on.record?.(context)
+        },
+      }
+    })
   },
 })
 

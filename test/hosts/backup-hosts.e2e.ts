@@ -13,7 +13,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { timerFolder } from '../../kube/backup/snapshot.ts'
-import { longestPauseSeconds } from '../../kube/backup/volume-copy.ts'
+import { copyPaths, longestPauseSeconds } from '../../kube/backup/volume-copy.ts'
 import { etcdctlScript, saveSnapshot } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
@@ -378,7 +378,8 @@ until [ -s /mnt/nfs-share/z ]; do sleep 0.1; done`)
     await nfs.sh('umount /var/tmp /mnt/nfs-share; systemctl stop pod.slice')
   })
 
-  step('with 100,000 idle files it is consistent', async () => {
+  step('with 100,000 idle files it is consistent, also in a container', async () => {
+    await nfs.sh(sh`test -e ${copyPaths.container}`)
     await nfs.sh('mkdir /mnt/nfs-share/idle; cd /mnt/nfs-share/idle; seq 100000 | xargs touch')
     await startWriter()
     const { inconsistent, pauseSeconds } = dataOf(await succeed('backup', '--out', at('idle.tar.age')))

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, vi } from 'vitest'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { playList, playRoles } from '../../engine/play/play-roles.ts'
+import { playRoles } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
@@ -16,8 +16,8 @@ import { present } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../../kube/api/cluster.ts'
-import type { ImageContext } from '../../kube/images/context.ts'
-import { image } from '../../kube/images/image.ts'
+import { imageContext } from '../../kube/images/context.ts'
+import { pinBuilds, readBuildLog } from '../../kube/registry/builds.ts'
 import { RegistryClient } from '../../kube/registry/client.ts'
 import { labRegistry, openRegistryIdentity, registryFact } from '../../kube/registry/identity.ts'
 import type { Image } from '../../kube/registry/oci-layout.ts'
@@ -25,14 +25,17 @@ import { pushing } from '../../kube/registry/target.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { listUsedBuilds } from '../../lab/commands/backup/backup.ts'
 import { recordBackup } from '../../lab/commands/backup/history.ts'
-import { removeOldBuilds } from '../../lab/commands/up/old-builds.ts'
-import { imagesForLab } from '../../roles/images/role.ts'
+import { prepareRegistry, removeOldBuilds } from '../../lab/commands/up/old-builds.ts'
+import { fillsExportFact } from '../../lab/steps/export-move.ts'
+import { builderFact } from '../../roles/images/builder.ts'
+import { images } from '../../roles/images/role.ts'
 import { registry } from '../../roles/registry/role.ts'
 import { say } from '../support/log.ts'
 import { startNativeHosts } from '../support/native-host.ts'
 import { step } from '../support/step.ts'
 
-vi.mock('../../roles/images/role.ts', async original => ({ ...(await original<object>()), imagesForLab: vi.fn() }))
+vi.mock('../../kube/images/context.ts', { spy: true })
+const probe = imageContext('probe', images.vars.platform)
 
 const {
   hosts: [host],
@@ -114,14 +117,15 @@ async function perform(work: (run: Run) => Promise<void>, check = false): Promis
   return [...log, ...run.reminders]
 }
 
-async function up(run: Run): Promise<void> {
+async function pushEdit(run: Run): Promise<void> {
   const edit = built.length - 1
-  const context = { name: 'web', tag: tagOf(edit) } as ImageContext
-  vi.mocked(imagesForLab).mockReturnValue([context])
-  const resource = image(context, undefined, undefined, () => push('web', context.tag, imageOf(edit)).then(() => true))
-  await playList(run, 'push', 'registry', false, async () => [{ resource, role: 'images' }])
-  await removeOldBuilds().perform(run)
+  vi.mocked(imageContext).mockReturnValue({ ...probe, name: 'web', tag: tagOf(edit) })
+  run.setFact(builderFact, () => push('web', tagOf(edit), imageOf(edit)).then(() => true))
+  await prepareRegistry().perform(run)
+  await playRoles(run, 'push', 'registry', false, [images])
 }
+
+const up = (run: Run): Promise<void> => pushEdit(run).then(() => removeOldBuilds().perform(run))
 
 /** Each run must do what its plan says, and leave nothing for the next. */
 async function edit(times: number): Promise<readonly string[]> {
@@ -143,6 +147,10 @@ const pull = (references: readonly string[], namespace = randomBytes(4).toString
 done`)
 const referenceOf = (edit: number): string => `web:${tagOf(edit)}`
 const measure = async () => Number.parseInt(await host.sh('du -sk /var/lib/docker-registry'), 10)
+const awaitRegistry = () =>
+  host.sh(
+    `curl -s --retry 30 --retry-delay 1 --retry-connrefused --cacert /root/ca.crt https://${address}:${pullPort}/v2/`,
+  )
 
 beforeAll(async () => {
   const server = `server = "https://${address}:${pullPort}"\nca = "/root/ca.crt"\n[host]`
@@ -151,9 +159,7 @@ beforeAll(async () => {
 echo ${isolated} >/etc/containerd/config.toml; systemctl restart containerd
 mkdir -p /root/hosts/${name}; echo ${server} >/root/hosts/${name}/hosts.toml; echo ${identity.ca} >/root/ca.crt`)
   expect(await perform(run => playRoles(run, 'registry', 'nfs', true, [registry]))).toEqual([])
-  await host.sh(
-    `curl -s --retry 30 --retry-delay 1 --retry-connrefused --cacert /root/ca.crt https://${address}:${pullPort}/v2/`,
-  )
+  await awaitRegistry()
 })
 
 /** References of the user and of a backup. */
@@ -181,14 +187,9 @@ step("old builds leave the registry and the node, and a user's images stay", asy
 
   await edit(34)
   const ofBackup = history()
-  await perform(async run =>
-    recordBackup(run, {
-      file: 'moved.tar.age',
-      time: new Date().toISOString(),
-      hasVolumes: true,
-      builds: await listUsedBuilds(run),
-    }),
-  )
+  const time = new Date().toISOString()
+  await perform(async run => pinBuilds(stateFolder, time, await listUsedBuilds(run)))
+  await recordBackup({ stateFolder }, { file: 'moved.tar.age', time, hasVolumes: true })
   needed.push(...ofUser, ...ofBackup.map(referenceOf))
   await pull(ofUser)
   await expect(pull([referenceOf(4)])).rejects.toThrow('not found')
@@ -225,14 +226,41 @@ step('a push during a collection is refused, and complete when it is repeated', 
   await pull(['web:late'])
 })
 
-step('after a killed collector, pushes work, and the next one completes the collection', async () => {
+step('a killed collector only warns, pushes work, and the next one completes the collection', async () => {
   await edit(9)
   await beforeCollector('kill -KILL $$')
   built.push(makeImage())
-  expect((await perform(up)).join()).toContain('command-failed')
+  expect(await perform(up)).toEqual([expect.stringMatching(/^Old builds could not be removed/)])
+  expect(await edit(9)).toEqual([])
   const before = await measure()
-  expect(await edit(1)).toHaveLength(11)
-  expect(await measure()).toBeLessThan(before - 1000)
+  expect(await edit(1)).toHaveLength(20)
+  expect(await measure()).toBeLessThan(before - 1900)
+})
+
+step('a run that ends after its push has recorded the build', async () => {
+  built.push(makeImage())
+  await perform(pushEdit)
+  expect((await readBuildLog(stateFolder)).builds.at(-1)?.tag).toBe(tagOf(built.length - 1))
+})
+
+step('a full disk is collected before the push', async () => {
+  await edit(3)
+  await host.sh(`cd /var/lib; cp -a docker-registry kept; mount -t tmpfs -o size=20m none docker-registry
+cp -a kept/. docker-registry; ! cat /dev/zero >docker-registry/filler; systemctl restart 'docker-registry*'`)
+  await awaitRegistry()
+  expect(await edit(1)).toEqual([16, 15, 14, 13, 12].map(age => referenceOf(built.length - 1 - age)))
+  await pull([referenceOf(built.length - 1)])
+  await host.sh('rm /var/lib/docker-registry/filler')
+})
+
+step('a restore leaves no record of its push', async () => {
+  const { builds } = await readBuildLog(stateFolder)
+  built.push(makeImage())
+  const log = await perform(run => {
+    run.setFact(fillsExportFact, true)
+    return up(run)
+  })
+  expect([log, (await readBuildLog(stateFolder)).builds]).toEqual([[], builds])
 })
 
 step('over 200 pushes the size levels off, and the rollout history and the backup keep their images', async () => {

@@ -22,7 +22,7 @@ import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
-import { findUsedBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
+import { findUsedBuilds, pinBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
 import { tryRead } from '../../steps/host-data.ts'
@@ -94,23 +94,17 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
     const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
     const [secondsBehind, builds] = await Promise.all([readLateClocks(run, hosts), listUsedBuilds(run)])
-    const pack = (volume: Contents['volumes'][number]) =>
-      packVolume(run, volume, () => inconsistent.push({ host: volume.host, path: volume.path }))
+    function pack(volume: Contents['volumes'][number]) {
+      const bytesLeft = volumes.slice(volumes.indexOf(volume)).reduce((sum, { diskBytes }) => sum + diskBytes, 0)
+      return packVolume(run, volume, bytesLeft, () => inconsistent.push({ host: volume.host, path: volume.path }))
+    }
     const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind, inconsistent }
     const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes, pack) }
     await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     await writeBackup(file, await readKey(keyFile), contents)
     const flaws = { isEmpty, omitted, inconsistent: pathsOf(inconsistent) }
-    await recordBackup(run, {
-      file,
-      time,
-      hasVolumes,
-      ...flaws,
-      hosts,
-      builds,
-      key: keyFile,
-      bytes: (await stat(file)).size,
-    })
+    await pinBuilds(run.stateFolder, time, builds)
+    await recordBackup(run, { file, time, hasVolumes, ...flaws, hosts, key: keyFile, bytes: (await stat(file)).size })
   }
   const { occasion } = options
   const changes = [...sizes].map(([attribute, size]) => ({

@@ -1,12 +1,13 @@
-import { rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { defaultKeyFile } from '../../../kube/backup/key.ts'
+import { pinBuilds } from '../../../kube/registry/builds.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
-import { newestBackup, recordBackup } from './history.ts'
+import { findBackedUpBuilds, newestBackup, recordBackup } from './history.ts'
 
 const stateFolder = useEmptyFolder()
 
@@ -58,12 +59,25 @@ it('never names the backup of an empty etcd, even after a restore from it', asyn
   expect(await newest()).toMatchObject({ file })
 })
 
-it('knows none without a record, and replaces a damaged one', async () => {
+it('knows none without a record, and sets a damaged one aside', async () => {
   expect(await newest()).toEqual({ summary: 'none known' })
   writeFileSync(join(stateFolder, 'backups.json'), '[{')
   expect(await newest()).toEqual({ summary: 'none known' })
   await record('next', 0)
   expect((await newest()).summary).toBe('just now')
+  expect(readFileSync(join(stateFolder, 'backups.json.damaged'), 'utf8')).toBe('[{')
+})
+
+it("keeps a backup's builds after its name is used again, and after the record was damaged", async () => {
+  const builds = ['3', '2', '1', 'unused'].map(tag => ({ name: 'web', tag, digest: '', time: '2026-01-01T00:00:00Z' }))
+  for (const hoursAgo of [3, 2, 1]) {
+    if (hoursAgo === 1) writeFileSync(join(stateFolder, 'backups.json'), '[,]')
+    await pinBuilds(stateFolder, new Date(now - hoursAgo * 3600_000).toISOString(), [String(hoursAgo)])
+    await record('reused', hoursAgo)
+  }
+  expect(await findBackedUpBuilds({ stateFolder }, builds)).toEqual(builds.slice(0, 3))
+  await record('of another machine', 0)
+  expect(await findBackedUpBuilds({ stateFolder }, builds)).toEqual(builds)
 })
 
 it("finds a backup of an earlier release by its name, but not another lab's or an unfinished one", async () => {

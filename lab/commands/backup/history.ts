@@ -1,7 +1,7 @@
 // The lab's backups are recorded in its state folder: a file may have any name, and another lab may have this lab's.
 
 import { existsSync } from 'node:fs'
-import { readdir, readFile, stat } from 'node:fs/promises'
+import { readdir, rename, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
@@ -11,7 +11,7 @@ import type { NewestBackup } from '../../../engine/report/events.ts'
 import { counted, shortened } from '../../../engine/report/text.ts'
 import { opensWith } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
-import type { Build } from '../../../kube/registry/builds.ts'
+import { type Build, readBuildLog } from '../../../kube/registry/builds.ts'
 
 const entry = z.object({
   file: z.string(),
@@ -26,21 +26,21 @@ const entry = z.object({
   /** Volumes that it lacks, and folders that changed while they were copied. */
   omitted: z.array(z.string()).optional(),
   inconsistent: z.array(z.string()).optional(),
-  /** Tags of the builds that its objects name, if that is known. */
-  builds: z.array(z.string()).optional(),
 })
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
 
 const historyFile = ({ stateFolder }: Lab): string => join(stateFolder, 'backups.json')
 
-/** Oldest first. A damaged record counts as empty, which promises no backup. */
-const readHistory = (lab: Lab): Promise<readonly Entry[]> =>
-  readFile(historyFile(lab), 'utf8')
-    .then(text => z.array(entry).parse(JSON.parse(text)))
-    .catch(() => [])
+/** Oldest first. */
+const parseHistory = async (lab: Lab): Promise<readonly Entry[]> =>
+  (await readPrivateJson(historyFile(lab), z.array(entry))) ?? []
+
+/** A damaged record counts as empty, which promises no backup. */
+const readHistory = (lab: Lab): Promise<readonly Entry[]> => parseHistory(lab).catch(() => [])
 
 export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
+  await parseHistory(lab).catch(() => rename(historyFile(lab), `${historyFile(lab)}.damaged`))
   const history = await readHistory(lab)
   // A restore records its file again, perhaps under another name, and cannot tell whether its etcd was empty.
   const known = history.find(({ time }) => time === backup.time)
@@ -60,8 +60,10 @@ export const findInconsistent = async (lab: Lab, time: string): Promise<readonly
 /** Those that a recorded backup may need, even if its file has been moved away. All, if the record is damaged. */
 export async function findBackedUpBuilds(lab: Lab, builds: readonly Build[]): Promise<readonly Build[]> {
   try {
-    const history = (await readPrivateJson(historyFile(lab), z.array(entry))) ?? []
-    return builds.filter(({ tag, time }) => history.some(backup => backup.builds?.includes(tag) ?? time <= backup.time))
+    const { backups } = await readBuildLog(lab.stateFolder)
+    const pinned = Object.values(backups).flat()
+    const unknown = (await parseHistory(lab)).filter(({ time }) => !backups[time])
+    return builds.filter(({ tag, time }) => pinned.includes(tag) || unknown.some(backup => time <= backup.time))
   } catch {
     return builds
   }

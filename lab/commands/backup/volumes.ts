@@ -10,6 +10,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
 import { volumesOutside } from '../../../kube/backup/objects.ts'
 import {
+  copyPaths,
   copyVolume,
   folderOfCopy,
   hasRoomForCopy,
@@ -62,6 +63,8 @@ export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): 
 export async function* packVolume(
   run: Run,
   volume: Volume & { readonly diskBytes: number },
+  /** Of this section and those after it. */
+  archiveBytes: number,
   onInconsistent: () => void,
 ): AsyncGenerator<Buffer> {
   const { host, path, diskBytes } = volume
@@ -77,17 +80,19 @@ export async function* packVolume(
       warn(`Changed on ${host} while being copied, and may be inconsistent: ${shortened(paths, 5).join(', ')}.`)
   }
   const writers = await findWriters(run, volume)
-  const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes) : undefined
+  const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined
   if (writers.length > 0 && !full) {
     try {
-      const { pauseSeconds, changed } = await copyVolume(on, path, writers)
+      // Only an export has delegations, for which a container must open every file.
+      const paths = isExported(run, volume) ? copyPaths : { ...copyPaths, container: '' }
+      const { pauseSeconds, changed } = await copyVolume(on, path, writers, paths)
       const text = `The pods that write to ${path} on ${host} were paused for ${pauseSeconds.toFixed(1)} s.`
       run.emit({ type: 'notice', level: 'info', text, data: { host, folder: path, pauseSeconds } })
       warnOfChanges(changed)
       yield* packFolder(on, sh`cd ${folderOfCopy()}`, sectionOf(volume))
     } finally {
       // After a lost connection, the next backup removes it.
-      await removeCopy(on, { trims: hasDisksHere(run) }).catch(() => undefined)
+      await removeCopy(on, { trims: run.lab.provider === 'local' }).catch(() => undefined)
     }
     return
   }
@@ -101,25 +106,28 @@ export async function* packVolume(
   warnOfChanges(changed)
 }
 
-/** These disks are sparse files in the state folder, so a host sees room that this machine may not have. */
-const hasDisksHere = ({ lab }: Run): boolean => lab.provider === 'local'
+/** These hosts write to this machine's disk, and may see room that it does not have. */
+const hasDisksHere = ({ lab }: Run): boolean => ['local', 'docker', 'vagrant', 'multipass'].includes(lab.provider)
 
 /** What the hosts may write during a backup. */
 const spareBytes = 5e8
 
-/** Who has no room for a copy of this size. This machine holds it twice: on the host's disk, and in the backup. */
-async function findFullDisk(run: Run, on: HostShell, bytes: number): Promise<string | undefined> {
+/** Who has no room for a copy of this size. This machine may have to hold both the copy and the archive. */
+async function findFullDisk(run: Run, on: HostShell, bytes: number, archiveBytes: number): Promise<string | undefined> {
   if (!(await hasRoomForCopy(on, bytes))) return on.host
-  const isFullHere = hasDisksHere(run) && (await freeBytesAt(run.stateFolder)) < 2 * bytes + spareBytes
+  const isFullHere = hasDisksHere(run) && (await freeBytesAt(run.stateFolder)) < bytes + archiveBytes + spareBytes
   return isFullHere ? 'This machine' : undefined
+}
+
+function isExported(run: Run, { host, path }: Volume): boolean {
+  if (retiredHosts(run).includes(host)) return !nodeFolders(run, host).some(folder => folder.path === path)
+  return host === exportOf(run)?.host && path === exportOf(run)?.path
 }
 
 /** Any node may write to the NFS export. If one does not answer, its writes show as changes of the last pass. */
 async function findWriters(run: Run, { host, path }: Volume): Promise<readonly Writers[]> {
-  const retired = retiredHosts(run)
-  const isLeavingExport = retired.includes(host) && !nodeFolders(run, host).some(folder => folder.path === path)
-  const nfs = isLeavingExport || (host === exportOf(run)?.host && path === exportOf(run)?.path)
-  const nodes = new Set([host, ...(nfs ? [...run.reach().hostsOf('cluster'), ...retired] : [])])
+  const nfs = isExported(run, { host, path })
+  const nodes = new Set([host, ...(nfs ? [...run.reach().hostsOf('cluster'), ...retiredHosts(run)] : [])])
   const found = [...nodes].map(async node => {
     const output = await tryRead(run, node, writersScript({ folder: node === host ? path : undefined, nfs }))
     const cgroups = output?.split('\n').filter(Boolean) ?? []

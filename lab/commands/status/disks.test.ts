@@ -3,6 +3,9 @@ import { expect, test, vi } from 'vitest'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import { present } from '../../../engine/resource/resource.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
+import { pinBuilds } from '../../../kube/registry/builds.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
 import { diskCauses } from './disks.ts'
 
 vi.mock('node:fs/promises', { spy: true })
@@ -27,4 +30,12 @@ test.each([
   const run = createRun({ lab: labOf(['nfs']) })
   vi.spyOn(run, 'reach').mockReturnValue({ readOn: async () => present(`/dev/vda 1 1 ${free} ${percent}% /`) } as never)
   expect((await diskCauses(run)).map(({ isWarning }) => isWarning)).toEqual(warnings)
+})
+
+test("the registry's disk names what keeps builds, and how it grows", async () => {
+  const lab = labOf(['nfs'], { [labRegistry.group]: ['nfs'] })
+  const run = createRun({ lab: { ...lab, provider: 'local' }, stateFolder: writeFolder({}) })
+  vi.spyOn(run, 'reach').mockReturnValue({ readOn: async () => present('/dev/vda 1 1 1 99% /') } as never)
+  await pinBuilds(run.stateFolder, 'Monday', ['tag'])
+  expect((await diskCauses(run)).at(-1)?.text).toMatch(/up removes unused builds.* 1 backup .*disk:/)
 })

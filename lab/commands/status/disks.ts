@@ -1,8 +1,11 @@
 // Disks that are full, or nearly so.
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { counted } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
+import { readBuildLog } from '../../../kube/registry/builds.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
 import { tryRead } from '../../steps/host-data.ts'
 import type { Cause } from './causes.ts'
 
@@ -14,7 +17,8 @@ const gibibyte = 1024 * 1024
 const isFilling = (percent: number, freeKibibytes: number): boolean => percent >= 80 && freeKibibytes < 8 * gibibyte
 
 /** The file systems of the operating system, etcd, containers, the registry, local volumes and NFS exports. */
-const disksScript = `df -Pk / /var/lib/etcd /var/lib/containerd /var/lib/docker-registry /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null) 2>/dev/null || :`
+const dataFolders =
+  '/ /var/lib/etcd /var/lib/containerd /var/lib/docker-registry /srv $(cut -f 1 /var/lib/nfs/etab 2>/dev/null)'
 
 export async function diskCauses(run: Run): Promise<readonly Cause[]> {
   const causes = run.lab.hosts.map(({ name }) => findFullDisks(run, name))
@@ -26,15 +30,30 @@ const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 10
 const warnUnlessFull = (kibibytes: number): Pick<Cause, 'isWarning'> =>
   kibibytes < fullKibibytes ? {} : { isWarning: true }
 
+/** `folders` are words of the shell. */
+export async function listFillingDisks(run: Run, host: string, folders: string) {
+  const output = (await tryRead(run, host, `df -Pk ${folders} 2>/dev/null || :`)) ?? ''
+  return [...new Map([...output.matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)].map(row => [row[3], row])).values()]
+    .map(([, free, percent, mount = '']) => ({ free: Number(free), percent: Number(percent), mount }))
+    .filter(({ percent, free }) => isFilling(percent, free))
+}
+
 async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> {
-  const rows = [...((await tryRead(run, host, disksScript)) ?? '').matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)]
-  return [...new Map(rows.map(row => [row[3], row])).values()].flatMap(([, free, percent, mount = '']): Cause[] => {
-    if (!isFilling(Number(percent), Number(free))) return []
+  const [disks, advice] = await Promise.all([listFillingDisks(run, host, dataFolders), adviseOnRegistry(run, host)])
+  return disks.map(({ free, percent, mount }) => {
     const part = `disk ${mount} on ${host}`
-    const text = `The ${part} is ${percent} % full: ${describeFree(Number(free))}`
+    const text = `The ${part} is ${percent} % full: ${describeFree(free)}${advice}`
     const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
-    return [{ part, text, next, ...warnUnlessFull(Number(free)) }]
+    return { part, text, next, ...warnUnlessFull(free) }
   })
+}
+
+async function adviseOnRegistry({ lab, stateFolder }: Run, host: string): Promise<string> {
+  if (!lab.groups.get(labRegistry.group)?.includes(host)) return ''
+  const { length } = Object.values((await readBuildLog(stateFolder)).backups).filter(tags => tags.length > 0)
+  const pinned = length > 0 ? `, except those of ${counted(length, 'backup')} (docs/guides/backup.md#old-builds)` : ''
+  const growth = lab.provider === 'local' ? `. For more room, give ${host} a larger disk: in the inventory` : ''
+  return `. Do not delete the registry's files: up removes unused builds${pinned}${growth}`
 }
 
 /** The disks of local hosts are sparse files, so the hosts see room that this machine may not have. */

@@ -1,4 +1,4 @@
-// Only a run that pushes an image removes old ones, so a converged run neither asks nor changes anything for it.
+// Old builds are removed by every tenth push, and when the registry's disk is filling. Other converged runs change nothing.
 import { AndamioError } from '../../../engine/errors.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -6,6 +6,7 @@ import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Change } from '../../../engine/report/events.ts'
 import { task } from '../../../engine/resource/task.ts'
+import { quote } from '../../../engine/shell/quote.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import {
@@ -15,7 +16,8 @@ import {
   findUsedBuilds,
   namedIn,
   readBuildLog,
-  writeBuildLog,
+  updateBuildLog,
+  without,
 } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { registry } from '../../../kube/registry/target.ts'
@@ -25,6 +27,7 @@ import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { isRestore } from '../../steps/export-move.ts'
 import { hasChangedLab } from '../../steps/network-repair.ts'
 import { findBackedUpBuilds } from '../backup/history.ts'
+import { listFillingDisks } from '../status/disks.ts'
 
 const title = 'Remove old builds'
 
@@ -36,12 +39,19 @@ const newestKept = 3
 
 const limitSeconds = 1800
 
-type Tagged = Pick<Build, 'name' | 'tag'>
+const collection = { kind: 'old-builds', id: labRegistry.name }
 
-const show = ({ name, tag }: Tagged): string => `${name}:${tag}`
-
-const without = (builds: readonly Build[], others: readonly Tagged[]): Build[] =>
-  builds.filter(build => !others.some(other => show(other) === show(build)))
+/** Comes before the pushes, which a full disk would refuse. */
+export const prepareRegistry = (): Step =>
+  defineStep({
+    title: 'Make room in the registry',
+    async perform(run: Run): Promise<void> {
+      const [host] = run.lab.groups.get(labRegistry.group) ?? []
+      const { builds } = await readBuildLog(run.stateFolder)
+      if (!host || withoutNewest(builds).length === 0) return
+      if ((await listFillingDisks(run, host, quote(folderOn(run, host)))).length > 0) await collect(run)
+    },
+  })
 
 /** Comes between the pushes and the manifests, where the cluster is still as check mode sees it. */
 export const removeOldBuilds = (): Step =>
@@ -49,35 +59,31 @@ export const removeOldBuilds = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const changed = run.changedOn(registry.name)
-      // What a restore pushes gets no record, because its backup may need it again.
-      if (changed.size === 0 || isRestore(run)) return
-      const current = imagesForLab(run.view(registry.name))
-      const pushed = current.filter(({ name }) => changed.has(`image\0${labRegistry.name}/${name}`))
-      const log = await readBuildLog(run.stateFolder)
-      const earlier = without(log.builds, pushed)
-      const builds = [...earlier, ...(run.options.check ? [] : await describePushed(run, pushed))]
-      const pushes = log.pushesSinceCollection + pushed.length
-      if (!run.options.check) await writeBuildLog(run.stateFolder, { builds, pushesSinceCollection: pushes })
-      // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
-      if (pushes < pushesPerCollection || run.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
-      const unused = await findUnused(run, withoutNewest(without(earlier, current)))
-      if (unused.length > 0) await removeBuilds(run, unused)
-      if (!run.options.check)
-        await writeBuildLog(run.stateFolder, { builds: without(builds, unused), pushesSinceCollection: 0 })
+      // What a restore pushes keeps no record, because its backup may need it again.
+      if (isRestore(run) && !run.options.check)
+        return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
+      const pushes = [...run.changedOn(registry.name)].filter(key => key.startsWith(`image\0${labRegistry.name}/`))
+      if (pushes.length === 0 || isRestore(run)) return
+      const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
+      if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection) await collect(run)
     },
   })
 
-const digestOf = async (run: Run, { name, tag }: Tagged) =>
-  expectPresent(await run.api(registry), 'The registry').reader.digestOf(name, tag)
+const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(`${collection.kind}\0${collection.id}`)
 
-async function describePushed(run: Run, pushed: readonly Tagged[]): Promise<readonly Build[]> {
-  const builds = pushed.map(async ({ name, tag }) => {
-    const digest = await digestOf(run, { name, tag })
-    return digest.is === 'present' ? [{ name, tag, digest: digest.state, time: new Date().toISOString() }] : []
-  })
-  return (await Promise.all(builds)).flat()
+async function collect(run: Run): Promise<void> {
+  // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
+  if (hasCollected(run) || run.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
+  const { builds } = await readBuildLog(run.stateFolder)
+  const unused = await findUnused(run, withoutNewest(withoutCurrent(run, builds)))
+  if (unused.length > 0) await removeBuilds(run, unused)
+  const left = hasCollected(run) ? without(builds, unused) : builds
+  if (!run.options.check) await updateBuildLog(run.stateFolder, () => ({ builds: left, pushesSinceCollection: 0 }))
 }
+
+const folderOn = (run: Run, host: string): string => run.view(host).varsOf(registryRole).folder
+
+const withoutCurrent = (run: Run, builds: readonly Build[]) => without(builds, imagesForLab(run.view(registry.name)))
 
 const withoutNewest = (builds: readonly Build[]): readonly Build[] =>
   builds.filter(
@@ -96,7 +102,7 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
     ])
     // A user may have pushed over a tag. One that is gone may have left its layers, in an interrupted run.
     const ours = unused.map(async build => {
-      const digest = await digestOf(run, build)
+      const digest = await expectPresent(await run.api(registry), 'The registry').reader.digestOf(build.name, build.tag)
       return digest.is === 'absent' || (digest.is === 'present' && digest.state === build.digest) ? [build] : []
     })
     return (await Promise.all(ours)).flat()
@@ -116,15 +122,18 @@ async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
   // Other kubelets remove unused images when their disk fills. Those in containers see the disk of the whole machine.
   const nodes = run.lab.provider === 'docker' ? run.hostsIn('cluster') : []
   const changes = builds.map(
-    (build): Change => ({ attribute: show(build), before: 'unused', after: null, deletes: true }),
+    ({ name, tag }): Change => ({ attribute: `${name}:${tag}`, before: 'unused', after: null, deletes: true }),
   )
-  const resource = task({ kind: 'old-builds', id: labRegistry.name }, registry, changes, async () => {
+  const removal = task(collection, registry, changes, async () => {
     for (const host of run.hostsIn(labRegistry.group).slice(0, 1))
-      await runOn(host, collectRegistryScript(run.view(host).varsOf(registryRole).folder, builds))
+      await runOn(host, collectRegistryScript(folderOn(run, host), builds))
     await Promise.all(nodes.map(node => runOn(node, collectNodeScript(builds))))
   })
+  // Its failure must not keep an edit from being deployed.
+  const resource = { ...removal, attempt: { block: Symbol(title), isFallback: false } }
   await withPlay(run, title, [registry.name], () =>
     playList(run, title, registry.name, false, async () => [{ resource, role: registryRole.name }]),
   )
   stopIfFailed(run)
+  if (!hasCollected(run)) run.remind('Old builds could not be removed: see the warning above. A later run tries again.')
 }
