@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
 import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { askTool, runTool, sums } from './tool.ts'
 
@@ -46,26 +47,39 @@ export const goProgram: ImageProgram = {
       PROGRAM: goProgram.result(folder),
     },
   }),
-  async build(source, into, supply) {
-    const provideGo = await chooseGo(source, supply)
-    const [os = '', arch = ''] = source.platform.split('/')
-    await runTool(
-      'go',
-      [
-        'build',
-        ...reproducible,
-        '-mod=readonly',
-        '-o',
-        join(into, goProgram.result(source.folder)),
-        toolIn(source.folder) ?? '.',
-      ],
-      {
-        cwd: source.folder,
-        timeoutSeconds: 1800,
-        env: { ...goEnvironment, ...(await provideGo()), GOOS: os, GOARCH: arch },
-      },
-    )
-  },
+  build: compileGo,
+}
+
+/** Compiles the program into a folder. With `emit`, it reports the packages that Go's cache lacks, and the time left. */
+export async function compileGo(source: ImageSource, into: string, supply?: GoSupply, emit?: Emit): Promise<void> {
+  const { name, folder, platform } = source
+  const provideGo = await chooseGo(source, supply)
+  const [GOOS = '', GOARCH = ''] = platform.split('/')
+  const options = { cwd: folder, timeoutSeconds: 1800, env: { ...goEnvironment, ...(await provideGo()), GOOS, GOARCH } }
+  const target = [...reproducible, '-mod=readonly', toolIn(folder) ?? '.']
+  // The build reports whatever makes this fail.
+  const listing = emit && (await askTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
+  const stale = new Set(listing?.stdout.match(/\S+/g))
+  const [total, began] = [stale.size, performance.now()]
+  const seconds = () => (performance.now() - began) / 1000
+  const report = (fields: object) => emit?.({ type: 'progress', task: `program ${name}`, seconds: seconds(), ...fields })
+  // With -v, go prints the name of every package that it compiles.
+  function onLine(line: string): void {
+    if (stale.delete(line)) report({ detail: describeCompiling(total - stale.size, total, seconds()) })
+  }
+  try {
+    await runTool('go', ['build', '-v', '-o', join(into, goProgram.result(folder)), ...target], { ...options, onLine })
+    report({ detail: 'built', ended: 'ok' })
+  } catch (error) {
+    report({ ended: 'failed' })
+    throw error
+  }
+}
+
+function describeCompiling(done: number, total: number, seconds: number): string {
+  const minutesLeft = Math.max(1, Math.round((seconds * (total - done)) / done / 60))
+  // The first packages are too few for an estimate.
+  return `compiling ${done} of ${total} packages${done < total / 10 ? '' : `, about ${minutesLeft} min left`}`
 }
 
 /** Whether the module's go.mod is in the folder above, where other programs may share its packages. */

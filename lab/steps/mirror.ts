@@ -13,8 +13,8 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import { counted } from '../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { type BuildEnvironment, buildEnvironmentFact, buildsFor } from '../../kube/images/build.ts'
-import type { ImageContext } from '../../kube/images/context.ts'
+import { type BuildEnvironment, buildEnvironmentFact, buildsFor, withBuiltImage } from '../../kube/images/build.ts'
+import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
@@ -26,7 +26,7 @@ import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
 import { gatewayCrds } from '../../mirror/gateway-api.ts'
-import { crictlProgram } from '../../mirror/go-modules.ts'
+import { crictlProgram, kubernetesPrograms } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
 import { findKeptParts, keepParts, restoreParts } from '../../mirror/kept.ts'
@@ -74,16 +74,34 @@ async function provideGatewayCrds(run: Run): Promise<void> {
     run.setFact(gatewayCrdsFact, await readCrds(await downloadCrds()))
 }
 
-/** Parts that the lab needs only when it grows. Without them, it then needs the internet. */
+/** Parts that the lab needs only when it grows. Without them, its hosts ask Debian. */
 export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
-  lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)])), gatewayCrds] : []
+  lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
 /** They come with the first build, which needs the internet anyway: a built mirror must stay usable without it. */
 async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
   const isFirst =
     steps.includes(apt) &&
     (await stepsToBuild(cacheFolder(), [apt])).length > (await findKeptParts(cacheFolder(), stateFolder, [apt])).length
-  return isFirst ? [...new Set([...steps, ...spareStepsOf(lab)])] : steps
+  return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
+}
+
+/** Most apps have a claim, and so need this image. */
+export const spareImage = (): ImageContext => imageContext('volumes', 'linux/amd64')
+
+/**
+ * Builds what a first app may need, while Go has its compiled packages of Kubernetes. It deletes them after five days
+ * without use, and the image then takes minutes instead of seconds.
+ */
+async function prepareForApps(run: Run): Promise<void> {
+  const { emit, signal } = run
+  try {
+    await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, [gatewayCrds])
+    await withBuiltImage(spareImage(), async () => undefined, buildEnvironmentOf(run))
+  } catch (error) {
+    if (!(error instanceof AndamioError) || signal.aborted) throw error
+    emit({ type: 'notice', level: 'info', text: `Left until an app needs it: ${error.message}` })
+  }
 }
 
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
@@ -248,7 +266,9 @@ function builtMirror(
         await importPublished(archive, destination, options).catch(goOnWithout)
         await announceBuild(run, steps)
       }
+      const compilesKubernetes = (await stepsToBuild(cacheFolder(), steps)).includes(kubernetesPrograms)
       await buildMirror(options, steps)
+      if (compilesKubernetes) await prepareForApps(run)
     },
   }
 }

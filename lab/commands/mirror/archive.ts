@@ -19,18 +19,19 @@ import { importArchive } from '../../../mirror/archive/import.ts'
 import { forEachWithProgress } from '../../../mirror/archive/progress.ts'
 import { buildMirror, stepsToBuild } from '../../../mirror/build-mirror.ts'
 import type { BuildOptions } from '../../../mirror/build-step.ts'
+import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
-import { buildEnvironmentOf, mirrorStepsFor, spareStepsOf } from '../../steps/mirror.ts'
+import { buildEnvironmentOf, mirrorStepsFor, spareImage, spareStepsOf } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = [...new Set([...mirrorStepsFor(run), ...spareStepsOf(run.lab)])]
+    const steps = [...new Set([...mirrorStepsFor(run), ...spareStepsOf(run.lab), gatewayCrds])]
     await buildMirror(options, steps)
-    const images = listImages(run)
+    const images = listImages(run, spareImage())
     const addImages = async (cache: ImageCache) => {
       await forEachWithProgress({ task: 'Building images', unit: 'images', concurrency: 1 }, images, options, context =>
         withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run)),
@@ -69,8 +70,8 @@ export const importMirror = (file: string): Step =>
   })
 
 /** The lab's images, and those that they are made from. */
-function listImages(run: Run): readonly ImageContext[] {
-  const all = allImages(run.view(sharedTarget)).flatMap(buildsFor)
+function listImages(run: Run, ...spares: readonly ImageContext[]): readonly ImageContext[] {
+  const all = [...allImages(run.view(sharedTarget)), ...spares].flatMap(buildsFor)
   return [...new Map(all.map(image => [`${image.name}:${image.tag}`, image])).values()]
 }
 
