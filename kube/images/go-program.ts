@@ -58,11 +58,13 @@ export async function compileGo(source: ImageSource, into: string, supply?: GoSu
   const options = { cwd: folder, timeoutSeconds: 1800, env: { ...goEnvironment, ...(await provideGo()), GOOS, GOARCH } }
   const target = [...reproducible, '-mod=readonly', toolIn(folder) ?? '.']
   // The build reports whatever makes this fail.
-  const listing = emit && (await askTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
+  const listing =
+    emit && (await askTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
   const stale = new Set(listing?.stdout.match(/\S+/g))
   const [total, began] = [stale.size, performance.now()]
   const seconds = () => (performance.now() - began) / 1000
-  const report = (fields: object) => emit?.({ type: 'progress', task: `program ${name}`, seconds: seconds(), ...fields })
+  const report = (fields: object) =>
+    emit?.({ type: 'progress', task: `program ${name}`, seconds: seconds(), ...fields })
   // With -v, go prints the name of every package that it compiles.
   function onLine(line: string): void {
     if (stale.delete(line)) report({ detail: describeCompiling(total - stale.size, total, seconds()) })

@@ -27,7 +27,7 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
     async read(reader: ClusterReader) {
       const live = await reader.find(ref)
       const status = live && (await readGatewayStatus(reader, live))
-      const problem = status?.rejected ? { state: `is rejected: ${status.why}` } : findProblem(object, live)
+      const problem = status?.ready === false ? { state: `is not served: ${status.why}` } : findProblem(object, live)
       return present(JSON.stringify(problem ?? null))
     },
   },

@@ -8,11 +8,10 @@ import { type AnyObject, type KubeObject, refOf, showRef } from '../api/objects.
 import type { ClusterReader } from '../api/reader.ts'
 import { showLocation, volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
-import { claimKind, dataOf, deletesClaims, dependentsOf } from './dependents.ts'
+import { claimKind, dataOf, deletesClaims, dependentsOf, listAllKinds } from './dependents.ts'
 import type { Difference } from './differences.ts'
 import { manifestsRoot } from './folders.ts'
 import { isRoute } from './gateway/routes.ts'
-import { isLabClass } from './gateway/status.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
 import { holdsData, isLabelledByUs, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
@@ -50,7 +49,7 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   return [
     ...(isRemovedApp ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
     ...(hasOperator ? [lossOf(show(object), 'with whatever its operator deletes')] : []),
-    ...(isLabClass(object) ? routeLosses(others) : []),
+    ...(servesRoutes(object) ? routeLosses(others) : []),
     ...podDataLosses(object),
     ...accessLosses(mounts, staying),
     ...terminatingClaimLosses([object], claims, volumes),
@@ -58,7 +57,11 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   ]
 }
 
-/** Traefik serves Gateway API for as long as the lab has its class. */
+/** Whether this is the lab's Traefik, with Gateway API turned on. */
+const servesRoutes = (workload: AnyObject): boolean =>
+  show(workload) === 'DaemonSet ingress/traefik' &&
+  stringsAt(workload, 'spec.template.spec.containers.args').includes('--providers.kubernetesgateway=true')
+
 function routeLosses(all: readonly KubeObject[]): readonly HostLoss[] {
   const routes = all.filter(object => isRoute(object) && isMadeByHand(object)).map(show)
   const detail = 'which `vars: { ingress: { gatewayApi: always } }` keeps'
@@ -180,6 +183,7 @@ export async function findUpdateLosses(
   return [
     ...podDataLosses(live, [...names, ...dataVolumesOf(live), ...dataVolumesOf(next)]),
     ...access,
+    ...(servesRoutes(live) && !servesRoutes(next) ? routeLosses(await listAllKinds(reader)) : []),
     ...(deletes ? await findScaleLosses(reader, next) : []),
   ]
 }

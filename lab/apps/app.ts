@@ -36,6 +36,8 @@ export interface App extends Findings {
   readonly builds: Readonly<Record<string, AppImage>>
   /** Changes when an object is added, removed, renamed or moved to another namespace. */
   readonly objectNames: string
+  /** It is fitted to the lab's Gateway API, although the inventory has not asked for that. */
+  readonly assumesGatewayApi: boolean
   /** The files that it is made of at this moment. */
   listFiles(): readonly string[]
 }
@@ -57,6 +59,7 @@ export async function readApps(
   const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
   const objects = read.flatMap(({ documents }) => objectsOf(documents))
   const needsGatewayApi = gatewayApi !== 'never' && needsLabGateway(objects)
+  const assumesGatewayApi = needsGatewayApi && gatewayApi !== 'always'
   const lab = {
     objects,
     needsGatewayApi,
@@ -84,7 +87,7 @@ export async function readApps(
       ...listFiles(entry, Object.values(builds)),
       ...listSuppliedFiles(entry, resolverIn(dirname(file))),
     ]
-    return { ...findings, system, builds, objectNames, listFiles: listAll }
+    return { ...findings, system, builds, objectNames, assumesGatewayApi, listFiles: listAll }
   })
 }
 

@@ -95,7 +95,10 @@ const secure = { ...httpListener, protocol: 'HTTPS', port: 443 }
 
 test.each<readonly [string, readonly AnyObject[]]>([
   ['other brings the CRDs of Gateway API v1.2.0, but no app has a controller', oldCrds],
-  ['of other and HTTPRoute default/shop of shop both claim shop.test/', [route('blog', { hostnames: ['shop.test'] })]],
+  [
+    'of other and HTTPRoute default/shop of shop both claim http://shop.test/',
+    [route('blog', { hostnames: ['shop.test'] })],
+  ],
   ['Ingress default/shop of other and HTTPRoute default/shop of shop both claim', [ingress('shop')]],
   ['refers to Service default/wbe', [route('blog', { rules: [ruleTo('wbe')] })]],
   ['the port 81 of Service default/web', [route('blog', { rules: [ruleTo('web', { port: 81 })] })]],
@@ -109,6 +112,8 @@ test.each<readonly [string, readonly AnyObject[]]>([
       }),
     ],
   ],
+  ['listens for HTTP on port 8080', [gateway('public'), gateway('admin', [{ ...httpListener, port: 8080 }])]],
+  ['also gets the HTTP requests for old.test', [route('any', { hostnames: [] }), ingress('old')]],
   ['listens for TCP on port 5432', [gateway('db', [{ name: 'db', protocol: 'TCP', port: 5432 }])]],
   ['defines the kind TCPRoute', [route('db', {}, 'TCPRoute')]],
 ])('one finding says: %s', async (text, other) => {

@@ -24,25 +24,27 @@ export function fitGateways(
   { notes }: Findings,
 ): readonly ReadObject[] {
   const namedPorts = all.flatMap(parentsOf).map(({ value }) => fieldAt(value, ['port']))
-  for (const { object } of documents) {
-    if (!isGateway(object)) continue
-    const [name] = stringsAt(object, 'spec.gatewayClassName')
-    Object.assign(object.spec ?? {}, { gatewayClassName: labClass.name })
+  const gateways = documents.map(({ object }) => object).filter(isGateway)
+  for (const gateway of gateways) {
+    const [name] = stringsAt(gateway, 'spec.gatewayClassName')
+    Object.assign(gateway.spec ?? {}, { gatewayClassName: labClass.name })
     if (name && name !== labClass.name) notes.push(`the gateway class ${name} becomes ${labClass.name}`)
-
-    // Listeners that only their ports tell apart must keep them.
-    const listeners = valuesAt(object, 'spec.listeners').filter(isMapping)
-    const movable = listeners.filter(
-      ({ protocol, port }) =>
-        !namedPorts.includes(port) && listeners.every(other => other.protocol !== protocol || other.port === port),
-    )
-    for (const listener of movable) {
-      const port = listenerPorts[String(listener.protocol)]
-      if (port === undefined || port === listener.port) continue
-      notes.push(`port ${listener.port} of Gateway ${object.metadata.name} becomes ${port}`)
-      Object.assign(listener, { port })
-    }
   }
+
+  // Listeners that only their ports tell apart must keep them.
+  const listeners = gateways.flatMap(gateway => valuesAt(gateway, 'spec.listeners')).filter(isMapping)
+  const movable = listeners.filter(
+    ({ protocol, hostname, port }) =>
+      !namedPorts.includes(port) &&
+      !listeners.some(other => other.protocol === protocol && other.hostname === hostname && other.port !== port),
+  )
+  for (const listener of movable) {
+    const port = listenerPorts[String(listener.protocol)]
+    if (port === undefined || port === listener.port) continue
+    notes.push(`port ${listener.port} of the listener ${listener.name} becomes ${port}`)
+    Object.assign(listener, { port })
+  }
+
   const classes = documents.filter(({ object }) => gatewayKindOf(object) === labClass.kind)
   notes.push(
     ...classes.map(({ object }) => `leaves out GatewayClass ${object.metadata.name}, as no app has its controller`),

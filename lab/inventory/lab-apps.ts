@@ -61,11 +61,12 @@ export async function loadApps(
   playbook: { readonly ignoresApps?: boolean; readonly steps: readonly Step[] },
   known: readonly AnySystem[],
   stderr: Output,
+  gatewayApi?: string,
 ): Promise<readonly App[]> {
   if (!lab.apps || (playbook.ignoresApps && !appliesManifests(playbook.steps))) return []
   const { readApps } = await import('../apps/app.ts')
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
-  const { gatewayApi } = inventoryView(lab, sharedTarget).varsOf(ingress)
+  gatewayApi ??= inventoryView(lab, sharedTarget).varsOf(ingress).gatewayApi
   const apps = await readApps({ ...lab, kubernetesVersion, gatewayApi }, message => stderr.write(`${message}\n`))
   const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]
   return apps.map(app => {

@@ -10,6 +10,7 @@ import type { AnyRole } from '../../engine/play/role.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
+import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
@@ -21,6 +22,7 @@ import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
+import { keepOwnGatewayApi } from '../steps/own-gateway-api.ts'
 import type { About, Traits } from './about.ts'
 import { commandsByName } from './commands.mjs'
 import { upPhases } from './phases.ts'
@@ -123,10 +125,17 @@ export async function loadLab(
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
+  async function readAsWritten(): Promise<readonly AnySystem[]> {
+    const written = await loadApps(first, { ...traits, steps: list }, declared, stderr, 'never')
+    if (!about.readOnly) refuseMistakes(written.flatMap(({ mistakes }) => mistakes))
+    return [...declared, ...written.map(({ system }) => system)]
+  }
   const warnings = [...new Set(inventoryWarnings), ...supportWarnings(lab)]
   return {
     lab,
-    steps: checked,
+    steps: apps.some(app => app.assumesGatewayApi)
+      ? keepOwnGatewayApi(checked, about.readOnly ?? false, readAsWritten)
+      : checked,
     traits,
     systems: known,
     hasCluster: ownRoles.hasCluster,

@@ -18,6 +18,8 @@ export interface Route {
   readonly host: string | undefined
   /** A path that an Ingress or a route declares. Without it `/` is tried, where many APIs rightly return 404. */
   readonly path?: string
+  /** It has no redirect of its own, so one to HTTPS means that no route has matched. */
+  readonly staysOnHttp?: boolean
 }
 
 /**
@@ -27,26 +29,30 @@ export interface Route {
 export function listRoutes(objects: readonly AnyObject[], all = objects): readonly Route[] {
   const routes = new Map<string, Route>()
   for (const object of objects)
-    for (const { scheme, host: pattern, paths } of listRules(object, all)) {
+    for (const { host: pattern, paths, ...rule } of listRules(object, all)) {
       const host = pattern === '*' ? undefined : pattern.replace('*', 'www')
       const [path] = paths
         .map(written => written.replace(/(\.[*+]|[^-\w/.~]).*/, '') || '/')
         .sort((one, other) => one.length - other.length)
-      const key = `${scheme} ${host}`
+      const key = `${rule.scheme} ${host}`
       const known = routes.get(key)?.path
-      if (!known || (path && path.length < known.length)) routes.set(key, { scheme, host, ...(path && { path }) })
+      if (!known || (path && path.length < known.length)) routes.set(key, { ...rule, host, ...(path && { path }) })
     }
   return [...routes.values()]
 }
 
-interface Rule extends Pick<Route, 'scheme'> {
+interface Rule extends Pick<Route, 'scheme' | 'staysOnHttp'> {
   readonly host: string
   readonly paths: readonly string[]
 }
 
 function listRules(object: AnyObject, all: readonly AnyObject[]): readonly Rule[] {
   if (kindOf(object) !== 'Ingress')
-    return listAttachments(object, all).map(attachment => ({ ...attachment, paths: listOpenPaths(object) }))
+    return listAttachments(object, all).map(attachment => ({
+      ...attachment,
+      paths: listOpenPaths(object),
+      staysOnHttp: !stringsAt(object, 'spec.rules.filters.type').includes('RequestRedirect'),
+    }))
   const [className] = stringsAt(object, 'spec.ingressClassName')
   if (className !== 'traefik' && className !== nginxClass) return []
   const scheme = className === nginxClass && valuesAt(object, 'spec.tls').length === 0 ? 'http' : 'https'
@@ -78,7 +84,10 @@ export function tryRoute(
   })
 }
 
-async function get(connect: () => Promise<Duplex>, { scheme, host = 'localhost', path }: Route): Promise<Outcome> {
+async function get(
+  connect: () => Promise<Duplex>,
+  { scheme, host = 'localhost', path, staysOnHttp }: Route,
+): Promise<Outcome> {
   const socket = await within(timeoutSeconds, connect()).catch((error: Error) => error)
   if (socket instanceof Error) return { text: socket.message, isFailure: true }
   socket.on('error', () => undefined)
@@ -90,10 +99,11 @@ async function get(connect: () => Promise<Duplex>, { scheme, host = 'localhost',
   const mustServe = path !== undefined
   try {
     sent.on('error', () => undefined).end()
-    const [{ statusCode = 0, statusMessage }] = (await once(sent, 'response')) as [IncomingMessage]
+    const [{ statusCode = 0, statusMessage, headers }] = (await once(sent, 'response')) as [IncomingMessage]
+    const isUnmatched = statusCode === 404 || (staysOnHttp === true && headers.location === `https://${host}${path}`)
     return {
       text: `${statusCode} ${statusMessage}`.trim(),
-      isFailure: statusCode >= 500 || (statusCode === 404 && mustServe),
+      isFailure: statusCode >= 500 || (isUnmatched && mustServe),
     }
   } catch {
     return { text: 'open, but no HTTP response', isFailure: mustServe }

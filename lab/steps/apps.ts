@@ -93,6 +93,7 @@ export const appAddresses = (): Step =>
         const lines = [
           `App ${system.name}:`,
           ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
+          ...addresses.flatMap(({ command }) => (command ? `without /etc/hosts: ${command}` : [])).slice(0, 1),
           `${commandFor(run.lab, 'logs', system.name)} for its logs`,
         ]
         run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
@@ -106,6 +107,8 @@ interface Address {
   readonly remark: string
   readonly via: ClientPort
   readonly route: Route
+  /** For a user who may not edit /etc/hosts. */
+  readonly command?: string
 }
 
 /** Returns the address's line, and warns if it fails. */
@@ -152,7 +155,14 @@ async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<r
     const [address, port] = isDirect ? [run.ports.addressOf(via.target), ''] : [loopback, `:${unprivileged(via.port)}`]
     const url = `${scheme}://${host ?? address}${port}${path === '/' ? '' : path}`
     const remark = `${isDirect ? '' : afterForward(run)}${host ? `, with \`${address} ${host}\` in /etc/hosts` : ''}`
-    addresses.push({ url, remark, via, route: { ...route, host: host ?? address } })
+    const command = `curl ${scheme === 'https' ? '--insecure ' : ''}--resolve ${host}${port}:${address} ${url}`
+    addresses.push({
+      url,
+      remark,
+      via,
+      ...(host && !isDirect && { command }),
+      route: { ...route, host: host ?? address },
+    })
   }
   return addresses
 }

@@ -10,15 +10,14 @@ import { beforeAll, expect, test, vi } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type AnyObject, refOf } from '../../kube/api/objects.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labClass } from '../../kube/manifest/gateway/routes.ts'
-import { readGatewayStatus } from '../../kube/manifest/gateway/status.ts'
-import { findLeftovers } from '../../kube/manifest/leftovers.ts'
+import { hasForeignCrds, readGatewayStatus } from '../../kube/manifest/gateway/status.ts'
 import { findGatewayProblems } from '../../kube/manifest/lint/gateways.ts'
-import { pruneLosses } from '../../kube/manifest/losses.ts'
 import {
   gateway,
   gatewayObject,
@@ -34,7 +33,7 @@ import { readApps } from '../../lab/apps/app.ts'
 import { gatewayCrds } from '../../mirror/gateway-api.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
-import { Cluster, type Lab, viewOfLab } from '../support/manifests/cluster.ts'
+import { Cluster, type Lab, resourcesOf, viewOfLab } from '../support/manifests/cluster.ts'
 import { backend, podAddress, printAddresses, startTraefik } from '../support/manifests/traefik.ts'
 
 suiteNeeds('traefik')
@@ -184,6 +183,16 @@ test('`up` does what it has planned, and prints addresses that answer', async ()
     expect(info).toContain(`${url}, with \`10.55.0.12 ${new URL(url).host}\` in /etc/hosts (200 OK)`)
 })
 
+test('a forwarded address comes with a command, and one that no route takes with a warning', async () => {
+  const { info, warning } = await printAddresses(
+    cluster,
+    viewOfLab(await labWith([gateway('main'), route('late')])),
+    false,
+  )
+  expect(info).toContain('curl --resolve late.test:8080:127.0.0.1 http://late.test:8080')
+  expect(warning).toContain('GET http://late.test:8080 failed: 301')
+})
+
 test.each([
   ['http://shop.test/a', '200 web /a'],
   ['http://shop.test/new/a', '200 canary /new/a'],
@@ -249,7 +258,7 @@ test('what the plan calls unsupported fails', async () => {
   ]
   const lab = await labWith([...shop, ...routes])
   expect(listFindings(lab).map(({ isFatal }) => isFatal)).toEqual([true, true, true])
-  await cluster.up(lab)
+  await expect(cluster.up(lab)).rejects.toMatchObject({ failure: { cause: 'Traefik lacks the filter RequestMirror' } })
   for (const { metadata } of routes)
     await expect.poll(() => fetchPage(`http://${metadata.name}.test/`), { timeout: 10_000 }).toMatch(/^500/)
 })
@@ -284,24 +293,39 @@ test("another controller's Gateway is not judged", async () => {
   expect(await readGatewayStatus(cluster.api, live)).toBeUndefined()
 })
 
+async function listLosses(lab: Lab): Promise<readonly string[]> {
+  const losses = new Set<string>()
+  const watch = (resource: AnyResource): AnyResource => ({
+    ...resource,
+    diff(current, will) {
+      const changes = resource.diff(current, will)
+      for (const { what } of changes.flatMap(({ loses = [] }) => loses)) losses.add(what)
+      return changes
+    },
+  })
+  await cluster.play(resourcesOf(lab, false).map(watch), true)
+  return [...losses]
+}
+
 test('turning Gateway API off is a loss if a route was made by hand, and the route is kept', async () => {
   const lab = await labWith([...backend('web', 8080), ingress('old')])
-  async function listLosses() {
-    const catalog = labObjects(viewOfLab(lab))
-    const leftovers = await findLeftovers(cluster.api, catalog, { includes: () => true, data: false })
-    return leftovers.objects.flatMap(object => pruneLosses(object, leftovers, catalog)).map(({ what }) => what)
-  }
-  expect(await listLosses()).toEqual([])
+  expect(await listLosses(lab)).toEqual([])
   const homework = withMetadata(route('homework'), { namespace: 'default' })
   await cluster.api.create(homework)
-  expect(await listLosses()).toEqual(['the gateway that serves HTTPRoute default/homework (not created by andamio)'])
+  // Traefik is updated in the first lab, and pruned in the second.
+  for (const next of [lab, await labWith(backend('web', 8080))])
+    expect(await listLosses(next)).toEqual([
+      'the gateway that serves HTTPRoute default/homework (not created by andamio)',
+    ])
   await cluster.converge(lab)
   expect(await cluster.api.find(labClass)).toBeUndefined()
   expect(await cluster.api.find(refOf(homework))).toBeDefined()
 })
 
 test('CRDs that were installed by hand are not replaced', async () => {
+  expect(await hasForeignCrds(cluster.api)).toBe(false)
   cluster.kubectl('label crd --all andamio.dev/owned-by-')
+  expect(await hasForeignCrds(cluster.api)).toBe(true)
   await expect(cluster.up(await labWith(shop))).rejects.toMatchObject({
     failure: { code: 'manifest-not-ours', next: expect.stringContaining('gatewayApi: never') },
   })

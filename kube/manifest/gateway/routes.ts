@@ -13,6 +13,9 @@ export const labClass = { apiVersion, kind: 'GatewayClass', name: 'traefik' } sa
 /** Traefik accepts a listener only on a port that it listens on itself. */
 export const listenerPorts: Readonly<Record<string, number>> = { HTTP: 80, HTTPS: 443, TLS: 443 }
 
+/** Traefik 3.7.1 accepts a route with such a filter, and answers its requests with status 500. */
+export const unsupportedFilter = /^(RequestMirror|CORS|ExternalAuth|ExtensionRef)$/
+
 export const isRoute = (kind: KindRef): boolean => gatewayKindOf(kind)?.endsWith('Route') ?? false
 export const isGateway = (kind: KindRef): boolean => gatewayKindOf(kind) === 'Gateway'
 export const hasLabClass = (gateway: AnyObject): boolean =>
@@ -21,8 +24,9 @@ export const hasLabClass = (gateway: AnyObject): boolean =>
 export const isGatewayCrd = (object: AnyObject): boolean =>
   definedKindOf(object)?.startsWith(`${gatewayGroup}/`) ?? false
 
-/** Only a controller has a role that lets it write the status of Gateways. */
+/** Only a controller has a ClusterRole that lets it write the status of Gateways. */
 export const isControllerRole = (object: AnyObject): boolean =>
+  object.kind === 'ClusterRole' &&
   valuesAt(object, 'rules').some(
     rule =>
       stringsAt(rule, 'apiGroups').includes(gatewayGroup) &&
@@ -44,7 +48,7 @@ export const parentsOf = (route: AnyObject): readonly Parent[] =>
     return name && kind === 'Gateway' ? { ...field, ref: { apiVersion, kind, namespace, name } } : []
   })
 
-const covers = (pattern: string, host: string): boolean =>
+export const covers = (pattern: string, host: string): boolean =>
   pattern === host || (pattern.startsWith('*') && host.endsWith(pattern.slice(1)))
 
 /** The host names that both a route and a listener accept; `*` is any. */

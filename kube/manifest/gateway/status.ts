@@ -1,12 +1,13 @@
 /** Whether the lab's Traefik has accepted a Gateway or a route. They have no `Ready` condition. */
 import type { Json } from '../../../engine/report/events.ts'
+import { gatewayGroup } from '../../api/kinds.ts'
 import { type AnyObject, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { labelOf } from '../ownership.ts'
 import { fieldAt } from '../read/reading.ts'
 import { stringsAt, valuesAt } from '../references.ts'
 import type { Status } from '../status.ts'
-import { hasLabClass, isGateway, isRoute, labClass, parentsOf } from './routes.ts'
+import { hasLabClass, isGateway, isRoute, labClass, parentsOf, unsupportedFilter } from './routes.ts'
 
 /** Undefined for other kinds, and for the objects of another controller, which may wait for a cloud's address. */
 export async function readGatewayStatus(reader: ClusterReader, live: AnyObject): Promise<Status | undefined> {
@@ -26,6 +27,13 @@ export async function readGatewayStatus(reader: ClusterReader, live: AnyObject):
 export const isLabClass = (object: AnyObject): boolean =>
   object.kind === labClass.kind && labelOf(object)?.endsWith('.ingress') === true
 
+/** Whether the cluster has Gateway API from someone else. */
+export async function hasForeignCrds(reader: ClusterReader): Promise<boolean> {
+  const kind = { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' }
+  const crd = await reader.find({ ...kind, name: `gatewayclasses.${gatewayGroup}` })
+  return crd !== undefined && labelOf(crd) === undefined
+}
+
 const unseen: Status = { ready: false, why: 'Traefik has not seen it yet' }
 
 function judgeGateway(gateway: AnyObject): Status {
@@ -33,10 +41,14 @@ function judgeGateway(gateway: AnyObject): Status {
   const ofListeners = valuesAt(gateway, 'status.listeners').flatMap(listener =>
     listObjections(listener).map(objection => `listener ${fieldAt(listener, ['name'])}: ${objection}`),
   )
-  return conclude(ofListeners.length > 0 ? ofListeners : listObjections(gateway.status))
+  const status = conclude(ofListeners.length > 0 ? ofListeners : listObjections(gateway.status))
+  const hasIssuer = Object.keys(gateway.metadata.annotations ?? {}).some(key => key.startsWith('cert-manager.io/'))
+  return hasIssuer && status.why.includes('InvalidCertificateRef') ? { ready: false, why: status.why } : status
 }
 
 function judgeRoute(route: AnyObject): Status {
+  const filters = stringsAt(route, 'spec.rules.filters.type').filter(type => unsupportedFilter.test(type))
+  if (filters.length > 0) return conclude(filters.map(type => `Traefik lacks the filter ${type}`))
   const parents = valuesAt(route, 'status.parents').filter(parent => isCurrent(parent, route))
   return parents.length === 0 ? unseen : conclude(parents.flatMap(listObjections))
 }

@@ -5,7 +5,9 @@ import type { ClusterReader } from '../../api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { gatewayApi } from '../gateway/crds.ts'
 import {
+  covers,
   findMismatch,
+  hasLabClass,
   isControllerRole,
   isGateway,
   isGatewayCrd,
@@ -16,8 +18,9 @@ import {
   listOpenPaths,
   type Parent,
   parentsOf,
+  unsupportedFilter,
 } from '../gateway/routes.ts'
-import { isLabClass } from '../gateway/status.ts'
+import { hasForeignCrds, isLabClass } from '../gateway/status.ts'
 import { isOurs } from '../ownership.ts'
 import { fieldAt } from '../read/reading.ts'
 import { fieldsAt, listReferences, rootOf, stringsAt, valuesAt } from '../references.ts'
@@ -27,12 +30,23 @@ export function findGatewayProblems(catalog: Catalog, objects: readonly Declared
   // An unknown kind has a finding of its own.
   const own = objects.filter(({ ref }) => gatewayKindOf(ref) && catalog.crdOf(ref))
   if (!catalog.objects.some(({ object }) => isLabClass(object))) return findMissingController(catalog, own)
-  return own.flatMap(declared => [
-    ...parentsOf(declared.object).flatMap(parent => findDetachment(catalog, declared, parent)),
-    ...findClosedPorts(declared),
-    ...findMissingGrants(catalog, declared),
-    ...findUnsupported(declared),
-  ])
+  const isForTraefik = ({ object }: Declared) =>
+    [object, ...parentsOf(object).flatMap(({ ref }) => catalog.find(ref)?.object ?? [])]
+      .filter(isGateway)
+      .every(hasLabClass)
+  const findings = own
+    .filter(isForTraefik)
+    .flatMap(declared => [
+      ...parentsOf(declared.object).flatMap(parent => findDetachment(catalog, declared, parent)),
+      ...findClosedPorts(declared),
+      ...findMissingGrants(catalog, declared),
+      ...findUnsupported(declared),
+      ...findShadowedHosts(catalog, declared),
+    ])
+  return findings.map(finding => ({
+    ...finding,
+    isResolved: async reader => (await hasForeignCrds(reader)) || ((await finding.isResolved?.(reader)) ?? false),
+  }))
 }
 
 /** The lab leaves an app's own CRDs alone, because a controller that was installed by hand may depend on them. */
@@ -141,7 +155,7 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
 /** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether requests fail for it. */
 const unsupported: readonly { readonly at: string; readonly values?: RegExp; readonly isFatal: boolean }[] = [
   { at: 'kind', values: /^ListenerSet$/, isFatal: true },
-  { at: 'spec.rules.filters.type', values: /^(RequestMirror|CORS|ExternalAuth|ExtensionRef)$/, isFatal: true },
+  { at: 'spec.rules.filters.type', values: unsupportedFilter, isFatal: true },
   { at: 'spec.rules.backendRefs.filters', isFatal: false },
   { at: 'spec.rules.timeouts', isFatal: false },
   { at: 'spec.parentRefs.kind', values: /^Service$/, isFatal: false },
@@ -162,31 +176,58 @@ const findUnsupported = (declared: Declared): readonly Finding[] =>
       })),
   )
 
-/** Apps may share a host name, but only one of them gets the requests for a path. */
-export function findHostClashes(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
-  const gateways = catalog.objects.flatMap(({ object }) => (isGateway(object) ? object : []))
-  const claims = indexBy(catalog.objects, ({ object }) => listClaims(object, gateways))
-  return [...claims].flatMap(([address, claimants]) => {
-    const declared = claimants.findLast(each => objects.includes(each))
-    const rival = claimants.find(({ bundle }) => bundle.name !== declared?.bundle.name)
-    if (!declared || !rival) return []
-    return {
-      declared,
-      path: ['spec'],
-      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(rival.ref)} of ${rival.bundle.name} both claim ${address.replace(/^\*(\/.*)/, '$1 on every host name')}, and only one gets its requests`,
-      next: `Give one of them another host name or path. The other is at ${rival.place}.`,
-      // One of two Ingress objects may be a canary.
-      isFatal: isRoute(declared.ref) || isRoute(rival.ref),
-    }
-  })
+const gatewaysOf = (catalog: Catalog): readonly AnyObject[] =>
+  catalog.objects.map(({ object }) => object).filter(isGateway)
+
+/** An Ingress answers HTTP with a redirect, which comes after every route. */
+function findShadowedHosts(catalog: Catalog, declared: Declared): readonly Finding[] {
+  if (!listOpenPaths(declared.object).includes('/')) return []
+  const wildcards = listAttachments(declared.object, gatewaysOf(catalog)).filter(
+    ({ scheme, host }) => scheme === 'http' && host.startsWith('*'),
+  )
+  const hosts = catalog
+    .ofKind('Ingress')
+    .flatMap(({ object }) => (ingressClassOf(object) === labClass.name ? stringsAt(object, 'spec.rules.host') : []))
+    .filter(name => wildcards.some(({ host }) => covers(host, name)))
+  if (hosts.length === 0) return []
+  const message = `${showRef(declared.ref)} also gets the HTTP requests for ${hosts.join(', ')}, which are then not redirected to HTTPS`
+  return [{ declared, path: ['spec'], message, next: 'Give it `hostnames` of its own.' }]
 }
 
-/** `shop.lab.test/api`. */
+/** Apps and Gateways may share a host name, but only one of them gets the requests for a path. */
+export function findHostClashes(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
+  const gateways = gatewaysOf(catalog)
+  const sourceOf = ({ bundle, object }: Declared) =>
+    [bundle.name, ...parentsOf(object).map(({ ref }) => showRef(ref))].join()
+  const claims = indexBy(catalog.objects, ({ object }) => listClaims(object, gateways))
+  const findings = new Map<Declared, Finding>()
+  for (const [url, claimants] of claims) {
+    const declared = claimants.findLast(each => objects.includes(each))
+    const rival = declared && claimants.find(other => sourceOf(other) !== sourceOf(declared))
+    if (!declared || !rival) continue
+    const hasRoute = isRoute(declared.ref) || isRoute(rival.ref)
+    findings.set(declared, {
+      declared,
+      path: ['spec'],
+      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(rival.ref)} of ${rival.bundle.name} both claim ${url}, and only one gets its requests`,
+      next: `Give one of them another host name or path. The other is at ${rival.place}.`,
+      // One of two Ingress objects may be a canary, and one app may offer two ways to the same pods.
+      isFatal: hasRoute && declared.bundle !== rival.bundle,
+      ...(hasRoute && { isResolved: hasForeignCrds }),
+    })
+  }
+  return [...findings.values()]
+}
+
+const ingressClassOf = (ingress: AnyObject): string => stringsAt(ingress, 'spec.ingressClassName')[0] ?? labClass.name
+
+/** `http://shop.lab.test/api`. */
 function listClaims(object: AnyObject, gateways: readonly AnyObject[]): readonly string[] {
   if (kindOf(object) !== 'Ingress')
-    return listAttachments(object, gateways).flatMap(({ host }) => listOpenPaths(object).map(path => host + path))
-  const [className = labClass.name] = stringsAt(object, 'spec.ingressClassName')
-  return valuesAt(className.startsWith(labClass.name) && object, 'spec.rules').flatMap(rule =>
-    stringsAt(rule, 'http.paths.path').map(path => (stringsAt(rule, 'host')[0] || '*') + path),
-  )
+    return listAttachments(object, gateways).flatMap(({ scheme, host }) =>
+      listOpenPaths(object).map(path => `${scheme}://${host}${path}`),
+    )
+  return valuesAt(ingressClassOf(object).startsWith(labClass.name) && object, 'spec.rules')
+    .flatMap(rule => stringsAt(rule, 'http.paths.path').map(path => (stringsAt(rule, 'host')[0] || '*') + path))
+    .flatMap(address => [`http://${address}`, `https://${address}`])
 }

@@ -49,7 +49,7 @@ export async function startTraefik({ api, controlPlane }: Cluster, view: RoleVie
 }
 
 /** What `up` prints about the apps, after a request to each address. */
-export async function printAddresses({ api }: Cluster, view: RoleView) {
+export async function printAddresses({ api }: Cluster, view: RoleView, isDirect = true) {
   const printed = { info: '', warning: '' }
   async function connectToNode(_: string, hostPort: number) {
     const port = valuesAt(containerOf(view), 'ports').find(each => fieldAt(each, ['hostPort']) === hostPort)
@@ -61,7 +61,7 @@ export async function printAddresses({ api }: Cluster, view: RoleView) {
     counts: new Map([['cluster', { changed: 1 }]]),
     view: () => view,
     api: async () => present({ reader: api }),
-    ports: { connect: connectToNode, isDirect: async () => true, addressOf: () => '10.55.0.12' },
+    ports: { connect: connectToNode, isDirect: async () => isDirect, addressOf: () => '10.55.0.12' },
     emit({ level, text }: Notice) {
       printed[level] += `${text}\n`
     },
