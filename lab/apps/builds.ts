@@ -191,7 +191,8 @@ function findUnexposedPorts(
 
 /** Where build tools put their output by default. */
 const outputs = [
-  [/(^|\/)target\/(?!release|debug)/, 'Maven (mvn package)'],
+  [/(^|\/)target\/.*\.[jwe]ar\b/, 'Maven (mvn package)'],
+  [/(^|\/)target\/(?!release|debug)/, "the project's build, such as make or mvn package,"],
   [/(^|\/)build\/libs\//, 'Gradle (./gradlew build)'],
   [/(^|\/)(dist|build)(\/|$)/, "the project's build, such as npm run build,"],
 ] as const
