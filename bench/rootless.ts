@@ -22,7 +22,7 @@ import { commitNow, enoughRounds, keep, medianSeconds, type Sample } from './res
 const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
 const user = defineOrdinaryUser(mirrorSteps)
 const inventory = {
-  hosts: { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 2 } },
+  hosts: { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 1 } },
 }
 
 const defineRow = (cell: string, title: string) => ({

@@ -15,7 +15,7 @@ import { changedIds } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
 const { host } = onNode
-const hosts = { [host]: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 2 } }
+const hosts = { [host]: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 1 } }
 const lab = useNewLab({ name: 'released', inventory: { hosts } })
 const layout = labLayout(lab.stateFolder)
 const fileUrl = async () => `http://${await addressOf(lab, host)}:30080/files/note`
