@@ -67,7 +67,9 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
     const log = await open(logFile(daemon), 'a', 0o600)
     try {
       const args = ['-c', noteAndBecome, 'sh', noteFile(daemon), settingsOf(daemon), ...daemon.command]
-      const child = spawn('sh', args, { detached: true, stdio: ['ignore', log.fd, log.fd], cwd: '/' })
+      // A registry server takes these for its settings, and does not start with Podman's REGISTRY_AUTH_FILE.
+      const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('REGISTRY_')))
+      const child = spawn('sh', args, { detached: true, stdio: ['ignore', log.fd, log.fd], cwd: '/', env })
       await once(child, 'spawn')
       child.once('exit', () => {
         ended = true

@@ -41,7 +41,7 @@ export function describeFailure(failure: Failure): string {
 
 /** Whether it is of the hosts or of this machine, whatever is submitted. */
 export const isLabFailure = ({ code }: Failure): boolean =>
-  /^(host|local-hosts|machine|mirror|subnet|ec2|go|no)-|^(disk-full|hypervisor-missing|unreachable)$/.test(code)
+  /^(daemon|host|local-hosts|machine|mirror|subnet|ec2|go|no)-|^(disk-full|hypervisor-missing|unreachable)$/.test(code)
 
 const detailsOf = ({ cause, stderr = [], next }: Failure): string => [cause, ...stderr, next].join('\n')
 
