@@ -67,6 +67,12 @@ describe('readFrom', () => {
       readFrom('lb', { id: 'token', ...options }, token => [file({ path: at('copy'), content: text`${token}` })]),
     ])
 
+  it('in check mode, a later play may need what an unknown value leads to', async () => {
+    const fetch = on('a', () => [fetchFile({ from: at('copy'), into: at('fetched') })])
+    const { exit, failure } = await run(inOrder(copying({ script: 'false' }), fetch), { check: true })
+    expect([exit, failure]).toEqual([3, undefined])
+  })
+
   const joining = (token: string) => {
     const create = role('create', () => [file({ path: at('token'), content: token })])
     const use = role('use', ({ host }) => [

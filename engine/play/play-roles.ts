@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { Connection } from '../connection/connection.ts'
 import type { Change, Failure, Json } from '../report/events.ts'
 import { ask, type Sources } from '../resource/ask.ts'
-import { convergeList } from '../resource/converge.ts'
+import { convergeList, keyOf } from '../resource/converge.ts'
 import { NotConverged } from '../resource/converge-errors.ts'
 import {
   type Answer,
@@ -166,6 +166,9 @@ export async function playList(
             run.emit({ type: 'notice', level: 'warning', text })
           }
           run.count(target, verdict.outcome)
+          // It stands for resources that nobody knows yet, and they may create or change anything.
+          if (verdict.outcome === 'unknown' && (resource.kind === 'role' || resource.readsFrom))
+            run.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
           run.values.record(target, resource, verdict.outcome)
           if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}

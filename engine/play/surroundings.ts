@@ -86,13 +86,13 @@ export class HostSurroundings implements Surroundings {
     }
   }
 
-  #describeUnfinished({ surround: { on, before, afterwards } }: Block): { readonly text: string } {
+  #describeUnfinished({ surround: { on, before } }: Block): { readonly text: string } {
     const namesOf = (list: readonly AnyResource[]) =>
       list.flatMap(resource => (isCondition(resource) ? [] : `${resource.kind} "${resource.id}"`)).join(', ')
     return {
       text:
         `${this.#host} did not finish, so ${on.join(', ')} may be left with ${namesOf(before)}. ` +
-        `The next run in which ${this.#host} succeeds applies ${namesOf(afterwards)}.`,
+        `The next run in which ${this.#host} succeeds undoes that.`,
     }
   }
 }

@@ -96,7 +96,9 @@ export class LineScheduler {
       'play' in event ? event.play : [...this.#plays].find(([, { hosts }]) => hosts.includes(hostLine.host))?.[0]
     const play = title === undefined ? undefined : this.#plays.get(title)
     if (title === undefined || !play) return this.#underHeading(() => this.#lines.groups([[hostLine]]))
-    const before = this.flushDue(hostLine.at)
+    // A host outside the play surrounds the changes of the others, so no line may be held past its own.
+    const isSurrounding = !this.#tally.check && !play.hosts.includes(hostLine.host)
+    const before = [...this.flushDue(hostLine.at), ...(isSurrounding ? this.#take(title, Infinity) : [])]
     play.folding.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
     if (this.#tally.check) return []
     const atOnce = this.#options.verbose || hostLine.word === 'failed' || hostLine.word === 'unreachable'

@@ -43,6 +43,44 @@ describe('a run on a pipe', () => {
     await expect(whole.join('\n----\n\n')).toMatchFileSnapshot(golden(`pretty-${columns}`))
   })
 
+  it('keeps the change of each host between those of the host that surrounds it', () => {
+    const script = new Script()
+      .tell({
+        type: 'run.start',
+        playbook: 'up',
+        lab: 'lab',
+        inventory: 'lab.yaml',
+        check: false,
+        hosts: ['lb', 'a', 'b'],
+      })
+      .tell({ type: 'play.start', play: 'Deploy', hosts: ['a', 'b'] })
+    const change = (host: string, id: string) =>
+      script.tell({
+        type: 'resource.end',
+        play: 'Deploy',
+        host,
+        role: 'web',
+        kind: 'file',
+        id,
+        outcome: 'changed',
+        seconds: 0,
+        changes: [],
+      })
+    for (const host of ['a', 'b']) {
+      change('lb', `drain-${host}`)
+      change(host, 'page')
+      change('lb', `enable-${host}`)
+    }
+    expect(output(script.events).match(/(?<=file )\S+/g)).toEqual([
+      'drain-a',
+      'page',
+      'enable-a',
+      'drain-b',
+      'page',
+      'enable-b',
+    ])
+  })
+
   it('shows a difference that many hosts share once, with a reference for the others', () => {
     const text = output(runs.check(), { diff: true })
     expect(text.match(/\| -root = "\/srv"/g)).toHaveLength(1)

@@ -161,7 +161,7 @@ interface ListListener {
   ends(resource: AnyResource, verdict: Verdict, seconds: number): void
 }
 
-const keyOf = ({ kind, id }: Ref): string => `${kind}\0${id}`
+export const keyOf = ({ kind, id }: Ref): string => `${kind}\0${id}`
 const refOf = (key: string): Ref => ({ kind: key.slice(0, key.indexOf('\0')), id: key.slice(key.indexOf('\0') + 1) })
 
 /**

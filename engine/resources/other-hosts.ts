@@ -94,8 +94,8 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       return {
         code: 'state-unknown',
         message: `Cannot read ${options.id} of ${host}, so nothing that depends on it was changed`,
-        cause: problem,
-        next: `Check that ${host} can be reached, and that an earlier play creates the value there. In roles: of an inventory, name that role in after.`,
+        cause: options.secret ? `${problem} (secret: true hides the script's own errors)` : problem,
+        next: `Check the script, that ${host} can be reached, and that an earlier play creates the value there. In roles: of an inventory, name that role in after.`,
       }
     },
     expand(is) {
