@@ -119,6 +119,7 @@ it.runIf(needs('root'))('keeps the exit status of a host that died, also after i
   await started(false)
   expect(await describeExit(layout)).toBeUndefined()
   await endHost('no-such-lab', 'cp', layout)
+  expect(await readFile(layout.console, 'utf8'), 'the last line of its supervisor').toContain('exit status 137')
   expect(await readFile(layout.previousConsole, 'utf8')).toContain('exit status 137')
 })
 

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
-import { fieldsFromState, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { fieldsFromState, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -103,19 +103,28 @@ export async function endHost(
 ): Promise<void> {
   const recorded = await recordedProcess(layout)
   if (recorded) {
+    const supervisor = await findSupervisor(recorded)
     if (await isAlive(recorded)) process.kill(-recorded.pid, 'SIGKILL')
     const { namespace } = labNames(lab)
     await pollUntil(
-      { limitSeconds: 10, everySeconds: 0.02, timeoutError: left => wouldNotEnd(host, left) },
+      { limitSeconds: 60, everySeconds: 0.02, timeoutError: left => wouldNotEnd(host, left) },
       async () => {
         const left = site ? await membersOf(recorded, namespace, site) : []
         for (const pid of left) killIfThere(pid)
+        // A kernel leaves the namespace before its memory is freed, and its supervisor ends after that.
+        if (supervisor && (await isAlive(supervisor))) left.push(supervisor.pid)
         return left.length > 0 ? notYet(left) : undefined
       },
     )
   }
   await clear()
   await rm(layout.process, { force: true })
+}
+
+async function findSupervisor(host: ProcessIdentity): Promise<ProcessIdentity | undefined> {
+  const read = (path: string) => readFile(`/proc/${path}`, 'utf8').catch(() => '')
+  const parent = Number(fieldsFromState(await read(`${host.pid}/stat`))[1])
+  return (await isAlive(host)) && (await read(`${parent}/cmdline`)).includes(supervise) ? identify(parent) : undefined
 }
 
 /**
@@ -159,7 +168,7 @@ function killIfThere(pid: number): void {
 const wouldNotEnd = (host: string, pids: readonly number[]): AndamioError =>
   new AndamioError({
     code: 'host-would-not-end',
-    message: `Processes of host ${host} did not end within 10 s of SIGKILL`,
+    message: `Processes of host ${host} did not end within 60 s of SIGKILL`,
     place: `this machine, processes ${pids.join(', ')}`,
     cause: 'they are blocked in the kernel, probably by disk I/O',
     next: 'See what they wait for: ps -o pid,stat,wchan,args. Then run the same command again.',
