@@ -9,6 +9,7 @@ import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/imag
 import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
 import { hasSource } from '../../kube/images/context-files.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
+import { areBuildsUntrusted } from '../../kube/images/store.ts'
 import { mayListenOn } from '../../kube/manifest/lint/dockerfiles.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
 import { access } from '../../kube/manifest/read/files.ts'
@@ -128,7 +129,8 @@ export function checkBuild(key: string, build: ImageBuild): readonly string[] {
       adviseBuildTool(missing[0].path),
     )
   return [
-    ...findOutdatedCopy(dockerfile, text),
+    // The comment that names the original could name any file.
+    ...(areBuildsUntrusted() ? [] : findOutdatedCopy(dockerfile, text)),
     ...copies
       .filter(({ sources }) => sources.length > 0 && !sources.some(source => hasSource(folder, source)))
       .map(({ sources, line }) => {
