@@ -311,6 +311,7 @@ test('an outdated EXPOSE is no finding if a source names the port', async () => 
   const files = {
     Dockerfile: `${Dockerfile}COPY . .\nEXPOSE 80`,
     'a.yaml': shop({ container: { ports: [{ containerPort: 3000 }] } }),
+    'b.yaml': textOf([{ ...service('shop'), spec: { selector: { app: 'shop' }, ports: [{ port: 3000 }] } }]),
   }
   expect((await up({ ...files, 'app.py': 'run(port=80)' })).advice).toEqual(containing('exposes 80'))
   expect((await up({ ...files, 'app.py': 'run(port=3000)' })).advice).toEqual([])
