@@ -105,7 +105,7 @@ step('another user has a lab of the same name and subnet, and removes only that'
 })
 
 step('after a clean stop without an uplink, the disk grows and keeps its files and its journal', async () => {
-  await onHost('echo kept >note; logger before the stop')
+  await onHost('echo kept >note; sudo logger -t debian before the stop; sudo journalctl --sync')
   await stopUplink(layout)
   expect(warningsIn(await succeed('stop'))).toEqual([])
   describeLab('disk: 20G')
