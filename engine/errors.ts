@@ -33,6 +33,18 @@ export class AndamioError extends Error {
   }
 }
 
+export type Severity = 'error' | 'warning'
+
+/** What a validation or a diagnosis finds. With a code, it is a `Failure` that can be thrown. */
+export interface Problem extends Omit<Failure, 'code'> {
+  readonly next: string
+  /** Default `error`. */
+  readonly severity?: Severity
+}
+
+export const isError = ({ severity }: Problem): boolean => severity !== 'warning'
+export const errorIf = (condition: boolean): Severity => (condition ? 'error' : 'warning')
+
 /** Advice that also works with a Node of nvm, which sudo's own PATH lacks. */
 export const sudoAdvice = 'the same command with sudo. Put this before it: sudo env "PATH=$PATH"'
 

@@ -14,8 +14,8 @@ import {
   visit,
   type YAMLMap,
 } from 'yaml'
-import { AndamioError, exitCode } from '../errors.ts'
-import type { Json } from '../report/events.ts'
+import { AndamioError, exitCode, type Problem } from '../errors.ts'
+import type { Failure, Json } from '../report/events.ts'
 import { quote } from '../shell/quote.ts'
 import { calledAs } from './called-as.mjs'
 import { explainSyntaxError, findTypoInSyntax } from './typos.ts'
@@ -34,7 +34,7 @@ const SCALAR_FOLLOWS = '\x1f'
 // Tab and newline are allowed; other control characters would reach terminals, templates and shells.
 const controlCharacter = /[\0-\x08\x0b-\x1f\x7f]/
 
-const secondDocument = { message: 'a second document begins here', hint: 'remove the line ---: an inventory is one' }
+const secondDocument = { message: 'a second document begins here', next: 'remove the line ---: an inventory is one' }
 
 /**
  * A YAML file of plain JSON values, with their places. Problems are collected, so that the user sees all of them at
@@ -45,7 +45,7 @@ export class InventoryDocument {
   readonly value: Json
   readonly #document: Document
   readonly #lines: LineCounter
-  readonly #problems: Problem[] = []
+  readonly #problems: InventoryProblem[] = []
 
   /** Throws `InventoryError` if the text is not YAML, or exceeds the limits. */
   constructor(file: string, text: string) {
@@ -54,7 +54,7 @@ export class InventoryDocument {
     if (text.length > MAX_CHARACTERS)
       throw this.#whole(`larger than ${MAX_CHARACTERS / 1024 / 1024} MiB, the limit for inventories`)
     const other = otherFormat(file, text)
-    if (other) throw this.#whole(other.message, other.hint)
+    if (other) throw this.#whole(other.message, other.next)
     try {
       this.#refuseBombs(text)
       const asIs = { lineCounter: this.#lines, prettyErrors: false, version: '1.2', uniqueKeys: false } as const
@@ -73,10 +73,10 @@ export class InventoryDocument {
   }
 
   /** Reports a problem at `path`, once; `on: 'key'` points to the name instead of the value. */
-  problem(path: Path, message: string, hint?: string, on: 'key' | 'value' = 'value'): void {
+  problem(path: Path, message: string, next?: string, on: 'key' | 'value' = 'value'): void {
     const place = this.placeOf(path, on)
     if (this.#problems.some(known => known.place === place && known.message === message)) return
-    this.#problems.push({ place, path: path.map(shown).join('.'), message, ...(hint === undefined ? {} : { hint }) })
+    this.#problems.push({ place, path: path.map(shown).join('.'), message, ...(next === undefined ? {} : { next }) })
     if (this.#problems.length >= MAX_PROBLEMS) this.throwIfAny()
   }
 
@@ -153,8 +153,8 @@ export class InventoryDocument {
     return `${this.file}:${Math.max(1, line)}:${Math.max(1, col)}`
   }
 
-  #whole(message: string, hint?: string): InventoryError {
-    return new InventoryError(this.file, [{ place: `${this.file}:1:1`, path: '', message, ...(hint && { hint }) }])
+  #whole(message: string, next?: string): InventoryError {
+    return new InventoryError(this.file, [{ place: `${this.file}:1:1`, path: '', message, ...(next && { next }) }])
   }
 
   /** Checked before parsing, because the parser would take very long to refuse either of these. */
@@ -246,14 +246,14 @@ export class InventoryDocument {
           if (before === undefined) continue
           const path = [...pathOf([...parents, map]), key.value].map(shown).join('.')
           const message = `already exists in line ${before}`
-          this.#problems.push({ place: this.#at(offset), path, message, hint: 'rename or remove one of the two' })
+          this.#problems.push({ place: this.#at(offset), path, message, next: 'rename or remove one of the two' })
         }
       },
     })
   }
 
-  #odd(node: Node | null, message: string, hint = 'write plain text, a number, true or false'): void {
-    this.#problems.push({ place: this.#at(node?.range?.[0] ?? 0), path: '', message, hint })
+  #odd(node: Node | null, message: string, next = 'write plain text, a number, true or false'): void {
+    this.#problems.push({ place: this.#at(node?.range?.[0] ?? 0), path: '', message, next })
   }
 }
 
@@ -290,24 +290,19 @@ const plainStep = /^[^.:\s[\]"]*(\[\d+:\d+\][^.:\s[\]"]*)?$/
 /** One part of a path, in quotes if its end would be ambiguous. */
 const shown = (step: string | number): string => (plainStep.test(`${step}`) ? `${step}` : JSON.stringify(step))
 
-interface OtherFormat {
-  readonly message: string
-  readonly hint: string
-}
-
-const ansible = (file: string): OtherFormat => ({
+const ansible = (file: string): Problem => ({
   message: 'this is an inventory of Ansible',
-  hint: `convert it for andamio: ${calledAs('import-ansible')} ${quote(file)} --out my.yaml`,
+  next: `convert it for andamio: ${calledAs('import-ansible')} ${quote(file)} --out my.yaml`,
 })
 
 /**
  * Files that users mistake for inventories because they describe the same hosts, each with a pattern that only it
  * matches.
  */
-const formats: readonly (readonly [sign: RegExp, (file: string) => OtherFormat])[] = [
+const formats: readonly (readonly [sign: RegExp, (file: string) => Problem])[] = [
   [
     /"format":\s*"andamio-plan\//,
-    file => ({ message: 'this is a plan that `--check --out` has saved', hint: `apply it with --plan ${quote(file)}` }),
+    file => ({ message: 'this is a plan that `--check --out` has saved', next: `apply it with --plan ${quote(file)}` }),
   ],
   [/^\[[\w.-]+(?::\w+)?\][ \t]*(?:[#;].*)?$/m, ansible],
   [/^['"]?[\w.-]+['"]?:\s*(?:\{\s*)?['"]?(?:hosts|children|vars)['"]?:/m, ansible],
@@ -316,38 +311,36 @@ const formats: readonly (readonly [sign: RegExp, (file: string) => OtherFormat])
     /^Host[ \t=]+[^:\n]+$/im,
     () => ({
       message: 'this is a configuration of ssh',
-      hint: 'name its hosts in an inventory for the provider static, with static: { sshConfig: PATH }',
+      next: 'name its hosts in an inventory for the provider static, with static: { sshConfig: PATH }',
     }),
   ],
   [
     /^Vagrant\.configure\b/m,
     () => ({
       message: 'this is a Vagrantfile',
-      hint: 'name its machines in an inventory for the provider vagrant, with vagrant: { folder: PATH }',
+      next: 'name its machines in an inventory for the provider vagrant, with vagrant: { folder: PATH }',
     }),
   ],
   [
     /^['"]?apiVersion['"]?:/m,
-    () => ({ message: 'this is a manifest', hint: 'an inventory begins with lab, provider and hosts' }),
+    () => ({ message: 'this is a manifest', next: 'an inventory begins with lab, provider and hosts' }),
   ],
 ]
 
 const ours = /^(?:\{\s*)?['"]?(?:lab|provider)['"]?[ \t]*:[ \t]*['"\w]/m
 
 /** Identifies a text that is not an andamio inventory, and what to do with it; undefined if it may be one. */
-function otherFormat(file: string, text: string): OtherFormat | undefined {
+function otherFormat(file: string, text: string): Problem | undefined {
   const plain = text.replace(/^[ \t]*#.*$/gm, '')
   if (ours.test(plain)) return undefined
   return formats.find(([sign]) => sign.test(plain))?.[1](file)
 }
 
-export interface Problem {
+export interface InventoryProblem extends Pick<Failure, 'message' | 'next'> {
   /** `inventory/local.yaml:3:7`. */
   readonly place: string
   /** `hosts.cp.memory`; empty for the file as a whole. */
   readonly path: string
-  readonly message: string
-  readonly hint?: string
 }
 
 /** Number of problems to list; further ones are only counted. */
@@ -355,9 +348,9 @@ const LISTED = 20
 
 /** All problems of an inventory. No host has been contacted yet. */
 export class InventoryError extends AndamioError {
-  readonly problems: readonly Problem[]
+  readonly problems: readonly InventoryProblem[]
 
-  constructor(file: string, found: readonly Problem[]) {
+  constructor(file: string, found: readonly InventoryProblem[]) {
     const problems = [...found].sort(byPlace)
     const [first] = problems
     if (first === undefined) throw new Error('an inventory error needs a problem')
@@ -370,7 +363,7 @@ export class InventoryError extends AndamioError {
         place: first.place,
         ...(alone ? {} : { cause: listing(problems) }),
         next:
-          (alone && first.hint) || 'Fix the inventory and run again; docs/reference/inventory.md describes the format.',
+          (alone && first.next) || 'Fix the inventory and run again; docs/reference/inventory.md describes the format.',
       },
       exitCode.usage,
     )
@@ -379,20 +372,20 @@ export class InventoryError extends AndamioError {
 }
 
 /** Sorts by line. */
-function byPlace(one: Problem, other: Problem): number {
+function byPlace(one: InventoryProblem, other: InventoryProblem): number {
   const [line = 0, column = 0] = numbersOf(one)
   const [otherLine = 0, otherColumn = 0] = numbersOf(other)
   return line - otherLine || column - otherColumn
 }
 
-const numbersOf = ({ place }: Problem): readonly number[] => place.split(':').slice(-2).map(Number)
+const numbersOf = ({ place }: InventoryProblem): readonly number[] => place.split(':').slice(-2).map(Number)
 
-const sentence = ({ path, message }: Problem) => (path === '' ? message : `${path}: ${message}`)
+const sentence = ({ path, message }: InventoryProblem) => (path === '' ? message : `${path}: ${message}`)
 
-function listing(problems: readonly Problem[]): string {
+function listing(problems: readonly InventoryProblem[]): string {
   const lines = problems
     .slice(0, LISTED)
-    .map(problem => `${problem.place} ${sentence(problem)}${problem.hint === undefined ? '' : `; ${problem.hint}`}`)
+    .map(problem => `${problem.place} ${sentence(problem)}${problem.next === undefined ? '' : `; ${problem.next}`}`)
   if (problems.length > LISTED) lines.push(`and ${problems.length - LISTED} more`)
   return lines.join('\n')
 }

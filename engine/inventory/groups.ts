@@ -88,8 +88,8 @@ function unknownGroup(
   named: Iterable<string>,
 ): void {
   const near = didYouMean(group, named, 'there are')
-  const hint = `${near}${near.endsWith('?') ? ' A' : '; a'} group of your own is declared under groups`
-  document.problem(path, `unknown group ${group}`, hint)
+  const next = `${near}${near.endsWith('?') ? ' A' : '; a'} group of your own is declared under groups`
+  document.problem(path, `unknown group ${group}`, next)
 }
 
 function holdersOf(declared: Shaped['groups']): ReadonlyMap<string, readonly string[]> {

@@ -72,8 +72,8 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
       next: 'Change it in its file, with andamio secrets edit.',
     })
   checkRoleVars(role, { [name]: value }, options, {
-    problem(_, message, hint = 'Correct the value.') {
-      throw usageError({ message: `${place}: ${message}`, place, next: hint })
+    problem(_, message, next = 'Correct the value.') {
+      throw usageError({ message: `${place}: ${message}`, place, next })
     },
     placeOf: () => place,
     isUnquoted: ([, ...path]) => isPlain(parseDocument(override.text).getIn(path, true)),

@@ -6,7 +6,7 @@ import { convert } from '../../scripts/ansible/convert.ts'
 import { readAnsible } from '../../scripts/ansible/read.ts'
 import { readSettings } from '../../scripts/ansible/settings.ts'
 import { write } from '../../scripts/ansible/write.ts'
-import type { InventoryError, Problem } from './document.ts'
+import type { InventoryError, InventoryProblem } from './document.ts'
 import { addressesOf } from './lab.ts'
 import { parseInventory } from './parse.ts'
 import { catchProblems } from './testing/problems.ts'
@@ -30,9 +30,10 @@ vars:
 `
 
 const parse = (text: string, options = {}) => parseInventory('lab.yaml', text, { roleVars, ...options })
-const problemsOf = (text: string, options = {}): readonly Problem[] => catchProblems(() => parse(text, options))
+const problemsOf = (text: string, options = {}): readonly InventoryProblem[] =>
+  catchProblems(() => parse(text, options))
 const reportOf = (text: string, options = {}) =>
-  problemsOf(text, options).map(({ place, path, message, hint }) => `${place} ${path}: ${message} (${hint ?? ''})`)
+  problemsOf(text, options).map(({ place, path, message, next }) => `${place} ${path}: ${message} (${next ?? ''})`)
 
 describe('an inventory', () => {
   it('returns hosts with groups, sizes and merged variables', () => {

@@ -24,7 +24,7 @@ export interface VariableOf {
 export type RefuseHost = (
   of: string | readonly string[] | undefined,
   message: string,
-  hint: string,
+  next: string,
   at?: string | VariableOf,
 ) => void
 
@@ -176,8 +176,8 @@ const refusal = (
     const found = places.find(([, given]) => Object.hasOwn((given as Shaped['vars'])?.[role] ?? {}, variable))
     return found && [...found[0], 'vars', role, variable]
   }
-  return (of, message, hint, at) => {
-    if (Array.isArray(of)) return document.problem(of, message, hint)
+  return (of, message, next, at) => {
+    if (Array.isArray(of)) return document.problem(of, message, next)
     const host = of as string | undefined
     const entry = host === undefined ? undefined : entries.get(host)
     const inHost = ['hosts', ...(host === undefined ? [] : [entry?.writtenAs ?? host])]
@@ -185,10 +185,10 @@ const refusal = (
       entry && field in entry ? [...inHost, field] : !entry || field in settings ? [provider, field] : undefined
     const path = at === undefined ? undefined : typeof at === 'string' ? fieldAt(at) : written(host, entry, at)
     if (path !== undefined) {
-      if (sound(path)) document.problem(path, message, hint)
+      if (sound(path)) document.problem(path, message, next)
     }
     // A check of a whole host may fail only because one of its fields is invalid.
-    else if (entry === undefined || sound(inHost)) document.problem(inHost, message, hint, 'key')
+    else if (entry === undefined || sound(inHost)) document.problem(inHost, message, next, 'key')
   }
 }
 
@@ -200,7 +200,7 @@ function expandHosts(
   const entries = new Map<string, HostEntry>()
   for (const [writtenAs, host] of Object.entries(written)) {
     const names = expandRange(writtenAs)
-    const refuse = (message: string, hint?: string) => document.problem(['hosts', writtenAs], message, hint, 'key')
+    const refuse = (message: string, next?: string) => document.problem(['hosts', writtenAs], message, next, 'key')
     if (typeof names === 'string') {
       refuse(names, 'worker[1:3] is worker1, worker2 and worker3')
       continue
@@ -209,7 +209,7 @@ function expandHosts(
     for (const [i, name] of names.entries()) {
       const earlier = entries.get(name)
       const typo = findTypoInKey(name)
-      if (typo) refuse(typo.message, typo.hint)
+      if (typo) refuse(typo.message, typo.next)
       else if (!hostName.pattern.test(name)) refuse(`expected ${hostName.what}`, allowedName(name, hostName))
       else if (earlier)
         refuse(`host ${name} already exists`, `it is in ${earlier.writtenAs}, too: rename or remove one`)

@@ -79,7 +79,7 @@ export function shaped(
   if (value === null || typeof value !== 'object' || Array.isArray(value)) {
     const typo = typeof value === 'string' && /[:=]/.test(value) ? findTypoInMap(value) : undefined
     const message = typo?.message ?? `expected an inventory: lab, provider, hosts ..., got ${said(value)}`
-    document.problem([], message, typo?.hint)
+    document.problem([], message, typo?.next)
     document.throwIfAny()
   }
   const given = (value as { provider?: unknown }).provider
@@ -100,8 +100,8 @@ function providerOf(
   const provider = available.find(known => known === given)
   if (provider !== undefined) return provider
   if (providerNames.some(known => known === given)) {
-    const hint = `use ${available.join(' or ')}; static uses existing hosts by their addresses`
-    document.problem(['provider'], `${given} is not part of this version`, hint)
+    const next = `use ${available.join(' or ')}; static uses existing hosts by their addresses`
+    document.problem(['provider'], `${given} is not part of this version`, next)
     return undefined
   }
   const message = given === undefined ? 'is missing' : `expected a provider, got ${said(given)}`
@@ -114,11 +114,11 @@ export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue
   if (issue.code === 'unrecognized_keys') {
     const known = issue.message.replace(/^.*: /, '').split(', ')
     for (const key of issue.keys) {
-      const { message, hint } = findTypoInKey(key, known) ?? {
+      const { message, next } = findTypoInKey(key, known) ?? {
         message: 'unknown key',
-        hint: didYouMean(key, known, 'known here'),
+        next: didYouMean(key, known, 'known here'),
       }
-      document.problem([...path, key], message, hint, 'key')
+      document.problem([...path, key], message, next, 'key')
     }
     return
   }
@@ -135,22 +135,22 @@ export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue
     document.problem(path, `is missing, expected ${issue.message}`)
     return
   }
-  const { message, hint } = slipInValue(got, issue) ?? { message: `expected ${issue.message}, got ${said(got)}` }
-  document.problem(path, message, hint)
+  const { message, next } = slipInValue(got, issue) ?? { message: `expected ${issue.message}, got ${said(got)}` }
+  document.problem(path, message, next)
 }
 
 /** Explains a value of another type if the intention is clear. */
-function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { hint?: string }) | undefined {
+function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { next?: string }) | undefined {
   const expected = issue.code === 'invalid_type' ? issue.expected : ''
   const message = `expected ${issue.message}, got ${said(got)}`
   const isMap = expected === 'record' || expected === 'object'
-  if (isMap && got === null) return { message, hint: 'indent its content by two more spaces' }
+  if (isMap && got === null) return { message, next: 'indent its content by two more spaces' }
   if (typeof got !== 'string') return undefined
   if (isMap && (expected === 'record' || /[:=]/.test(got))) return findTypoInMap(got)
-  if (expected === 'array') return { message, hint: `write [${got.split(/[\s,]+/).join(', ')}]` }
-  if (/^(number|int)$/.test(expected) && /^[\d.]+$/.test(got)) return { message, hint: 'leave out the quotes' }
+  if (expected === 'array') return { message, next: `write [${got.split(/[\s,]+/).join(', ')}]` }
+  if (/^(number|int)$/.test(expected) && /^[\d.]+$/.test(got)) return { message, next: 'leave out the quotes' }
   const odd = lookalike(got)
-  return odd && { message, hint: `${odd.message}: ${odd.hint}` }
+  return odd && { message, next: `${odd.message}: ${odd.next}` }
 }
 
 /** Returns a short form of a value for messages. */

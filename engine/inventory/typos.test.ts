@@ -9,7 +9,7 @@ const knownGroups = ['control-plane', 'workers']
 /** `LINE:COLUMN path: message (hint)`. */
 function problemsOf(text: string): readonly string[] {
   const problems = catchProblems(() => parseInventory('lab.yaml', text, { roleVars: {}, knownGroups }))
-  return problems.map(problem => `${describeProblem(problem)} (${problem.hint ?? ''})`)
+  return problems.map(problem => `${describeProblem(problem)} (${problem.next ?? ''})`)
 }
 
 const top = 'lab: own\nprovider: static\n'
@@ -109,8 +109,8 @@ it.each([
   ['a plan', plan, /--plan lab\.yaml/],
   ['a configuration of ssh', 'Host web\n  HostName 192.0.2.1\n', /sshConfig/],
   ['a manifest', 'apiVersion: v1\nkind: Config\n', /begins with lab/],
-])('recognises %s, and gives the next step', async (what, text, hint) => {
+])('recognises %s, and gives the next step', async (what, text, next) => {
   expect(problemsOf(await text)).toEqual([
-    expect.stringMatching(new RegExp(`^1:1 : this is ${what.split(' in ')[0]}.* \\(.*${hint.source}`)),
+    expect.stringMatching(new RegExp(`^1:1 : this is ${what.split(' in ')[0]}.* \\(.*${next.source}`)),
   ])
 })

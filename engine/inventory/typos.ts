@@ -1,9 +1,8 @@
+import type { Problem } from '../errors.ts'
 import { providerFields } from './provider-fields.ts'
 
 /** The likely mistake behind an error of the parser or the schema. */
-export interface Typo {
-  readonly message: string
-  readonly hint: string
+export interface Typo extends Problem {
   /** Its place in the text, if it differs from the error's. */
   readonly offset?: number
 }
@@ -35,11 +34,11 @@ const lookalikes: readonly (readonly [RegExp, string, string])[] = [
 
 /** Finds a character that looks like another one, or is invisible. */
 export function lookalike(text: string): (Typo & { readonly offset: number }) | undefined {
-  const found = lookalikes.flatMap(([pattern, what, hint]) => {
+  const found = lookalikes.flatMap(([pattern, what, next]) => {
     const at = text.search(pattern)
     if (at < 0) return []
     const code = text.charCodeAt(at).toString(16).toUpperCase().padStart(4, '0')
-    return [{ offset: at, message: `there is ${what} (U+${code}) here`, hint }]
+    return [{ offset: at, message: `there is ${what} (U+${code}) here`, next }]
   })
   return found.sort((one, other) => one.offset - other.offset)[0]
 }
@@ -47,13 +46,13 @@ export function lookalike(text: string): (Typo & { readonly offset: number }) | 
 /** Explains an invalid key: a value joined to it, a character that looks like another one, or Ansible's name for it. */
 export function findTypoInKey(key: string, known: readonly string[] = []): Typo | undefined {
   const [, name, sign, value = ''] = /^([\w-]+)\s*([:=])\s*(\S*)/.exec(key) ?? []
-  const hint = `write ${name}: ${/^[{[]/.test(value) ? '...' : value}`
-  if (sign === '=') return { message: 'a colon is missing', hint }
+  const next = `write ${name}: ${/^[{[]/.test(value) ? '...' : value}`
+  if (sign === '=') return { message: 'a colon is missing', next }
   const odd = lookalike(key)
-  if (odd) return { message: odd.message, hint: odd.hint }
-  if (sign === ':') return { message: 'a space is missing after the colon', hint }
+  if (odd) return { message: odd.message, next: odd.next }
+  if (sign === ':') return { message: 'a space is missing after the colon', next }
   const ours = Object.hasOwn(ansibleNames, key) ? ansibleNames[key] : undefined
-  return ours && known.includes(ours) ? { message: 'unknown key', hint: `it is called ${ours} here` } : undefined
+  return ours && known.includes(ours) ? { message: 'unknown key', next: `it is called ${ours} here` } : undefined
 }
 
 /** Explains a text in place of a map: `cp w1` for two lines without their colons. */
@@ -63,7 +62,7 @@ export function findTypoInMap(text: string): Typo | undefined {
   if (!names.every(name => /^[\w.[\]-]+$/.test(name))) return undefined
   return {
     message: names.length === 1 ? `a colon is missing after ${text}` : 'colons are missing after these names',
-    hint: `write ${names[0]}: { ... }`,
+    next: `write ${names[0]}: { ... }`,
   }
 }
 
@@ -77,34 +76,34 @@ export function findTypoInSyntax(text: string, offset: number, error: string): T
 
   const open = openBefore(text, offset)
   if (open && (/^Missing closing|must be sufficiently indented|and end with a/.test(error) || open.quote))
-    return { message: `this ${text[open.offset]} is not closed`, hint: 'close it, or remove it', offset: open.offset }
+    return { message: `this ${text[open.offset]} is not closed`, next: 'close it, or remove it', offset: open.offset }
   const at = (pattern: RegExp) => {
     const match = [...code.matchAll(pattern)].find(([, key = '']) => keys.has(key))
     return match && { key: match[1], offset: start + match.index + match[0].indexOf(match[1] ?? '') }
   }
   const glued = at(/(?:^\s*|[{,]\s*)([a-zA-Z]+):(?=[^\s,}\]])/g)
   if (glued)
-    return { message: 'a space is missing after the colon', hint: `write ${glued.key}: ...`, offset: glued.offset }
+    return { message: 'a space is missing after the colon', next: `write ${glued.key}: ...`, offset: glued.offset }
   const follows = open && at(/[^\s{,:]\s+([a-zA-Z]+):(?=\s)/g)
-  if (follows) return { message: `a comma is missing before ${follows.key}`, hint: 'add it', offset: follows.offset }
+  if (follows) return { message: `a comma is missing before ${follows.key}`, next: 'add it', offset: follows.offset }
   const range = [...code.matchAll(/[\w.-]+\[\w+:\w+(:\w+)?\][\w.-]*/g)].find(
     ({ index, 0: { length } }) => start + index <= offset && offset < start + index + length,
   )
-  if (open && range) return { message: 'a range needs quotes here', hint: `write "${range[0]}"` }
+  if (open && range) return { message: 'a range needs quotes here', next: `write "${range[0]}"` }
   if (/^Tabs are not allowed/.test(error))
-    return { message: 'this line begins with a tab', hint: 'indent it by spaces' }
+    return { message: 'this line begins with a tab', next: 'indent it by spaces' }
   const isName = /followed by map values|on a single line/.test(error) && !/[:=]/.test(code)
   return isName ? findTypoInMap(code.trim()) : undefined
 }
 
 /** Rephrases the YAML parser's errors for users. */
 export function explainSyntaxError(error: string): Typo {
-  const [, message = error, hint = 'check indentation, colons and quotes here'] =
+  const [, message = error, next = 'check indentation, colons and quotes here'] =
     syntaxErrors.find(([sign]) => sign.test(error)) ?? []
-  return { message, hint }
+  return { message, next }
 }
 
-const syntaxErrors: readonly (readonly [sign: RegExp, message: string, hint: string])[] = [
+const syntaxErrors: readonly (readonly [sign: RegExp, message: string, next: string])[] = [
   [/start at the same column/, 'this line is indented differently from those before it', 'align them'],
   [/^Unexpected flow-(map|seq)-end/, 'this bracket has no opening one', 'remove it, or add the one that it closes'],
 ]

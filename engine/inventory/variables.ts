@@ -94,7 +94,7 @@ export function checkRoleVars(
     if (misfit === undefined) continue
     const at = [name, ...misfit.path]
     if ('key' in misfit) problem(at, 'unknown key', `did you mean ${misfit.meant}?`, 'key')
-    else problem(at, `expected ${misfit.expected}, got ${misfit.got}`, misfit.hint)
+    else problem(at, `expected ${misfit.expected}, got ${misfit.got}`, misfit.next)
   }
 }
 
@@ -181,7 +181,7 @@ export function mergeVars(...layers: readonly GivenVars[]): GivenVars {
 }
 
 type Misfit = { readonly path: Path } & (
-  | { readonly expected: string; readonly got: string; readonly hint?: string | undefined }
+  | { readonly expected: string; readonly got: string; readonly next?: string | undefined }
   | { readonly key: string; readonly meant: string }
 )
 
@@ -193,7 +193,7 @@ function mismatch(value: Json, sample: Sample): Misfit | undefined {
   if (sample === null) return undefined
   const isSecret = secretNamedBy(value) !== undefined
   if (isSecret && (typeof sample === 'string' || sample instanceof Secret)) return undefined
-  if (sample instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', hint: secretForm }
+  if (sample instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', next: secretForm }
   const got = isSecret ? 'a secret, which is text' : said(value)
   if (sample instanceof AddressesOf) return mismatch(value, ['10.20.0.11'])
   if (Array.isArray(sample)) {
@@ -228,8 +228,8 @@ function mismatch(value: Json, sample: Sample): Misfit | undefined {
   const kind = { string: 'text', number: 'a number', boolean: 'true or false' }[
     typeof sample as 'string' | 'number' | 'boolean'
   ]
-  const hint = !isSecret && isMap(value) && 'secret' in value ? secretForm : undefined
-  return { path: [], expected: sample === '' ? kind : `${kind} such as ${JSON.stringify(sample)}`, got, hint }
+  const next = !isSecret && isMap(value) && 'secret' in value ? secretForm : undefined
+  return { path: [], expected: sample === '' ? kind : `${kind} such as ${JSON.stringify(sample)}`, got, next }
 }
 
 function firstMisfit(parts: readonly (readonly [string | number, Misfit | undefined])[]): Misfit | undefined {

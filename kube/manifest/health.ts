@@ -17,7 +17,7 @@ const optionalKinds = new Set(
   'CronJob HorizontalPodAutoscaler LimitRange NetworkPolicy PodDisruptionBudget ResourceQuota'.split(' '),
 )
 
-type Problem = Omit<Outage, 'part' | 'within'>
+type ObjectOutage = Omit<Outage, 'part' | 'within'>
 
 /** The answer is the verdict, because an object may have secrets. */
 export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
@@ -32,7 +32,7 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
     },
   },
   findOutage(is) {
-    const problem: Problem | null = is.is === 'present' ? JSON.parse(is.state) : null
+    const problem: ObjectOutage | null = is.is === 'present' ? JSON.parse(is.state) : null
     const within = ref.namespace && showRef({ kind: 'Namespace', name: ref.namespace })
     return problem ? { part: showRef(ref), ...(within && { within }), ...problem } : undefined
   },
@@ -51,7 +51,7 @@ export function unreadObjects({ place = 'A manifest', message }: Failure): Resou
   return { kind: 'manifest', id: place, probe, diff: () => [], apply: neverApplied, health }
 }
 
-export function findProblem(declared: AnyObject, live: AnyObject | undefined): Problem | undefined {
+export function findProblem(declared: AnyObject, live: AnyObject | undefined): ObjectOutage | undefined {
   const kind = kindOf(declared)
   // A Job may be deleted when it has finished, also by its own TTL.
   if (kind === 'Job') return undefined
@@ -65,7 +65,7 @@ export function findProblem(declared: AnyObject, live: AnyObject | undefined): P
 }
 
 /** A workload without any pod. Pods that exist and are not ready show their own reasons. */
-function findIdle(declared: AnyObject, live: AnyObject): Problem | undefined {
+function findIdle(declared: AnyObject, live: AnyObject): ObjectOutage | undefined {
   const { kind, namespace = '', name } = refOf(live)
   const kubectl = (verb: string, ...flags: string[]): NonNullable<Outage['next']> => [
     'kubectl',

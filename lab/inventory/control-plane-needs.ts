@@ -58,7 +58,7 @@ export function manualClusterNeeds(
   runsKubeadm: boolean,
   used: readonly UsedSystem[],
 ): void {
-  const at = (problem: string, hint: string) => refuse(['manualCluster'], problem, hint)
+  const at = (problem: string, next: string) => refuse(['manualCluster'], problem, next)
   if (runsKubeadm) at('is set, but this command would run kubeadm', 'use a lab without this key')
   if (lab.apps || lab.systems) at('is set, so up deploys no apps or systems', 'remove them, and use kubectl')
   const names = used.flatMap(({ system: { name } }) => (name in lab.vars ? name : []))
@@ -71,8 +71,8 @@ export function manualClusterNeeds(
 function refuseValues(lab: LabHosts, host: string, refuse: RefuseHost): void {
   const view = inventoryView(lab, host)
   const vars = view.varsOf(controlPlane)
-  const at = (variable: string, problem: string, hint: string) =>
-    refuse(host, problem, hint, { role: controlPlane.name, variable })
+  const at = (variable: string, problem: string, next: string) =>
+    refuse(host, problem, next, { role: controlPlane.name, variable })
   for (const variable of flagVariables)
     for (const [flag, value] of Object.entries(vars[variable])) {
       const [, reason] = reservedFlags.find(([pattern]) => pattern.test(flag)) ?? []
@@ -106,8 +106,8 @@ function refuseValues(lab: LabHosts, host: string, refuse: RefuseHost): void {
 export function versionNeeds(lab: LabHosts, refuse: RefuseHost, surveys: boolean): void {
   const pinned = pinnedVersion(inventoryView(lab, ''))
   const [first] = lab.groups.get(controlPlaneGroup) ?? []
-  const at = (host: string | undefined, problem: string, hint: string) =>
-    refuse(host, problem, hint, { role: kubernetesVars.name, variable: 'version' })
+  const at = (host: string | undefined, problem: string, next: string) =>
+    refuse(host, problem, next, { role: kubernetesVars.name, variable: 'version' })
   for (const host of lab.groups.get('cluster') ?? [])
     if (String(givenVars(lab, host, kubernetesVars.name).version ?? '') !== (pinned ?? ''))
       at(host, `has another version than ${first}`, 'nodes share their version: set it under vars')

@@ -1,5 +1,5 @@
 /** Reports what will not work and advice, at the points of a run where the user can act on them. */
-import { AndamioError, usageError } from '../../engine/errors.ts'
+import { AndamioError, isError, usageError } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -28,9 +28,9 @@ const listValid = (findings: readonly Finding[]): readonly Finding[] => findings
 
 /** A finding that a cluster may resolve is not certain until that cluster has been asked. */
 function unconfirmed(finding: Finding): Finding {
-  if (!finding.isResolved || !finding.isFatal) return finding
+  if (!finding.isResolved || !isError(finding)) return finding
   const next = `${finding.next}\nThis will fail unless the cluster has it already; the plan could not ask.`
-  return { ...finding, isFatal: false, next }
+  return { ...finding, severity: 'warning', next }
 }
 
 const toNotice = (place: string, message: string, next: string, isFatal = false): UnsentNotice => ({
@@ -44,8 +44,8 @@ const toNotice = (place: string, message: string, next: string, isFatal = false)
 /** What will not work comes last. */
 const toNotices = (findings: readonly Finding[]): readonly UnsentNotice[] =>
   mergeRepeats(findings)
-    .toSorted((one, other) => Number(one.isFatal ?? false) - Number(other.isFatal ?? false))
-    .map(finding => toNotice(placeOf(finding), finding.message, finding.next, finding.isFatal))
+    .toSorted((one, other) => Number(isError(one)) - Number(isError(other)))
+    .map(finding => toNotice(placeOf(finding), finding.message, finding.next, isError(finding)))
 
 /** Throws one error with all mistakes and invalid objects. It carries the other findings, because no run reports them. */
 export function refuseFiles(
@@ -99,7 +99,7 @@ function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new M
 /** For `--strict`. */
 function refuseFatal({ options, lab }: Run, findings: readonly Finding[]): void {
   if (!options.strict) return
-  const { length } = mergeRepeats(findings.filter(({ isFatal }) => isFatal))
+  const { length } = mergeRepeats(findings.filter(isError))
   if (length === 0) return
   throw usageError({
     code: 'app-will-not-work',

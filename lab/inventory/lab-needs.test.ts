@@ -21,7 +21,7 @@ function problemsOf(inventory: string, steps = up): string[] {
   const problems = catchProblems(() =>
     parseInventory('lab.yaml', inventory, { roleVars, knownGroups, needs: labNeeds(steps) }),
   )
-  return problems.map(({ place, path, message, hint }) => `${place} ${path}: ${message} (${hint})`)
+  return problems.map(({ place, path, message, next }) => `${place} ${path}: ${message} (${next})`)
 }
 
 /** An inventory with a single host, as end-to-end tests use it. */

@@ -100,8 +100,8 @@ function validateValues(role: Role, known: readonly AnySystem[], lab: LabHosts, 
       if (!(error instanceof TypeError)) continue
       const { message } = error
       const variable = Object.keys(given).find(name => message.includes(JSON.stringify(given[name]).slice(1, -1)))
-      const hint = `docs/reference/inventory.md has the variables of ${role.name}`
-      refuse(host, message, hint, { role: role.name, variable: variable ?? Object.keys(given)[0] ?? '' })
+      const next = `docs/reference/inventory.md has the variables of ${role.name}`
+      refuse(host, message, next, { role: role.name, variable: variable ?? Object.keys(given)[0] ?? '' })
     }
   }
 }
@@ -118,10 +118,10 @@ function refuseAddresses(lab: LabHosts, refuse: RefuseHost): void {
   for (const host of lab.hosts.filter(({ groups }) => groups.some(group => inLab.has(group)))) {
     if (host.size.internal !== undefined) continue
     const { address } = loginOf(host, lab, config)
-    const hint = 'give the IPv4 address at which the other hosts reach it as `internal`'
+    const next = 'give the IPv4 address at which the other hosts reach it as `internal`'
     const other = known.get(address)
-    if (isIPv6(address)) refuse(host.name, 'has only an IPv6 address, and the cluster needs IPv4', hint, 'address')
-    else if (other !== undefined) refuse(host.name, `is also the address of ${other} among the hosts`, hint, 'address')
+    if (isIPv6(address)) refuse(host.name, 'has only an IPv6 address, and the cluster needs IPv4', next, 'address')
+    else if (other !== undefined) refuse(host.name, `is also the address of ${other} among the hosts`, next, 'address')
     known.set(address, host.name)
   }
 }
@@ -159,8 +159,8 @@ function requireIngress(lab: LabHosts, used: readonly UsedSystem[], refuse: Refu
 function storageNeeds(lab: LabHosts, refuse: RefuseHost, users: readonly UsedSystem[]): void {
   const [storage] = lab.groups.get('storage') ?? []
   if (storage === undefined) {
-    const hint = `give one host { groups: [storage] }: the data of ${users.map(({ system }) => system.name).join(' and ')} are stored there`
-    refuse(undefined, 'no host is in the group storage', hint)
+    const next = `give one host { groups: [storage] }: the data of ${users.map(({ system }) => system.name).join(' and ')} are stored there`
+    refuse(undefined, 'no host is in the group storage', next)
     return
   }
   const host = lab.hosts.find(({ name }) => name === storage)

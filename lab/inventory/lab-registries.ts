@@ -6,6 +6,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { explainRequestError } from '../../engine/connection/proxy.ts'
+import { errorIf } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
@@ -215,7 +216,7 @@ function hasBuildahMirror(): boolean {
 
 function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
   const { declared, path, place, written, reference } = first
-  const finding = { declared, path, ...(place && { place }), isFatal: answer.is !== 'unknown' }
+  const finding = { declared, path, ...(place && { place }), severity: errorIf(answer.is !== 'unknown') }
   const registries = [...new Set(uses.map(use => registryOf(use.reference)))].join(', ')
   const entry = `under apps.${declared.bundle.name}`
   switch (answer.is) {
@@ -235,7 +236,7 @@ function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse
       return {
         ...finding,
         // Docker Desktop emulates other architectures.
-        isFatal: lab.provider !== 'docker',
+        severity: errorIf(lab.provider !== 'docker'),
         message: `The image ${written} exists only for ${answer.architectures.join(', ')}`,
         next: 'Use another image, or hosts of that architecture.',
       }

@@ -13,7 +13,7 @@ export function networkNeeds(lab: LabHosts, refuse: RefuseHost): void {
   const [first] = lab.groups.get(controlPlaneGroup) ?? []
   if (first === undefined) return
   const role = serviceNetworkVars.name
-  const at = (host: string, problem: string, hint: string) => refuse(host, problem, hint, { role, variable: 'subnet' })
+  const at = (host: string, problem: string, next: string) => refuse(host, problem, next, { role, variable: 'subnet' })
   const pinned = pinnedServiceSubnet(inventoryView(lab, ''))
   for (const host of lab.groups.get('cluster') ?? [])
     if (String(givenVars(lab, host, role).subnet ?? '') !== (pinned ?? ''))

@@ -1,6 +1,6 @@
 // The check that ends `up` and `status`. Objects can explain a failure, but only requests prove that the lab works.
 
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, type Problem } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
 import { shortened } from '../../engine/report/text.ts'
@@ -13,7 +13,7 @@ import { commandOf } from './control-plane-health.ts'
 import { canTestNetwork, hasChangedLab, readNetwork, runsWithSoundNetwork } from './network-repair.ts'
 
 /** A request that has failed, in the form of a cause of `status`. */
-export type FailedRequest = { readonly part: string; readonly text: string; readonly next: string }
+export type FailedRequest = Problem & { readonly part: string }
 
 export const dnsPart = 'the cluster DNS'
 
@@ -21,8 +21,8 @@ export async function requestNetwork(run: Run, reader: ClusterReader): Promise<r
   const { faults, dns } = await readNetwork(run, reader)
   const next = commandOf(run, 'up')
   return [
-    ...faults.map(({ node, why }) => ({ part: `the network of ${node}`, text: `${node} ${why}`, next })),
-    ...(dns && !run.isPartial ? [{ part: dnsPart, text: `Names do not resolve in pods: ${dns}`, next }] : []),
+    ...faults.map(({ node, why }) => ({ part: `the network of ${node}`, message: `${node} ${why}`, next })),
+    ...(dns && !run.isPartial ? [{ part: dnsPart, message: `Names do not resolve in pods: ${dns}`, next }] : []),
   ]
 }
 
@@ -36,7 +36,7 @@ export async function requestAdmission(run: Run, reader: ClusterReader): Promise
   return [
     {
       part: showRef(configuration),
-      text: `No pod can be created, because the webhook ${name} does not answer: ${why}`,
+      message: `No pod can be created, because the webhook ${name} does not answer: ${why}`,
       next: `Start the webhook's server, or remove it: ${remove}`,
     },
   ]
@@ -51,8 +51,8 @@ export async function requestSystems(run: Run): Promise<readonly FailedRequest[]
     const failed = results.find(result => result.status === 'rejected')
     if (!failed) return []
     const through = nodes.filter((_, index) => results[index]?.status === 'rejected')
-    const text = `${name} serves no request through ${shortened(through, 4).join(', ')}: ${failed.reason.message}`
-    return [{ part: name, text, next: commandOf(run, 'verify', name) }]
+    const message = `${name} serves no request through ${shortened(through, 4).join(', ')}: ${failed.reason.message}`
+    return [{ part: name, message, next: commandOf(run, 'verify', name) }]
   })
   return (await Promise.all(failures)).flat()
 }
@@ -87,7 +87,7 @@ export const awaitRequests = (): Step =>
         const ask = async (): Promise<true | string> => {
           failed = await sendRequests(run, api)
           if (failed.some(isHopeless)) throw notServing(run, failed)
-          return failed[0]?.text ?? true
+          return failed[0]?.message ?? true
         }
         await api.until('requests to pass', limit, ask).catch((error: unknown) => {
           const isLate = error instanceof AndamioError && error.failure.code === 'wait-timeout'
@@ -98,7 +98,7 @@ export const awaitRequests = (): Step =>
   })
 
 /** Everything has been applied, so nothing will create a webhook's Service. */
-const isHopeless = ({ text }: FailedRequest): boolean => /service "[^"]+" not found/.test(text)
+const isHopeless = ({ message }: FailedRequest): boolean => /service "[^"]+" not found/.test(message)
 
 function notServing(run: Run, failed: readonly FailedRequest[]): AndamioError {
   const next = failed[0]?.next ?? ''
@@ -106,7 +106,7 @@ function notServing(run: Run, failed: readonly FailedRequest[]): AndamioError {
     code: 'lab-not-ready',
     message: `The lab ${run.lab.name} does not serve requests`,
     cause: shortened(
-      failed.map(({ text }) => text),
+      failed.map(({ message }) => message),
       4,
     ).join('; '),
     next: next === commandOf(run, 'up') ? `Find the cause: ${commandOf(run, 'status')}` : next,

@@ -1,6 +1,6 @@
 // Decides the lab's Service range once the hosts' addresses are known, and before a node is prepared.
 import { isIPv4 } from 'node:net'
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, errorIf, isError, type Problem } from '../../engine/errors.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -33,9 +33,9 @@ export async function publishServiceSubnet(
   const existing = view.lab.fact(serviceSubnetFact).value ?? (await readExisting(run, observed, survey))
   if (existing && pinned && existing !== pinned) throw new AndamioError(subnetDiffers(existing, pinned))
   const subnet = existing ?? pinned ?? chooseServiceSubnet(listTaken(run))
-  for (const { failure, isFatal } of findOverlaps(run, subnet, existing !== undefined)) {
-    if (isFatal) throw new AndamioError(failure)
-    run.emit({ type: 'notice', level: 'warning', text: `${failure.message}. ${failure.cause} ${failure.next}` })
+  for (const overlap of findOverlaps(run, subnet, existing !== undefined)) {
+    if (isError(overlap)) throw toError(overlap)
+    run.emit({ type: 'notice', level: 'warning', text: `${overlap.message}. ${overlap.cause} ${overlap.next}` })
   }
   if (!existing && !pinned && subnet !== defaultServiceSubnet) {
     const text = `The hosts' network overlaps ${defaultServiceSubnet}, so Services get addresses in ${subnet}.`
@@ -51,8 +51,8 @@ export const adviseServiceSubnet = (): Step =>
     async perform(run: Run): Promise<void> {
       const existing = await readFiltered(run, run.hostsIn('cluster'))
       const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listTaken(run))
-      const blocker = findOverlaps(run, subnet, subnet === existing).find(({ isFatal }) => isFatal)
-      if (blocker) throw new AndamioError(blocker.failure)
+      const blocker = findOverlaps(run, subnet, subnet === existing).find(isError)
+      if (blocker) throw toError(blocker)
       if (subnet !== defaultServiceSubnet)
         run.remind(`The nodes expect Services in ${subnet}, so kubeadm init needs --service-cidr ${subnet}.`)
       run.setFact(serviceSubnetFact, subnet)
@@ -64,8 +64,8 @@ export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'servi
   const { file, serviceSubnet = defaultServiceSubnet } = backup
   const pinned = pinnedServiceSubnet(run.view(sharedTarget))
   if (pinned && pinned !== serviceSubnet) throw new AndamioError(subnetDiffers(serviceSubnet, pinned, file))
-  const blocker = findOverlaps(run, serviceSubnet, true).find(({ isFatal }) => isFatal)
-  if (blocker) throw new AndamioError(blocker.failure)
+  const blocker = findOverlaps(run, serviceSubnet, true).find(isError)
+  if (blocker) throw toError(blocker)
   run.setFact(serviceSubnetFact, serviceSubnet)
 }
 
@@ -108,20 +108,17 @@ function addressOf(run: Run, host: string): readonly string[] {
   return address !== undefined && isIPv4(address) ? [address] : []
 }
 
-interface Overlap {
-  readonly failure: Failure
-  readonly isFatal: boolean
-}
+const toError = ({ severity: _, ...overlap }: Problem) => new AndamioError({ code: 'network-overlap', ...overlap })
 
 /** A cluster that exists cannot move, so it goes on if it can work. */
-function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Overlap[] {
+function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Problem[] {
   const view = run.view(sharedTarget)
-  const report = (whose: string, range: Cidr, isFatal: boolean, cause: string, next: string): readonly Overlap[] => {
+  const report = (whose: string, range: Cidr, isFatal: boolean, cause: string, next: string): readonly Problem[] => {
     const inside = run.lab.hosts.flatMap(({ name }) =>
       addressOf(run, name).flatMap(address => (overlaps(address, range) ? `${name} (${address})` : [])),
     )
     const message = `The ${whose} range ${range} contains ${shortened(inside, 3).join(', ')}`
-    return inside.length > 0 ? [{ failure: { code: 'network-overlap', message, cause, next }, isFatal }] : []
+    return inside.length > 0 ? [{ message, cause, next, severity: errorIf(isFatal) }] : []
   }
   const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)
   const inPods = report('pod', podSubnet, !exists, 'Pods may not reach a host in it.', moveHosts)

@@ -1,5 +1,5 @@
 // Volumes name the storage host by its address, which DHCP or a new subnet may change while the files stay.
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, isError, type Problem } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { retiredHosts } from '../../engine/play/hosts.ts'
 import { playList } from '../../engine/play/play-roles.ts'
@@ -41,19 +41,13 @@ interface Move {
   readonly volumes: readonly PersistentVolume[]
 }
 
-interface Obstacle {
-  readonly text: string
-  readonly next: string
-  readonly isWarning?: true
-}
-
 export interface AddressChange {
   readonly move?: Move & { readonly unmoved: readonly PersistentVolume[] }
   /** Why the volumes stay as they are. */
-  readonly blocked?: Obstacle
+  readonly blocked?: Problem
   /** The storage host's earlier addresses, and the manifests that still name one. */
   readonly former: readonly string[]
-  readonly pinned: readonly Obstacle[]
+  readonly pinned: readonly Problem[]
 }
 
 /**
@@ -85,16 +79,16 @@ export async function findAddressChange(run: Run, reader: ClusterReader): Promis
   const obstacle = move && (await findObstacle(run, host, move))
   const former = move && !obstacle ? [...new Set([...recorded, move.from])] : recorded
   const pinned = findPinned(run, former).map(object => ({
-    text: `The manifest of ${object} names a former address of ${host}`,
+    message: `The manifest of ${object} names a former address of ${host}`,
     next: `Write ${to} there, then: ${commandFor(run.lab, 'up')}`,
   }))
   if (!move) return { former, pinned }
   if (obstacle) {
-    const text = `Volumes name ${move.from}, and cannot follow ${host} to ${to}: ${obstacle.text}`
+    const message = `Volumes name ${move.from}, and cannot follow ${host} to ${to}: ${obstacle.message}`
     // After a move of the export, the provisioner's volumes rightly stay with the old host.
-    if (unfinished || move.volumes.some(isLabelledByUs)) return { former, pinned, blocked: { ...obstacle, text } }
+    if (unfinished || move.volumes.some(isLabelledByUs)) return { former, pinned, blocked: { ...obstacle, message } }
     const isServed = run.lab.hosts.some(({ name }) => move.volumes.every(volume => isOnHost(run, volume, name)))
-    return { former, pinned, ...(!isServed && { blocked: { ...obstacle, text, isWarning: true } }) }
+    return { former, pinned, ...(!isServed && { blocked: { ...obstacle, message, severity: 'warning' } }) }
   }
   const volumes = move.volumes.map(old => live.find(({ metadata }) => metadata.name === old.metadata.name) ?? old)
   const unmoved = volumes.filter(one => serverOf(one) !== to || !live.includes(one) || one.metadata.deletionTimestamp)
@@ -126,14 +120,17 @@ function findMove(
 }
 
 /** Tells a new address from a new storage host, whose predecessor still has the files. */
-async function findObstacle(run: Run, host: string, move: Move): Promise<Obstacle | undefined> {
+async function findObstacle(run: Run, host: string, move: Move): Promise<Problem | undefined> {
   const { path, uid } = run.view(host).varsOf(nfsServer)
   const up = commandFor(run.lab, 'up')
   if (move.host !== host)
-    return { text: `their move to ${move.host} is unfinished`, next: `Make it the storage host again, then: ${up}` }
+    return { message: `their move to ${move.host} is unfinished`, next: `Make it the storage host again, then: ${up}` }
   const leaving = retiredHosts(run).join(', ')
   if (leaving)
-    return { text: `${leaving} may have their files`, next: `List ${leaving} in the inventory for one more run: ${up}` }
+    return {
+      message: `${leaving} may have their files`,
+      next: `List ${leaving} in the inventory for one more run: ${up}`,
+    }
   const folders = move.volumes
     .filter(volume => followsExport(run, volume) && stringsAt(volume, 'status.phase').includes('Bound'))
     .map(folderOf)
@@ -145,11 +142,11 @@ async function findObstacle(run: Run, host: string, move: Move): Promise<Obstacl
     ...others.map(name => tryRead(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
   ])
   const silent = missing === undefined ? host : others[exports.indexOf(undefined)]
-  if (silent) return { text: `${silent} does not answer, and may have their files`, next: up }
+  if (silent) return { message: `${silent} does not answer, and may have their files`, next: up }
   const rival = others.find((_, index) => exports[index]?.split('\n').includes(path))
-  if (rival) return { text: `${rival} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
-  const lacks = (what: string, script: string): Obstacle => ({
-    text: `${host} lacks ${what}`,
+  if (rival) return { message: `${rival} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
+  const lacks = (what: string, script: string): Problem => ({
+    message: `${host} lacks ${what}`,
     next: `Put the files there, or start without them: ${commandFor(run.lab, 'exec', host, '--', script)} && ${up}`,
   })
   const gone = missing?.split('\n').filter(Boolean) ?? []
@@ -165,8 +162,8 @@ export async function followAddress(
   play: string,
   { move, blocked, former, pinned }: AddressChange,
 ): Promise<void> {
-  if (blocked && !blocked.isWarning) throw toError(blocked)
-  for (const { text, next } of blocked ? [blocked, ...pinned] : pinned) run.remind(`${text}. ${next}`)
+  if (blocked && isError(blocked)) throw toError(blocked)
+  for (const { message, next } of blocked ? [blocked, ...pinned] : pinned) run.remind(`${message}. ${next}`)
   if (!move) return
   const { host, from, to, volumes, unmoved } = move
   const { apiVersion, kind, ...metadata } = journal
@@ -194,13 +191,13 @@ export async function followAddress(
   if (hung) throw toError(hung)
 }
 
-const toError = ({ text, next }: Obstacle) => new AndamioError({ code: 'export-moved', message: text, next })
+const toError = ({ message, next }: Problem) => new AndamioError({ code: 'export-moved', message, next })
 
 /**
  * A hard mount of a dead address blocks for ever, and so does the kubelet, which calls stat before it unmounts. A new
  * mount of the same server may share the dead connection. So no pod is deleted until these nodes have restarted.
  */
-async function findHungNodes(run: Run, { host, to }: Move): Promise<Obstacle | undefined> {
+async function findHungNodes(run: Run, { host, to }: Move): Promise<Problem | undefined> {
   const { path } = run.view(host).varsOf(nfsServer)
   // statfs is never answered from the cache.
   const script = sh`findmnt -rno SOURCE,TARGET -t nfs,nfs4 | while read -r source target; do
@@ -216,8 +213,8 @@ done`
   const restart = run.provider.stop
     ? `${commandFor(run.lab, 'stop', '--limit', hung.join())} &&`
     : `${commandFor(run.lab, 'exec', hung.join(), '--', 'systemctl', 'reboot')}\nAfter the reboot:`
-  const text = `NFS mounts of the old address of ${host} hang on ${hung.join(', ')}, and need a restart to end`
-  return { text, next: `${restart} ${commandFor(run.lab, 'up')}` }
+  const message = `NFS mounts of the old address of ${host} hang on ${hung.join(', ')}, and need a restart to end`
+  return { message, next: `${restart} ${commandFor(run.lab, 'up')}` }
 }
 
 const taskFor = (id: string, change: Change, perform: (api: ClusterWriter) => Promise<void>): AnyResource =>

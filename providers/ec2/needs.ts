@@ -1,4 +1,5 @@
 import * as z from 'zod'
+import type { Problem } from '../../engine/errors.ts'
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
@@ -33,22 +34,19 @@ export function isSubnetOf(inner: string, outer: string): boolean {
 }
 
 /** Explains why a network may not be allowed in; undefined if it may. `network` is IPv4 in the form 10.20.0.0/24. */
-export function problemOfNetwork(
-  network: string,
-  openToTheWorld: boolean,
-): { readonly message: string; readonly hint: string } | undefined {
+export function problemOfNetwork(network: string, openToTheWorld: boolean): Problem | undefined {
   const [address = '', length = ''] = network.split('/')
   const prefix = Number(length)
   const canonical = networkOf(network)
   if (canonical !== network)
     return {
       message: `${network} is an address, not a network`,
-      hint: `write ${address}/32 for this address, or ${canonical} for its network`,
+      next: `write ${address}/32 for this address, or ${canonical} for its network`,
     }
   if (prefix >= widestPrefix || openToTheWorld) return undefined
   return {
     message: `${network} allows ${prefix === 0 ? 'the whole world' : 'a large part of the world'}`,
-    hint: 'name your own network, such as 203.0.113.7/32; or add `openToTheWorld: true` if that is what you want',
+    next: 'name your own network, such as 203.0.113.7/32; or add `openToTheWorld: true` if that is what you want',
   }
 }
 
@@ -77,7 +75,7 @@ const disk = { least: 8, most: 65536 }
 export function ec2Needs(lab: LabHosts, refuse: RefuseHost): void {
   if (lab.provider !== 'ec2') return
   const settings = lab.settings as SettingsOf<'ec2'>
-  const refuseSetting = (field: string, message: string, hint: string) => refuse(undefined, message, hint, field)
+  const refuseSetting = (field: string, message: string, next: string) => refuse(undefined, message, next, field)
   const { region } = settings
   if (region === undefined) refuseSetting('region', 'is missing', 'say where: ec2: { region: eu-west-1 }')
   // The schema check rejects values that are not strings.
@@ -105,7 +103,7 @@ export function ec2Needs(lab: LabHosts, refuse: RefuseHost): void {
     const network = settings[field]
     if (!z.cidrv4().safeParse(network).success) continue
     const problem = problemOfNetwork(network as string, settings.openToTheWorld === true)
-    if (problem) refuseSetting(field, problem.message, problem.hint)
+    if (problem) refuseSetting(field, problem.message, problem.next)
   }
   const firstType = String(lab.hosts[0]?.size.type)
   for (const host of lab.hosts) validateHost(host, firstType, refuse)
@@ -119,7 +117,7 @@ const reservedAddresses = 5
 function validateOwnNetwork(
   { region, network, vpc, subnet, zones }: SettingsOf<'ec2'>,
   hosts: number,
-  refuse: (field: string, message: string, hint: string) => void,
+  refuse: (field: string, message: string, next: string) => void,
 ): void {
   if (network === undefined || !z.cidrv4().safeParse(network).success) return
   const canonical = networkOf(network)

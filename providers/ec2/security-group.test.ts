@@ -89,7 +89,7 @@ test.each([
 })
 
 test('an address in place of a network gives a hint how to write it', () => {
-  expect(problemOfNetwork('10.1.2.3/24', false)?.hint).toBe(
+  expect(problemOfNetwork('10.1.2.3/24', false)?.next).toBe(
     'write 10.1.2.3/32 for this address, or 10.1.2.0/24 for its network',
   )
   expect(problemOfNetwork('0.0.0.0/0', true)).toBeUndefined()

@@ -8,6 +8,7 @@ import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { SshConfig } from '../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
 import { readJump } from '../../engine/connection/ssh-jump.ts'
+import type { Problem } from '../../engine/errors.ts'
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
 import type { RefuseHost } from '../../engine/inventory/parse.ts'
 import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
@@ -88,32 +89,27 @@ export function refuseMissingKeys({ provider, settings, hosts, file }: LabHosts,
   for (const { name, size } of hosts) {
     const { key } = { ...(settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
     const problem = key === undefined ? undefined : findKeyProblem(besideInventory(key, file))
-    if (problem !== undefined) refuse(name, `the key file ${key} ${problem.what}`, problem.hint, 'key')
+    if (problem !== undefined) refuse(name, `the key file ${key} ${problem.message}`, problem.next, 'key')
   }
-}
-
-interface KeyProblem {
-  readonly what: string
-  readonly hint: string
 }
 
 const keyHint = 'give the path of a private key, relative to this file or in ~/, or leave it out and use an agent'
 
-function findKeyProblem(path: string): KeyProblem | undefined {
+function findKeyProblem(path: string): Problem | undefined {
   try {
     const stat = statSync(path)
-    if (!stat.isFile()) return { what: 'is not a file', hint: keyHint }
+    if (!stat.isFile()) return { message: 'is not a file', next: keyHint }
     accessSync(path, constants.R_OK)
     if (/^(ssh|ecdsa|sk)-\S+ /.test(readFileSync(path, 'utf8').slice(0, 100)))
-      return { what: 'is a public key', hint: 'give the private one, mostly the same path without .pub' }
+      return { message: 'is a public key', next: 'give the private one, mostly the same path without .pub' }
     // ssh, which `playbooks/ssh.mjs` runs, refuses these too.
     if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)
-      return { what: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, hint: `chmod 600 ${path}` }
+      return { message: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, next: `chmod 600 ${path}` }
     return undefined
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const isMissing = code === 'ENOENT' || code === 'ENOTDIR'
-    return { what: isMissing ? 'does not exist' : `cannot be read: ${message}`, hint: keyHint }
+    return { message: isMissing ? 'does not exist' : `cannot be read: ${message}`, next: keyHint }
   }
 }
 
@@ -130,9 +126,9 @@ export function validateStaticAddresses(lab: LabHosts, refuse: RefuseHost): void
     const { name, size } = host
     const { address, port, jump } = loginOf(host, lab, config)
     if (size.address === undefined && address === name) {
-      const hint =
+      const next =
         'give its address, or a name that is looked up; or a HostName in ~/.ssh/config for a Host of this name'
-      refuse(name, 'has no address', hint)
+      refuse(name, 'has no address', next)
     }
     const key = JSON.stringify([address, port, jump.map(hop => [hop.address, hop.port])])
     const other = owners.get(key)

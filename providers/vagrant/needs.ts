@@ -73,8 +73,8 @@ function validateNetwork(network: string | undefined, refuse: RefuseHost): void 
 
 function validateAddress(host: string, address: string, network: string | undefined, refuse: RefuseHost): void {
   if (network === undefined || !overlaps(network, address)) {
-    const hint = 'set vagrant: { network: ... } to one that contains it'
-    refuse(host, 'is not in the network of the hosts', hint, 'address')
+    const next = 'set vagrant: { network: ... } to one that contains it'
+    refuse(host, 'is not in the network of the hosts', next, 'address')
     return
   }
   const last = 2 ** (32 - Number(network.split('/')[1])) - 1

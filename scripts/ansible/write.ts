@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { AndamioError } from '../../engine/errors.ts'
-import { InventoryError, type Problem } from '../../engine/inventory/document.ts'
+import { InventoryError, type InventoryProblem } from '../../engine/inventory/document.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { expandRange } from '../../engine/inventory/names.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
@@ -26,7 +26,7 @@ export interface WriteOptions {
  */
 export function write(converted: Converted, options: WriteOptions): string {
   const parse = (text: string) => parseInventory('the new inventory', text, { roleVars: {} })
-  const problemsOf = (error: unknown): readonly Problem[] => {
+  const problemsOf = (error: unknown): readonly InventoryProblem[] => {
     if (error instanceof InventoryError) return error.problems
     throw error
   }
@@ -66,7 +66,11 @@ const withoutVars = (converted: Converted, problem: string | undefined): Convert
   notes: [...converted.notes, `all your variables, with which this inventory would be refused: ${problem}`],
 })
 
-function refusal(problems: readonly Problem[], hosts: readonly ConvertedHost[], from: readonly string[]): AndamioError {
+function refusal(
+  problems: readonly InventoryProblem[],
+  hosts: readonly ConvertedHost[],
+  from: readonly string[],
+): AndamioError {
   const found = problems.map(({ path, message }) => {
     const [, written, field] = /^hosts\.([^.]+)(?:\.(.+))?$/.exec(path) ?? []
     const host = hosts.find(({ name }) => name === written) ?? hosts.find(({ name }) => expands(written, name))

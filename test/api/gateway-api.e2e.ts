@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
+import { isError } from '../../engine/errors.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
@@ -242,7 +243,7 @@ test('what the plan calls ignored has no effect', async () => {
       rules: [{ ...ruleTo('web', { filters: [setHeader] }), timeouts: { request: '1ms' } }],
     }),
   ])
-  expect(listFindings(lab).map(({ isFatal }) => isFatal)).toEqual([false, false, false])
+  expect(listFindings(lab).map(isError)).toEqual([false, false, false])
   await cluster.up(lab)
   await expect.poll(() => fetchPage('http://lax.test/slow'), { timeout: 10_000 }).toBe('200 web /slow')
 })
@@ -257,7 +258,7 @@ test('what the plan calls unsupported fails', async () => {
     }),
   ]
   const lab = await labWith([...shop, ...routes])
-  expect(listFindings(lab).map(({ isFatal }) => isFatal)).toEqual([true, true, true])
+  expect(listFindings(lab).map(isError)).toEqual([true, true, true])
   await expect(cluster.up(lab)).rejects.toMatchObject({ failure: { cause: 'Traefik lacks the filter RequestMirror' } })
   for (const { metadata } of routes)
     await expect.poll(() => fetchPage(`http://${metadata.name}.test/`), { timeout: 10_000 }).toMatch(/^500/)

@@ -96,7 +96,7 @@ async function up(check = false, hostsStay = false): Promise<readonly string[]> 
 
 async function status(setting: Parameters<typeof openRun>[0] = {}): Promise<readonly string[]> {
   const run = await openRun(setting)
-  return (await findStaleAddress(run, api).finally(() => run.close())).map(({ text }) => text)
+  return (await findStaleAddress(run, api).finally(() => run.close())).map(({ message }) => message)
 }
 
 async function expectFollowed(): Promise<void> {

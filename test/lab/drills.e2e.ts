@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import type { Notice } from '../../engine/report/events.ts'
 import { drills } from '../../lab/commands/drill/catalog.ts'
-import type { Cause } from '../../lab/commands/status/causes.ts'
+import type { ReportedCause } from '../../lab/commands/status/status.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { changedIds, type PlaybookResult, startCommand } from '../support/run-playbook.ts'
@@ -55,7 +55,8 @@ const andamio = (command: string, ...args: readonly string[]) => start(command, 
 
 const dataOf = ({ events }: PlaybookResult): readonly NonNullable<Notice['data']>[] =>
   events.flatMap(event => (event.type === 'notice' && event.data ? [event.data] : []))
-const causesOf = (result: PlaybookResult) => dataOf(result).flatMap(({ cause }) => (cause as Cause | undefined) ?? [])
+const causesOf = (result: PlaybookResult) =>
+  dataOf(result).flatMap(({ cause }) => (cause as ReportedCause | undefined) ?? [])
 const codeOf = ({ end }: PlaybookResult) => end?.failure?.code
 
 async function succeed(command: string, ...args: readonly string[]): Promise<PlaybookResult> {
@@ -101,8 +102,8 @@ const afterUndo = async () => (values['drift-each'] ? nothingDiffers() : undefin
 const patienceSeconds = 180
 
 /** A crashing program needs a moment to write its error, and a pod to be refused by the scheduler. */
-async function named(name: string): Promise<readonly Cause[]> {
-  const isExpected = ({ text, next }: Cause) => expected[name]?.test(`${text} ${next}`)
+async function named(name: string): Promise<readonly ReportedCause[]> {
+  const isExpected = ({ text, next }: ReportedCause) => expected[name]?.test(`${text} ${next}`)
   const end = performance.now() + patienceSeconds * 1000
   for (;;) {
     const status = await andamio('status')

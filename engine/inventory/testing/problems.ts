@@ -1,4 +1,4 @@
-import { InventoryError, type Problem } from '../document.ts'
+import { InventoryError, type InventoryProblem } from '../document.ts'
 
 /** Returns the error with which `parse` refuses an inventory, if it does. Any other error fails the test. */
 export function catchInventoryError(parse: () => unknown): InventoryError | undefined {
@@ -11,8 +11,9 @@ export function catchInventoryError(parse: () => unknown): InventoryError | unde
   }
 }
 
-export const catchProblems = (parse: () => unknown): readonly Problem[] => catchInventoryError(parse)?.problems ?? []
+export const catchProblems = (parse: () => unknown): readonly InventoryProblem[] =>
+  catchInventoryError(parse)?.problems ?? []
 
 /** Returns `line:column path: message` for a problem in lab.yaml. */
-export const describeProblem = ({ place, path, message }: Problem): string =>
+export const describeProblem = ({ place, path, message }: InventoryProblem): string =>
   `${place.replace('lab.yaml:', '')} ${path}: ${message}`

@@ -1,4 +1,6 @@
 /** Where the common database images keep their data, and whether a workload preserves it. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { completeName } from '../../images/dockerfile.ts'
 import type { Catalog, Declared } from '../catalog.ts'
 import { fieldAt } from '../read/reading.ts'
@@ -90,7 +92,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path,
       message: `${id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
       next: `Name the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
-      isFatal: startsPods(object),
+      severity: errorIf(startsPods(object)),
     }
   const refused = fieldAt(container.value, ['command']) ? undefined : findRefusedLogin(image, container, variables)
   if (refused)
@@ -99,7 +101,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path: refused.path,
       message: `${id} runs ${image}, which does not create a database ${refused.reason}`,
       next: refused.next,
-      isFatal: startsPods(object),
+      severity: errorIf(startsPods(object)),
       isResolved: async reader => Boolean(fieldAt(await reader.find(declared.ref), ['status', 'readyReplicas'])),
     }
   const mountsOnlySettings = volumes.every(volume => fieldAt(volume, ['configMap']) ?? fieldAt(volume, ['secret']))
@@ -115,6 +117,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path,
       message: `${id} runs ${image} without a volume at ${folder}: its data is lost whenever the container restarts`,
       next: `Mount a PersistentVolumeClaim exactly there, or an \`emptyDir\` if the data may go. Dump existing data first.`,
+      severity: 'warning',
     }
 
   if (!mountsOnlySettings && runsBelowShell(container))
@@ -123,6 +126,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path: [...container.path, 'command'],
       message: `${id} starts its database from a shell, which may not pass on SIGTERM: a restart can lose recent writes`,
       next: "Write `exec` before the server's command.",
+      severity: 'warning',
     }
 
   const settings = JSON.stringify([stringsAt(container.value, 'command', 'args'), variables.get('PGDATA')?.value])
@@ -135,6 +139,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path: ['spec', 'replicas'],
       message: `${id} runs ${replicasOf(object)} database servers on the files of one claim, which can corrupt them`,
       next: 'Write `replicas: 1` and `strategy: { type: Recreate }`.',
+      severity: 'warning',
     }
   else if (!/"Recreate"|"maxSurge":"?0/.test(JSON.stringify(valuesAt(object, 'spec.strategy'))))
     yield {
@@ -142,5 +147,6 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path: ['spec', 'strategy'],
       message: `${id} starts a second database server on the same files during an update, which can hang or corrupt them`,
       next: 'Write `strategy: { type: Recreate }` under `spec`.',
+      severity: 'warning',
     }
 }

@@ -1,7 +1,7 @@
 /** What the Dockerfile of a container's image shows about the container. */
 import { lstatSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { AndamioError } from '../../../engine/errors.ts'
+import { AndamioError, errorIf } from '../../../engine/errors.ts'
 import { type AppImage, type ImageBuild, readBuild } from '../../images/context.ts'
 import { listContext } from '../../images/context-files.ts'
 import type { Instruction } from '../../images/dockerfile.ts'
@@ -62,7 +62,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
           place: placeOf(line),
           message: `The image ${imageOf(container)} starts ${program}, but its Dockerfile adds no file`,
           next: `Copy the program into it, above this line: \`COPY FILE ${program}\``,
-          isFatal: startsPods(declared.object),
+          severity: errorIf(startsPods(declared.object)),
         }
       })
     }),

@@ -1,4 +1,5 @@
 import { isMap, isNode, isScalar, LineCounter } from 'yaml'
+import type { Problem, Severity } from '../../../engine/errors.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { type Declared, indexBy } from '../catalog.ts'
 import { readText } from '../read/files.ts'
@@ -6,16 +7,15 @@ import type { FieldPath, ReadObject } from '../read/reading.ts'
 import { parseDocuments } from '../read/syntax.ts'
 
 /** A reason why an object will not work, or advice on it. Found without a cluster. */
-export interface Finding {
+export interface Finding extends Problem {
   readonly declared: Declared
   readonly path: FieldPath
   /** If the fault is in another file than the object: `Dockerfile:3`. */
   readonly place?: string
   /** If it starts with an object's kind and name, findings that differ only in these are reported as one. */
   readonly message: string
-  readonly next: string
-  /** The app will not work: an object cannot be applied, a pod cannot start, or a request cannot arrive. */
-  readonly isFatal?: boolean
+  /** `error` if the app will not work: an object cannot be applied, a pod cannot start, or a request cannot arrive. */
+  readonly severity: Severity
   /** The API server is certain to refuse the object. */
   readonly isInvalid?: boolean
   /** Of a finding about an absent object: words that its manifest would have. */
@@ -34,8 +34,8 @@ const mostNamed = 5
 
 /** One finding for those that say the same about several objects. */
 export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
-  const groups = indexBy(findings, ({ isFatal, message, missing, next }) => [
-    JSON.stringify([Boolean(isFatal), missing ?? message.replace(subject, ''), next]),
+  const groups = indexBy(findings, ({ severity, message, missing, next }) => [
+    JSON.stringify([severity, missing ?? message.replace(subject, ''), next]),
   ])
   return [...groups.values()].map(group => {
     const [first, ...rest] = group as readonly [Finding, ...Finding[]]

@@ -1,4 +1,6 @@
 /** Gateways and routes that will not get their requests. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { gatewayKindOf, kindOf } from '../../api/kinds.ts'
 import { type AnyObject, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
@@ -64,7 +66,7 @@ function findMissingController(catalog: Catalog, [user]: readonly Declared[]): r
       path: [],
       message: `Nothing serves ${user.id}: ${bundle.name} brings the CRDs of Gateway API ${version}, but no app has a controller`,
       next: `Write under apps.${bundle.name}: \`omit: [${omit}]\`. The lab then installs ${gatewayApi.version}, and its Traefik serves the routes. Or add your controller as an app.`,
-      isFatal: true,
+      severity: 'error',
       async isResolved(reader) {
         const roles = await reader.list({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole' })
         return roles.some(role => isControllerRole(role) && !isOurs(catalog.lab, role))
@@ -88,7 +90,7 @@ function findDetachment(catalog: Catalog, declared: Declared, parent: Parent): r
       path: parent.path,
       message: `${showRef(declared.ref)} fits no listener of ${showRef(gateway.ref)}: ${reasons.join('; ')}`,
       next: `Change the route, or the Gateway at ${gateway.place}.`,
-      isFatal: true,
+      severity: 'error',
     },
   ]
 }
@@ -104,7 +106,7 @@ function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, pat
     path,
     message: `${showRef(declared.ref)} refers to ${showRef(ref)}, which no file declares`,
     next: `${others.length > 0 ? `Name ${others.join(' or ')}, or add` : 'Add'} a file with \`${manifest}\``,
-    isFatal: true,
+    severity: 'error',
     missing: [ref.kind, ref.name],
     async isResolved(reader) {
       const live = await reader.find(ref)
@@ -122,7 +124,7 @@ const findClosedPorts = (declared: Declared): readonly Finding[] =>
       path: [...path, 'port'],
       message: `${showRef(declared.ref)} listens for ${protocol} on port ${port}, which the lab's Traefik does not`,
       next: 'Use HTTP on port 80, and HTTPS or TLS on 443. For any other port, use a Service of type NodePort.',
-      isFatal: true,
+      severity: 'error',
     }
   })
 
@@ -145,7 +147,7 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
       path,
       message: `${showRef(from)} refers to ${showRef(to)} in another namespace, which no ReferenceGrant permits`,
       next: `Add one in ${to.namespace}, from the kind ${from.kind} of ${from.namespace} to the kind ${to.kind}.`,
-      isFatal: true,
+      severity: 'error',
       isResolved: async (reader: ClusterReader) =>
         (await reader.list({ apiVersion: labClass.apiVersion, kind: 'ReferenceGrant' })).some(permits),
     }
@@ -172,7 +174,7 @@ const findUnsupported = (declared: Declared): readonly Finding[] =>
         path,
         message: `${showRef(declared.ref)} has \`${at}${values ? `: ${value}` : ''}\`, which Traefik ${isFatal ? 'does not support' : 'ignores'}`,
         next: `${isFatal ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/guides/gateway-api.md`,
-        isFatal,
+        severity: errorIf(isFatal),
       })),
   )
 
@@ -191,7 +193,7 @@ function findShadowedHosts(catalog: Catalog, declared: Declared): readonly Findi
     .filter(name => wildcards.some(({ host }) => covers(host, name)))
   if (hosts.length === 0) return []
   const message = `${showRef(declared.ref)} also gets the HTTP requests for ${hosts.join(', ')}, which are then not redirected to HTTPS`
-  return [{ declared, path: ['spec'], message, next: 'Give it `hostnames` of its own.' }]
+  return [{ declared, path: ['spec'], message, next: 'Give it `hostnames` of its own.', severity: 'warning' }]
 }
 
 /** Apps and Gateways may share a host name, but only one of them gets the requests for a path. */
@@ -212,7 +214,7 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
       message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(rival.ref)} of ${rival.bundle.name} both claim ${url}, and only one gets its requests`,
       next: `Give one of them another host name or path. The other is at ${rival.place}.`,
       // One of two Ingress objects may be a canary, and one app may offer two ways to the same pods.
-      isFatal: hasRoute && declared.bundle !== rival.bundle,
+      severity: errorIf(hasRoute && declared.bundle !== rival.bundle),
       ...(hasRoute && { isResolved: hasForeignCrds }),
     })
   }

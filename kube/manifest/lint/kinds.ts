@@ -57,7 +57,7 @@ export function findUnknownKinds(
       next: needsOperator(declared)
         ? adviseOnOperators(kinds, made, isApp(declared) ? declared.bundle.name : undefined)
         : adviseOnVersion(declared, catalog),
-      isFatal: true,
+      severity: 'error',
       isResolved: async reader => (await Promise.all(kinds.map(kind => isServed(reader, kind)))).every(Boolean),
     }
   })

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { isError } from '../../../engine/errors.ts'
 import type { AnyObject } from '../../api/objects.ts'
 import { kubernetesMinors } from '../../versions.ts'
 import { Catalog } from '../catalog.ts'
@@ -413,7 +414,7 @@ const classes: readonly (readonly [string, Objects, Objects])[] = [
 ]
 
 test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {
-  const classesOf = (objects: Objects) => lintApp(objects).map(({ isFatal }) => Boolean(isFatal))
+  const classesOf = (objects: Objects) => lintApp(objects).map(isError)
   expect([classesOf(fatal), classesOf(doubtful)]).toEqual([[true], [false]])
 })
 

@@ -59,7 +59,9 @@ export function lint(
     kind => catalog.ofKind(kind).length > 0,
   )
   return [
-    ...(mayBeCompleted ? invalid.map(finding => ({ ...finding, isInvalid: false, isFatal: false })) : invalid),
+    ...(mayBeCompleted
+      ? invalid.map(finding => ({ ...finding, isInvalid: false, severity: 'warning' as const }))
+      : invalid),
     ...findUnknownKinds(catalog, unknown, isApp, [
       ...findUnresolved(catalog, objects, isApp, buildOf),
       ...findUnmatchedSelectors(catalog, objects),

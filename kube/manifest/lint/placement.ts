@@ -1,4 +1,6 @@
 /** Where the scheduler can put pods: by the nodes' names, labels and taints, and by the pods' requests. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
@@ -106,7 +108,7 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
     next: tainted
       ? `Add \`tolerations: [${tainted.keys.map(key => `{ key: ${key}, operator: Exists }`).join(', ')}]\` to the pod.`
       : next,
-    isFatal: true,
+    severity: 'error',
     isResolved: async reader => selectNodes(declared.object, await readNodes(reader)).length > 0,
   }
 }
@@ -135,7 +137,7 @@ function findExclusions(
     if (!holder) continue
     const message = `${id} cannot be scheduled: ${holder.id} has the host port ${port} on its nodes`
     const next = 'Choose another port, or use a Service in place of `hostPort`.'
-    return [{ declared, path, message, next, isFatal: true }]
+    return [{ declared, path, message, next, severity: 'error' }]
   }
   const antiAffinities = fieldsAt(podFields(object), `affinity.podAntiAffinity.${required}`).filter(({ value }) => {
     const selector = fieldAt(value, ['labelSelector'])
@@ -145,7 +147,7 @@ function findExclusions(
   if (!reason || replicasOf(object) <= nodes.length) return []
   const message = `${id} needs a node for each of its ${replicasOf(object)} pods, and can run on ${nodes.length}`
   const next = `Add workers, or write \`replicas: ${nodes.length}\`.`
-  return [{ declared, path: reason.path, message, next, isFatal: true }]
+  return [{ declared, path: reason.path, message, next, severity: 'error' }]
 }
 
 const isDevicePlugin = ({ object }: Declared): boolean =>
@@ -161,7 +163,7 @@ const findDevices = (declared: Declared, daemons: readonly Declared[]): readonly
         path: [...path, name],
         message: `${declared.id} requests ${name}, which a node offers only with the device and its plugin`,
         next: 'Remove this line, unless a worker has both.',
-        isFatal: !daemons.some(isDevicePlugin),
+        severity: errorIf(!daemons.some(isDevicePlugin)),
         isResolved: async (reader: ClusterReader) =>
           (await listNodes(reader)).some(node => name in mappingAt(node, 'status.allocatable')),
       })),

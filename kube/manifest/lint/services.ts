@@ -1,4 +1,6 @@
 /** The way of a request: from a host name or an Ingress to a Service, from its selector to pods, and on to their ports. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../api/kinds.ts'
 import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
@@ -84,6 +86,7 @@ export const findEarlyHooks = (catalog: Catalog, objects: readonly Declared[]): 
           path,
           message: `${declared.id} is a pre-install hook, so it runs before ${service.id} exists`,
           next: 'If it connects there, it never completes: write `helm.sh/hook: post-install`.',
+          severity: 'warning',
           isResolved: async reader => (await reader.find(ref)) !== undefined,
         } satisfies Finding
       }),
@@ -154,7 +157,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
       path: ['spec', field],
       message: `${id} selects ${shown}, which matches no pod in its namespace`,
       next: adviseOnSelector(declared, selector, workloads),
-      isFatal: ref.kind === 'Service' && isNeeded(declared, catalog, workloads),
+      severity: errorIf(ref.kind === 'Service' && isNeeded(declared, catalog, workloads)),
       missing: ['containers', ...(shown.match(/[\w./-]+/g) ?? [])],
       async isResolved(reader) {
         const pods = await reader.list({ apiVersion: 'v1', kind: 'Pod' }, { namespace: ref.namespace })
@@ -242,7 +245,7 @@ function findClosedPorts(
       next: missesNamesake
         ? adviseToSelect(namesake)
         : `Write \`targetPort: ${listOpenPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
-      isFatal: areAllClosed && wrong.some(({ port }) => typeof port === 'string'),
+      severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
     },
   ]
 }
@@ -266,5 +269,6 @@ export const findLostPaths = (objects: readonly Declared[]): readonly Finding[] 
       path: ['metadata', 'annotations', rewriteTarget],
       message: `${id} has \`rewrite-target: /\`, so a request for ${prefix}/a arrives as //a, or with nginx as /`,
       next: `Remove the annotation. To cut off the prefix, write \`path: ${prefix}(/|$)(.*)\` and \`rewrite-target: /$2\`.`,
+      severity: 'warning',
     }
   })

@@ -1,4 +1,6 @@
 /** Finds what objects name and the lab lacks: other objects, and their keys and ports. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { builtInKind } from '../../api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef, showRef } from '../../api/objects.ts'
@@ -57,7 +59,7 @@ export function findUnresolved(
       path: first.path,
       message: describeMissing(first, group, keys),
       next: adviseOnMissing(first, ofKind, isApp(first.declared)),
-      isFatal: group.some(use => isEssential(use) && isMeant(use, ofKind)),
+      severity: errorIf(group.some(use => isEssential(use) && isMeant(use, ofKind))),
       missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
         const live = await reader.find(first.ref)
@@ -230,7 +232,7 @@ function findMissingParts(
       path: first.path,
       message: `${describeUsers(missing.map(({ use }) => use))} to the ${isService ? 'port' : 'key'}${parts} ${names.join(', ')} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
       next: `${meant.length > 0 ? `Did you mean ${meant.join(', ')}? Otherwise add` : 'Add'} ${them} at ${target.place}${supply}`,
-      isFatal: missing.some(({ use }) => isEssential(use) && (isService || !isMadeLater(use))),
+      severity: errorIf(missing.some(({ use }) => isEssential(use) && (isService || !isMadeLater(use)))),
       async isResolved(reader) {
         const live = await reader.find(ref)
         return names.every(name => live && keysIn(live).includes(name) && !appliedKeys(live, 'data').includes(name))

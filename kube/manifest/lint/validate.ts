@@ -1,6 +1,7 @@
 /** Finds what the API server would refuse. No message quotes a value of a Secret. */
 import { isIPv4 } from 'node:net'
 import { type OutputUnit, type Schema, validate } from '@cfworker/json-schema'
+import { errorIf } from '../../../engine/errors.ts'
 import { overlaps } from '../../../engine/state/subnet.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { kindOf } from '../../api/kinds.ts'
@@ -15,7 +16,7 @@ import { mappingAt, matches } from './selectors.ts'
 import { podLabelsOf } from './services.ts'
 
 /** `fault` continues a sentence whose subject is the field. A doubtful one depends on the cluster's settings or defaults. */
-type Problem = readonly [path: FieldPath, fault: string, next: string, certainty?: 'doubtful']
+type Violation = readonly [path: FieldPath, fault: string, next: string, certainty?: 'doubtful']
 
 export function findInvalidFields(
   declared: Declared,
@@ -35,7 +36,7 @@ export function findInvalidFields(
     message: `${id}: ${path.join('.').replace(/\.(\d+)(?=\.|$)/g, '[$1]')} ${fault}`,
     next,
     isInvalid: certainty !== 'doubtful',
-    isFatal: certainty !== 'doubtful',
+    severity: errorIf(certainty !== 'doubtful'),
   }))
 }
 
@@ -75,7 +76,7 @@ function explain(
   { keyword, instanceLocation, error }: OutputUnit,
   object: AnyObject,
   schemaOf: (path: FieldPath) => Schema,
-): Problem[] {
+): Violation[] {
   const path = instanceLocation
     .split('/')
     .slice(1)
@@ -140,7 +141,7 @@ function adviseOnField(path: FieldPath, schemaOf: (path: FieldPath) => Schema): 
   return `Check its indentation: ${home.filter(key => Number.isNaN(Number(key))).join('.') || 'the top level'} has such a field.`
 }
 
-function* checkPod(workload: AnyObject): Iterable<Problem> {
+function* checkPod(workload: AnyObject): Iterable<Violation> {
   const [pod] = podFields(workload)
   if (!pod) return
   const volumes = [
@@ -200,7 +201,7 @@ function isBase64(text: string): boolean {
 
 const mostDataBytes = 2 ** 20
 
-function* checkData(object: AnyObject): Iterable<Problem> {
+function* checkData(object: AnyObject): Iterable<Violation> {
   let bytes = 0
   for (const field of ['data', 'binaryData'])
     for (const [key, value] of Object.entries(mappingAt(object, field))) {
@@ -215,7 +216,7 @@ function* checkData(object: AnyObject): Iterable<Problem> {
 }
 
 /** Rules that relate several fields, by kind. */
-const rules: Readonly<Record<string, (object: AnyObject, serviceSubnet: string) => Iterable<Problem>>> = {
+const rules: Readonly<Record<string, (object: AnyObject, serviceSubnet: string) => Iterable<Violation>>> = {
   ConfigMap: checkData,
   Secret: checkData,
   *Service(service, serviceSubnet) {

@@ -1,6 +1,7 @@
 /** Variables of containers and builds whose values cannot work. No finding quotes more of a value than its host. */
 
 import { isIPv4 } from 'node:net'
+import { errorIf, isError } from '../../../engine/errors.ts'
 import { overlaps } from '../../../engine/state/subnet.ts'
 import { completeName } from '../../images/dockerfile.ts'
 import { apiServiceAddress, dnsServiceAddress } from '../../nodes/service-subnet.ts'
@@ -25,7 +26,7 @@ interface Scope {
 }
 
 /** Findings with the same `cause`, such as a value of a shared ConfigMap, are one. */
-type Problem = Finding & { readonly cause: string }
+type VariableFinding = Finding & { readonly cause: string }
 
 export function findVariableProblems(
   catalog: Catalog,
@@ -50,7 +51,7 @@ export function findVariableProblems(
       }),
     )
   return [...indexBy(problems, ({ cause }) => [cause]).values()].flatMap(
-    group => group.find(({ isFatal }) => isFatal) ?? group.slice(0, 1),
+    group => group.find(isError) ?? group.slice(0, 1),
   )
 }
 
@@ -65,7 +66,7 @@ const isImported = ({ catalog, declared, container }: Scope, variable: string): 
   })
 
 /** The kubelet replaces `$(NAME)` only by a variable that comes earlier, and otherwise leaves it as text. */
-function* findEarlyReferences(scope: Scope): Iterable<Problem> {
+function* findEarlyReferences(scope: Scope): Iterable<VariableFinding> {
   const { declared, container } = scope
   const entries = fieldsAt([container], 'env')
   const names = entries.map(({ value }) => fieldAt(value, ['name']))
@@ -87,7 +88,7 @@ function* findEarlyReferences(scope: Scope): Iterable<Problem> {
     path: [...first.path, 'value'],
     message: `${declared.id} has the text ${later.map(name => `$(${name})`).join(', ')} in ${early.map(({ variable }) => variable).join(', ')}: Kubernetes replaces only variables that are defined earlier`,
     next: `Move ${later.join(', ')} above ${first.variable}.`,
-    isFatal: true,
+    severity: 'error',
   }
 }
 
@@ -98,7 +99,7 @@ const clashingServices: Readonly<Record<string, string>> = {
   'docker.io/confluentinc/cp-schema-registry': 'schema-registry',
 }
 
-function* findServiceLinks({ catalog, declared, container, variables }: Scope): Iterable<Problem> {
+function* findServiceLinks({ catalog, declared, container, variables }: Scope): Iterable<VariableFinding> {
   const name = clashingServices[completeName(imageOf(container))?.replace(/[:@].*/, '') ?? '']
   if (!name || fieldAt(podSpecOf(declared.object), ['enableServiceLinks']) === false) return
   const service = catalog.find({
@@ -117,7 +118,7 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
     path: [...container.path, 'image'],
     message: `${declared.id} gets ${variable} from ${service.id}, and ${imageOf(container)} exits if that is set`,
     next: "Write `enableServiceLinks: false` in the pod's `spec`.",
-    isFatal: true,
+    severity: 'error',
   }
 }
 
@@ -138,7 +139,7 @@ function explainForeign(host: string): string | undefined {
 }
 
 /** Addresses that the pod itself cannot reach. Names of Services are looked up with the other references. */
-function* findDeadAddresses(scope: Scope): Iterable<Problem> {
+function* findDeadAddresses(scope: Scope): Iterable<VariableFinding> {
   const { catalog, declared, variables } = scope
   for (const [variable, { value, path }] of variables) {
     const address = browserVariable.test(variable) ? undefined : readAddress(variable, value, declared.object)
@@ -151,7 +152,7 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
         ...finding,
         message: `${declared.id} has ${host} in ${variable}, which is ${foreign}`,
         next: adviceOnForeignHost,
-        isFatal: isDataStore,
+        severity: errorIf(isDataStore),
       }
     const api = apiServiceAddress(scope.serviceSubnet)
     if (!isInServiceRange(host, scope) || [api, dnsServiceAddress(scope.serviceSubnet)].includes(host)) continue
@@ -160,7 +161,7 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
       ...finding,
       message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service asks for that address`,
       next: `Write the Service's name. For a machine outside the lab: \`vars: { service-network: { except: [${host}] } }\``,
-      isFatal: true,
+      severity: 'error',
       // The address of the Service `kubernetes` shows whether the cluster has got another range.
       isResolved: async reader =>
         (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(({ metadata: { namespace, name }, spec }) => {
@@ -172,7 +173,7 @@ function* findDeadAddresses(scope: Scope): Iterable<Problem> {
 }
 
 /** URLs in the files of mounted ConfigMaps, except in comments. */
-function* findMountedAddresses({ catalog, declared }: Scope): Iterable<Problem> {
+function* findMountedAddresses({ catalog, declared }: Scope): Iterable<VariableFinding> {
   const { namespace = 'default' } = declared.ref
   for (const name of stringsAt(
     podSpecOf(declared.object),
@@ -193,6 +194,7 @@ function* findMountedAddresses({ catalog, declared }: Scope): Iterable<Problem> 
           path: ['data', key],
           message: `${configMap.id} has ${host} in ${key}, which is ${explainForeign(host)}`,
           next: adviceOnForeignHost,
+          severity: 'warning',
         }
     }
   }
@@ -202,7 +204,7 @@ function* findMountedAddresses({ catalog, declared }: Scope): Iterable<Problem> 
 const serverSide = /PROXY|TARGET|INTERNAL|SSR/
 
 /** Addresses that a front end gives to the browser, which is outside the cluster. */
-function* findBrowserAddresses(scope: Scope): Iterable<Problem> {
+function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
   const { declared, container, variables, dockerfile } = scope
   const isBundled = dockerfile?.instructions.some(({ name, text }) => name === 'RUN' && /\sbuild(?!-)\b/.test(text))
   const ofBuild = [...(dockerfile?.values ?? [])].filter(([variable]) => isBundled || !variables.has(variable))
@@ -232,7 +234,7 @@ function* findBrowserAddresses(scope: Scope): Iterable<Problem> {
       ...(place && { place }),
       message: `${variable} of ${declared.id} ${isShared ? 'may send' : 'sends'} the browser to ${address.host}${address.port ? `:${address.port}` : ''}, ${reason}`,
       next: adviseOnBrowser(address, scope) + ignored,
-      isFatal: isRead && !isShared && address.host !== 'localhost',
+      severity: errorIf(isRead && !isShared && address.host !== 'localhost'),
     }
   }
 }

@@ -1,4 +1,6 @@
 /** Which volume a claim gets, and whether pods find their data on every node that may run them. */
+
+import { errorIf } from '../../../engine/errors.ts'
 import { type AnyObject, keyOf } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
@@ -78,7 +80,7 @@ export function findVolumeProblems(
       const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
       if (!volume) {
         const unbound = findUnbound(declared, claim, name, provisioned, catalog)
-        return [...findings, ...unbound.map(finding => ({ ...finding, isFatal: blocksPods(user) }))]
+        return [...findings, ...unbound.map(finding => ({ ...finding, severity: errorIf(blocksPods(user)) }))]
       }
       free.delete(volume)
       if (user) findings.push(...findMisplaced(volume, user, nodes), ...findCloudDisk(catalog, volume, ['spec'], user))
@@ -118,6 +120,7 @@ function findUnbound(
       path: [...path, 'spec', volumeName ? 'volumeName' : 'storageClassName'],
       message: `${declared.id} stays Pending: no PersistentVolume or provisioner offers ${hasVolumes ? needs : 'anything'} in the storage class "${className ?? ''}"${volumeName ? ` as ${volumeName}` : ''}`,
       next: `Add a volume that fits, or write \`storageClassName: ${needs.includes('Many') ? 'nfs' : 'local'}\` in place of this line.`,
+      severity: 'warning',
       async isResolved(reader) {
         const hasClass =
           className && (await reader.find({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', name: className }))
@@ -142,7 +145,7 @@ function findMisplaced(volume: Declared, user: Declared, nodes: readonly Planned
       path: ['spec', 'nodeAffinity'],
       message: `${user.id} cannot be scheduled: its ${volume.id} needs a node with ${terms.map(showSelector).join('; ')}`,
       next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
-      isFatal: startsPods(user.object),
+      severity: errorIf(startsPods(user.object)),
       isResolved: async reader => isReachable(await readNodes(reader)),
     },
   ]
@@ -167,7 +170,7 @@ function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, us
         declared === user
           ? 'Mount a PersistentVolumeClaim in its place.'
           : `Remove this PersistentVolume, and any \`volumeName\` or empty \`storageClassName\` of its claim: the lab then provides one.`,
-      isFatal: startsPods(user.object),
+      severity: errorIf(startsPods(user.object)),
       isResolved: async reader =>
         (await reader.list({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver' })).length > 0,
     },
@@ -186,6 +189,7 @@ const findHomeFolders = (declared: Declared): readonly Finding[] =>
       path,
       message: `${declared.id} mounts ${fieldAt(value, ['path'])} from its node, which does not have the files of your machine`,
       next: 'Put them into the image or a ConfigMap. If the folder may start empty, write `type: DirectoryOrCreate`.',
+      severity: 'warning',
     }))
 
 /** What a pod mounts to inspect or configure its node. */
@@ -215,6 +219,7 @@ function findScattered(
       path,
       message: `${user.id} keeps data in a hostPath and can run on ${eligible.length} nodes: a pod that moves finds an empty folder`,
       next: `Add \`nodeSelector: { ${hostnameLabel}: NODE }\` to the pod, with the node that has its data, or for a new app any of: ${eligible.map(({ name }) => name).join(', ')}.`,
+      severity: 'warning',
     },
   ]
 }

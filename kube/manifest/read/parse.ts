@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type Document, isNode, LineCounter } from 'yaml'
+import type { Problem } from '../../../engine/errors.ts'
 import type { Failure, Json } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../api/objects.ts'
 import {
@@ -153,15 +154,13 @@ function addGeneratedName(value: Json): Json {
   return { ...value, metadata: { ...value.metadata, name: generateName.slice(0, 58) + hashSuffix(value) } }
 }
 
-interface Problem {
+interface FieldProblem extends Problem {
   readonly field: FieldPath
-  readonly message: string
-  readonly next: string
 }
 
 const requiredFields = [['apiVersion'], ['kind'], ['metadata', 'name']]
 
-function findProblems(value: Json, { system }: ParseOptions): readonly Problem[] {
+function findProblems(value: Json, { system }: ParseOptions): readonly FieldProblem[] {
   const next = 'Give each object apiVersion, kind and metadata.name, and separate objects with a line of ---.'
   if (!isMapping(value)) return [{ field: [], message: 'A manifest must be a mapping', next }]
   for (const field of requiredFields) {
@@ -171,7 +170,7 @@ function findProblems(value: Json, { system }: ParseOptions): readonly Problem[]
   }
   const object = value as AnyObject
   const unserved = findRemoval(object) ?? findMisspelling(object)
-  const problems: Problem[] = unserved ? [{ field: ['apiVersion'], ...unserved }] : []
+  const problems: FieldProblem[] = unserved ? [{ field: ['apiVersion'], ...unserved }] : []
   if (system) return problems
   if (hasInvalidName(object))
     problems.push({
@@ -189,7 +188,7 @@ function findProblems(value: Json, { system }: ParseOptions): readonly Problem[]
   return problems
 }
 
-const notText = (field: FieldPath, value: Json): Problem => ({
+const notText = (field: FieldPath, value: Json): FieldProblem => ({
   field,
   message: `${field.join('.')} must be text, but is read as a ${typeof value === 'object' ? 'collection' : typeof value}`,
   next: 'Put the value in quotes.',

@@ -18,7 +18,7 @@ export function drillCheck(lab: Run, names: readonly string[] = quick): Check {
         const faults = await drill.plan(run, await needHealthyLab(run))
         try {
           const [cause] = await begin(run, drill, faults)
-          found.push(`${drill.name}: ${cause?.text}`)
+          found.push(`${drill.name}: ${cause?.message}`)
         } finally {
           await undo(run, { faults })
         }

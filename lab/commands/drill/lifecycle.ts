@@ -53,7 +53,7 @@ export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds
   until(run, 'the lab to recover', limitSeconds, async () => {
     const state = await readState(run)
     const { notThere, unready } = troublesOf(run, state)
-    const troubles = [...notThere, ...unready, ...causesOf(state, faults).map(({ text }) => text)]
+    const troubles = [...notThere, ...unready, ...causesOf(state, faults).map(({ message }) => message)]
     return [...new Set(troubles)].join('; ') || true
   })
 

@@ -215,7 +215,7 @@ function reportIssues(
 }
 
 function rubricInvalid({ failure, problems }: InventoryError): AndamioError {
-  const hint = problems.length === 1 ? problems[0]?.hint : undefined
+  const hint = problems.length === 1 ? problems[0]?.next : undefined
   const next =
     hint && !hint.includes('inventory') ? hint : 'Fix the rubric; docs/guides/grading.md describes the format.'
   return usageError({ ...failure, code: 'rubric-invalid', next })

@@ -1,4 +1,6 @@
 // Finds root causes in the state of hosts and objects. A consequence of another cause is not listed.
+
+import { isError, type Problem } from '../../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
@@ -15,15 +17,10 @@ import { stringsAt } from '../../../kube/manifest/references.ts'
 import { controlPlaneTaint, stateOf } from '../../../kube/nodes/labels.ts'
 import { type Evidence, expiryFindings, type HostEvidence, type StoppedComponent } from './control-plane.ts'
 
-export type Cause = {
+/** A warning may be intended, or harm nothing yet, so it does not make the lab unhealthy. */
+export interface Cause extends Problem {
   /** `kubelet on worker1`, `Service default/web`. */
   readonly part: string
-  /** A sentence about it. */
-  readonly text: string
-  /** The repair, or the command that shows more. */
-  readonly next: string
-  /** It may be intended, or harm nothing yet, so it does not make the lab unhealthy. */
-  readonly isWarning?: true
 }
 
 type Lab = Run['lab'] & AdvisedLab
@@ -48,14 +45,14 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
   const expired = expiryFindings(evidence).flatMap(({ trouble }) => trouble ?? [])
   const ofData = dataCauses(lab, evidence, gone)
   const others = [
-    ...gone.map(host => ({ part: `host ${host}`, text: `Host ${host} does not exist`, next: up })),
-    ...stopped.map(host => ({ part: `host ${host}`, text: `Host ${host} is powered off`, next: up })),
-    ...expired.map(trouble => ({ part: 'certificates', text: `The certificate ${trouble}`, next: up })),
+    ...gone.map(host => ({ part: `host ${host}`, message: `Host ${host} does not exist`, next: up })),
+    ...stopped.map(host => ({ part: `host ${host}`, message: `Host ${host} is powered off`, next: up })),
+    ...expired.map(trouble => ({ part: 'certificates', message: `The certificate ${trouble}`, next: up })),
     ...(alarm
       ? [
           {
             part: 'etcd',
-            text: alarmFailures[alarm].message,
+            message: alarmFailures[alarm].message,
             next: alarm === 'NOSPACE' ? up : adviseRestore(lab, 'objects'),
           },
         ]
@@ -63,10 +60,10 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
     ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
   ]
   // Any other repair must wait until the user has decided about the data.
-  if (ofData.some(({ next, isWarning }) => next !== up && !isWarning)) return ofData
+  if (ofData.some(cause => cause.next !== up && isError(cause))) return ofData
   const causes = [
     ...ofData,
-    ...others.filter(({ part }) => !ofData.some(cause => cause.part === part && !cause.isWarning)),
+    ...others.filter(({ part }) => !ofData.some(cause => cause.part === part && isError(cause))),
   ]
   return [...causes, ...memberCauses(lab, evidence.members ?? [], causes)]
 }
@@ -74,9 +71,9 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
 /** `up` replaces a member only while the others have a quorum. */
 function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: readonly string[]): readonly Cause[] {
   const { etcdMember } = nodePaths()
-  const cause = (host: string, text: string, next: string): Cause => ({
+  const cause = (host: string, message: string, next: string): Cause => ({
     part: `etcd on ${host}`,
-    text: `etcd on ${host} ${text}`,
+    message: `etcd on ${host} ${message}`,
     next,
   })
   const moved = hosts.flatMap(({ host, etcd: { otherFolder } = {}, stopped }) => {
@@ -86,7 +83,7 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
       `has its data in ${otherFolder}, which up does not manage`,
       adviseChoice(lab, host, otherFolder),
     )
-    return [stopped.some(({ name }) => name === 'etcd') ? found : { ...found, isWarning: true as const }]
+    return [stopped.some(({ name }) => name === 'etcd') ? found : { ...found, severity: 'warning' as const }]
   })
   // An external etcd is empty until its control plane is initialized.
   const hasCluster = hosts.some(
@@ -131,7 +128,7 @@ function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonl
     .filter(({ unit, state }) => hasRuntime || unit !== 'kubelet' || state === 'inactive')
     .map(({ unit, state }) => ({
       part: `${unit} on ${host}`,
-      text: `${unit} on ${host} ${state === 'inactive' ? 'is stopped' : `does not start (${state})`}: ${withoutUnit[unit]}`,
+      message: `${unit} on ${host} ${state === 'inactive' ? 'is stopped' : `does not start (${state})`}: ${withoutUnit[unit]}`,
       next:
         state === 'inactive'
           ? onHost(lab, host, `systemctl start ${unit}`)
@@ -147,12 +144,12 @@ function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonl
       (name !== 'etcd' && name !== 'kube-apiserver' && isStopped('kube-apiserver')))
   const forwarding = {
     part: `IP forwarding on ${host}`,
-    text: `IP forwarding is off on ${host}: its pods are cut off from other nodes`,
+    message: `IP forwarding is off on ${host}: its pods are cut off from other nodes`,
     next: onHost(lab, host, 'sysctl -w net.ipv4.ip_forward=1'),
   }
   const probes = {
     part: `kube-apiserver on ${host}`,
-    text: `kube-apiserver on ${host} has --anonymous-auth=false: the kubelet's probes fail, and it keeps restarting the server`,
+    message: `kube-apiserver on ${host} has --anonymous-auth=false: the kubelet's probes fail, and it keeps restarting the server`,
     next: `Leave anonymous-auth out of apiServerFlags, then: ${commandFor(lab, 'up')}`,
   }
   return [
@@ -166,7 +163,7 @@ function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonl
 function componentCause(lab: Lab, host: string, { name, manifest, error }: StoppedComponent): Cause {
   const { manifests } = nodePaths()
   const part = `${name} on ${host}`
-  const cause = (text: string, next: string): Cause => ({ part, text: `${part} ${text}`, next })
+  const cause = (message: string, next: string): Cause => ({ part, message: `${part} ${message}`, next })
   if (manifest === 'missing') return cause(`has no manifest in ${manifests}`, commandFor(lab, 'up'))
   if (manifest === 'aside')
     return cause(
@@ -192,7 +189,7 @@ function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly 
     .filter(name => !isExplained(name))
     .map(name => ({
       part: `etcd on ${name}`,
-      text: `etcd on ${name} takes no part in a quorum`,
+      message: `etcd on ${name} takes no part in a quorum`,
       next: lab.hosts.some(host => host.name === name) ? tailLog(lab, name, 'etcd') : commandFor(lab, 'up'),
     }))
 }
@@ -207,7 +204,9 @@ export async function apiServerCauses(
   const servers = known.length > 0 ? [] : hosts.filter(({ components }) => components.includes(name))
   const causes = servers.map(async ({ host }) => {
     const [part, why] = [`${name} on ${host}`, await whyUnhealthy(run, { host, name }, 5)]
-    return why === undefined ? [] : [{ part, text: `${part} is not ready: ${why}`, next: tailLog(run.lab, host, name) }]
+    return why === undefined
+      ? []
+      : [{ part, message: `${part} is not ready: ${why}`, next: tailLog(run.lab, host, name) }]
   })
   return (await Promise.all(causes)).flat()
 }
@@ -229,14 +228,16 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
     (lacksEtcd && labels?.['node-role.kubernetes.io/control-plane'] !== undefined)
   const deleted = (lab.groups.get('cluster') ?? [])
     .filter(host => !objects.nodes.some(({ metadata }) => metadata.name === host))
-    .filter(host => !known.some(({ part, isWarning }) => part.endsWith(` ${host}`) && !isWarning))
-    .map((host): Cause => ({ part: `Node ${host}`, text: `Node ${host} does not exist`, next: commandFor(lab, 'up') }))
+    .filter(host => !known.some(cause => cause.part.endsWith(` ${host}`) && isError(cause)))
+    .map(
+      (host): Cause => ({ part: `Node ${host}`, message: `Node ${host} does not exist`, next: commandFor(lab, 'up') }),
+    )
   const ofNodes = [
     ...deleted,
     ...objects.nodes.filter(node => !isExplained(node)).flatMap(node => nodeCauses(lab, node)),
   ]
   const closed = closedNodes(lab, objects.nodes)
-  const arePodsExplained = [...known, ...ofNodes, ...closed].some(({ isWarning }) => !isWarning)
+  const arePodsExplained = [...known, ...ofNodes, ...closed].some(isError)
   return [
     ...ofNodes,
     ...closed,
@@ -245,7 +246,7 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
     ...findCrowdedPods(objects.pods, objects.nodes).map((crowded): Cause => {
       const { namespace, name } = crowded.pod.metadata
       const next = kubectl(lab, `-n ${namespace} delete pod ${name}`)
-      return { part: workloadOf(crowded.pod), text: describeCrowding(crowded), next, isWarning: true }
+      return { part: workloadOf(crowded.pod), message: describeCrowding(crowded), next, severity: 'warning' }
     }),
   ]
 }
@@ -254,10 +255,10 @@ function nodeCauses(lab: Lab, node: Node): readonly Cause[] {
   const { name } = node.metadata
   const [part, next] = [`Node ${name}`, kubectl(lab, `describe node ${name}`)]
   const { ready, why } = readiness(node)
-  if (!ready) return [{ part, text: `${part} is not Ready: ${why}`, next }]
+  if (!ready) return [{ part, message: `${part} is not Ready: ${why}`, next }]
   return ['MemoryPressure', 'DiskPressure', 'PIDPressure']
     .filter(type => conditionOf(node.status.conditions, type)?.status === 'True')
-    .map(type => ({ part, text: `${part} has ${type}: its kubelet evicts pods`, next, isWarning: true }))
+    .map(type => ({ part, message: `${part} has ${type}: its kubelet evicts pods`, next, severity: 'warning' }))
 }
 
 /** One cordon or taint is routine. It is a cause once no worker is left for new pods. */
@@ -265,8 +266,12 @@ function closedNodes(lab: Lab, nodes: readonly Node[]): readonly Cause[] {
   const workers = nodes.filter(({ metadata }) => lab.groups.get('workers')?.includes(metadata.name))
   const causes = workers.flatMap(node => {
     const { name } = node.metadata
-    const cause = (text: string, words: string): Cause[] => [
-      { part: `Node ${name}`, text: `Node ${name} ${text}, and no other worker takes pods`, next: kubectl(lab, words) },
+    const cause = (message: string, words: string): Cause[] => [
+      {
+        part: `Node ${name}`,
+        message: `Node ${name} ${message}, and no other worker takes pods`,
+        next: kubectl(lab, words),
+      },
     ]
     if (node.spec.unschedulable) return cause('is cordoned', `uncordon ${name}`)
     // Kubernetes sets its own taints for conditions, which are reported as such.
@@ -280,13 +285,13 @@ function closedNodes(lab: Lab, nodes: readonly Node[]): readonly Cause[] {
 }
 
 function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][number]): Cause | undefined {
-  const text = addonTrouble(name, state)
+  const message = addonTrouble(name, state)
   const { workload } = addons[name]
   const isScaledDown = state.missing.length === 0 && workload.kind === 'Deployment'
   const next = isScaledDown
     ? kubectl(lab, `-n ${workload.namespace} scale deployment ${workload.name} --replicas 2`)
     : commandFor(lab, 'up')
-  return text === undefined ? undefined : { part: showRef(workload), text, next }
+  return message === undefined ? undefined : { part: showRef(workload), message, next }
 }
 
 const mostWorkloads = 5
@@ -317,10 +322,10 @@ function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[
     const part = workloadOf(pod)
     const cause = {
       part,
-      text: `${part}: ${clip(podReadiness(pod).why, 300)}`,
+      message: `${part}: ${clip(podReadiness(pod).why, 300)}`,
       next: kubectl(lab, `-n ${namespace} ${look}`),
     }
-    return [failing.includes(pod) ? cause : { ...cause, isWarning: true }]
+    return [failing.includes(pod) ? cause : { ...cause, severity: 'warning' }]
   })
   return causes
     .filter((cause, index) => causes.findIndex(({ part }) => part === cause.part) === index)

@@ -1,4 +1,6 @@
 // Disks that are full, or nearly so.
+
+import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { counted } from '../../../engine/report/text.ts'
@@ -27,8 +29,7 @@ export async function diskCauses(run: Run): Promise<readonly Cause[]> {
 
 const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 1024)} MiB are free`
 
-const warnUnlessFull = (kibibytes: number): Pick<Cause, 'isWarning'> =>
-  kibibytes < fullKibibytes ? {} : { isWarning: true }
+const severityAt = (freeKibibytes: number) => errorIf(freeKibibytes < fullKibibytes)
 
 /** `folders` are words of the shell. */
 export async function listFillingDisks(run: Run, host: string, folders: string) {
@@ -42,9 +43,9 @@ async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> 
   const [disks, advice] = await Promise.all([listFillingDisks(run, host, dataFolders), adviseOnRegistry(run, host)])
   return disks.map(({ free, percent, mount }) => {
     const part = `disk ${mount} on ${host}`
-    const text = `The ${part} is ${percent} % full: ${describeFree(free)}${advice}`
+    const message = `The ${part} is ${percent} % full: ${describeFree(free)}${advice}`
     const next = commandFor(run.lab, 'exec', host, '--', sh`du -xh -d 3 ${mount} | sort -h | tail`)
-    return { part, text, next, ...warnUnlessFull(free) }
+    return { part, message, next, severity: severityAt(free) }
   })
 }
 
@@ -61,7 +62,7 @@ async function findFullMachine({ lab, stateFolder }: Run): Promise<readonly Caus
   if (lab.provider !== 'local') return []
   const free = (await freeBytesAt(stateFolder)) / 1024
   if (free > gibibyte) return []
-  const text = `This machine's disk has the hosts' disks, and is nearly full: ${describeFree(free)}`
+  const message = `This machine's disk has the hosts' disks, and is nearly full: ${describeFree(free)}`
   const next = sh`du -xh -d 3 "$(findmnt -no TARGET -T ${stateFolder})" | sort -h | tail`
-  return [{ part: 'the disk of this machine', text, next, ...warnUnlessFull(free) }]
+  return [{ part: 'the disk of this machine', message, next, severity: severityAt(free) }]
 }

@@ -40,7 +40,7 @@ async function causesOf(...played: readonly AnyRole[]) {
   await run.find()
   const causes = await findOutages(run, () => [play('Test', { on: 'all', roles: played })]).onHosts
   await run.close()
-  return causes.map(({ text, isWarning }) => `${isWarning ? 'warning' : 'fault'}: ${text}`)
+  return causes.map(({ message, severity }) => `${severity === 'warning' ? 'warning' : 'fault'}: ${message}`)
 }
 
 test('any role that a play has is covered, faults first and without consequences', async () => {

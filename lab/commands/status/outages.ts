@@ -1,5 +1,6 @@
 // What must work is derived from the plays of `up`: each of their resources whose failure stops the lab has a `health`.
 
+import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { evaluateRoles } from '../../../engine/play/ask-roles.ts'
 import type { AnyRole } from '../../../engine/play/role.ts'
@@ -84,8 +85,8 @@ function toCauses({ lab }: Run, outages: readonly Outage[]): readonly Cause[] {
   const more = own.length - mostShown
   return own.slice(0, mostShown).map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
     part,
-    text: `${part} ${state}${more > 0 && index === mostShown - 1 ? ` (and ${more} more)` : ''}`,
+    message: `${part} ${state}${more > 0 && index === mostShown - 1 ? ` (and ${more} more)` : ''}`,
     next: commandFor(lab, command, ...args),
-    ...(isHarmless && { isWarning: true }),
+    severity: errorIf(!isHarmless),
   }))
 }

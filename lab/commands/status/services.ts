@@ -1,6 +1,7 @@
 // Services that cannot answer although every pod is ready.
 
 import { within } from '../../../engine/connection/failures.ts'
+import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
@@ -50,16 +51,16 @@ export async function serviceCauses(
   const causes = withSelector.map(async service => {
     const { namespace, name } = service.metadata
     const part = showRef(refOf(service))
-    const [text, words] = lonely.includes(service)
+    const [message, words] = lonely.includes(service)
       ? [selectorTrouble(service, workloads), 'get pods --show-labels']
       : [await portTrouble(run, service, podsOf(service, pods)), `edit service ${name}`]
-    if (text === undefined) return []
-    const cause = { part, text: `${part} ${text}` }
+    if (message === undefined) return []
+    const cause = { part, message: `${part} ${message}` }
     const next = kubectl(run.lab, `-n ${namespace} ${words}`)
     // An apply keeps a field that the manifest lacks, such as an added port.
     if (isEditedByHand(run.lab.name, service, lonely.includes(service) ? 'selector' : 'ports'))
       return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf the edit stays: ${next}` }]
-    return [{ ...cause, next, ...(part !== showRef(dnsService) && { isWarning: true as const }) }]
+    return [{ ...cause, next, severity: errorIf(part === showRef(dnsService)) }]
   })
   return (await Promise.all(causes)).flat()
 }

@@ -1,7 +1,7 @@
 // Reads the state of a lab and judges it, for `status` and for drills.
 
 import { setTimeout } from 'node:timers/promises'
-import { AndamioError, type ExitCode, exitCode } from '../../../engine/errors.ts'
+import { AndamioError, type ExitCode, exitCode, isError } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
@@ -63,7 +63,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
   const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
   // Without a cluster, all else is a consequence, or can wait.
   const ofRoles = hostOutages.filter(({ part }) => !explained.includes(part))
-  const hasHostFault = firewalls.length > 0 || [...onHosts, ...ofRoles].some(isFault)
+  const hasHostFault = firewalls.length > 0 || [...onHosts, ...ofRoles].some(isError)
   const others =
     'nodes' in seen
       ? [...ofRoles, ...(await clusterCauses(run, seen, onHosts, outages !== undefined && !hasHostFault))]
@@ -75,8 +75,6 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
     causes: [...findUnfinishedRestore(run), ...disks, ...onHosts, ...others, ...findUnfinishedRun(run)],
   }
 }
-
-const isFault = ({ isWarning }: Cause): boolean => !isWarning
 
 /** A broken network or webhook explains pods that fail. A failed request is itself explained by any other fault. */
 async function clusterCauses(
@@ -92,7 +90,7 @@ async function clusterCauses(
     ...seen.serviceCauses,
   ]
   if (!sendsRequests || nodesUnready(run, seen).length > 0) return ofObjects(onHosts)
-  const isSound = seen.failing.length === 0 && !ofObjects(onHosts).some(isFault)
+  const isSound = seen.failing.length === 0 && !ofObjects(onHosts).some(isError)
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   const [network, admission] = await Promise.all([requestNetwork(run, reader), requestAdmission(run, reader)])
   const causes = [...network.filter(({ part }) => isSound || part !== dnsPart), ...admission]
@@ -112,8 +110,8 @@ export function troublesOf(
     ...findings.flatMap(({ trouble }) => trouble ?? []),
   ]
   // Some causes have no symptom yet: a node stays Ready for a while without its kubelet.
-  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(isFault)
-  return { notThere, unready: [...symptoms, ...hidden.map(({ text }) => text)] }
+  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(isError)
+  return { notThere, unready: [...symptoms, ...hidden.map(({ message }) => message)] }
 }
 
 /** `CoreDNS is scaled to 0 replicas: names do not resolve in pods`. */

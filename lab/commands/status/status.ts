@@ -1,4 +1,4 @@
-import { AndamioError, exitCode } from '../../../engine/errors.ts'
+import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
 import { askHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { byUp } from '../../../engine/play/run-parts.ts'
@@ -33,7 +33,7 @@ export function status(playsOfUp?: PlaysOfUp): Step {
         for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) say(line)
         stopIfFailed(run)
         const notThere = hostsNotThere(run)
-        const unready = causes.flatMap(({ text, isWarning }) => (isWarning ? [] : [text]))
+        const unready = causes.filter(isError).map(({ message }) => message)
         if (notThere.length + unready.length > 0) throw notReady(run, { notThere, unready }, causes)
         return
       }
@@ -59,10 +59,13 @@ const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): 
   ...causes.map(causeLine),
 ]
 
-const causeLine = (cause: Cause): Line => ({
-  text: `CAUSE  ${cause.text}\nNEXT   ${cause.next.replaceAll('\n', '\n       ')}`,
-  data: { cause },
-})
+/** `data.cause` of a notice. Its fields are released. */
+export type ReportedCause = Readonly<{ part: string; text: string; next: string; isWarning?: true }>
+
+function causeLine({ part, message, next, severity }: Cause): Line {
+  const cause: ReportedCause = { part, text: message, next, ...(severity === 'warning' && { isWarning: true }) }
+  return { text: `CAUSE  ${message}\nNEXT   ${next.replaceAll('\n', '\n       ')}`, data: { cause } }
+}
 
 interface Line {
   readonly text: string
@@ -187,7 +190,7 @@ function notReady(
   { notThere, unready }: ReturnType<typeof troublesOf>,
   causes: readonly Cause[],
 ): AndamioError {
-  const first = run.heldBy ? undefined : causes.find(({ isWarning }) => !isWarning)
+  const first = run.heldBy ? undefined : causes.find(isError)
   return new AndamioError(
     {
       code: 'lab-not-ready',

@@ -17,13 +17,13 @@ import type { Cause } from './causes.ts'
 export function findUnfinishedRestore(run: Run): readonly Cause[] {
   const marker = restoreMarker(run)
   if (run.heldBy || !existsSync(marker)) return []
-  return [{ part: 'the restore', text: 'A restore has not finished', next: readFileSync(marker, 'utf8').trim() }]
+  return [{ part: 'the restore', message: 'A restore has not finished', next: readFileSync(marker, 'utf8').trim() }]
 }
 
 export function findUnfinishedRun(run: Run): readonly Cause[] {
   const next = run.heldBy || existsSync(restoreMarker(run)) ? undefined : readUnfinishedRun(run.stateFolder)?.advice
-  const text = 'A run that changed the lab has failed or was interrupted, so the lab may differ from its inventory'
-  return next === undefined ? [] : [{ part: 'the last run', text, next, isWarning: true }]
+  const message = 'A run that changed the lab has failed or was interrupted, so the lab may differ from its inventory'
+  return next === undefined ? [] : [{ part: 'the last run', message, next, severity: 'warning' }]
 }
 
 export async function findDeletedClaims(
@@ -34,7 +34,7 @@ export async function findDeletedClaims(
 ): Promise<readonly Cause[]> {
   const causes = claims.map(async claim => {
     const held = await explainHeldClaim(lab, reader, claim, pods)
-    return held ? [{ part: showRef(refOf(claim)), text: `${held.message}: ${held.cause}`, next: held.next }] : []
+    return held ? [{ part: showRef(refOf(claim)), message: `${held.message}: ${held.cause}`, next: held.next }] : []
   })
   return (await Promise.all(causes)).flat()
 }
@@ -46,7 +46,7 @@ export async function findStaleAddress(run: Run, reader: ClusterReader): Promise
   )
   const { move, blocked, pinned = [] } = change ?? {}
   const moved = move && {
-    text: `The address of ${move.host} has changed from ${move.from} to ${move.to}, which cuts pods off from ${counted(move.volumes.length, 'volume')}`,
+    message: `The address of ${move.host} has changed from ${move.from} to ${move.to}, which cuts pods off from ${counted(move.volumes.length, 'volume')}`,
     next: commandFor(run.lab, 'up'),
   }
   return [moved, blocked, ...pinned].flatMap(cause => (cause ? [{ part: "the storage host's address", ...cause }] : []))

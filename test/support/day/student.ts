@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { labLayout } from '../../../engine/state/layout.ts'
 import { runTool } from '../../../kube/images/tool.ts'
-import type { Cause } from '../../../lab/commands/status/causes.ts'
+import type { ReportedCause } from '../../../lab/commands/status/status.ts'
 import { findHost } from '../../../providers/local/host.ts'
 import { findNamespace } from '../../../providers/local/namespaces.ts'
 import type { TestLab } from '../lab.ts'
@@ -19,8 +19,8 @@ export async function addressOf(lab: TestLab, host: string): Promise<string> {
   return found.address
 }
 
-export const causesIn = ({ events }: PlaybookResult): readonly Cause[] =>
-  events.flatMap(event => (event.type === 'notice' && event.data?.cause ? [event.data.cause as Cause] : []))
+export const causesIn = ({ events }: PlaybookResult): readonly ReportedCause[] =>
+  events.flatMap(event => (event.type === 'notice' && event.data?.cause ? [event.data.cause as ReportedCause] : []))
 
 export const warningsIn = ({ events }: PlaybookResult): readonly string[] =>
   events.flatMap(event => (event.type === 'notice' && event.level === 'warning' ? [event.text] : []))

@@ -1,5 +1,6 @@
 // Decides whether a failure is the submission's. Whatever is not known to be so costs no points.
 import type { Event, Failure } from '../../../../engine/report/events.ts'
+import type { ReportedCause } from '../../status/status.ts'
 
 /**
  * - `rejected`: its files or builds have a mistake, so nothing of it runs.
@@ -93,5 +94,5 @@ interface StatusLine {
   readonly namespace?: string
   readonly trouble?: string
   readonly firewall?: object
-  readonly cause?: { readonly part: string; readonly isWarning?: true }
+  readonly cause?: ReportedCause
 }

@@ -41,7 +41,7 @@ const readyHosts = (members: readonly (Node | Pod)[]): readonly string[] =>
 
 function evaluateThree(ready: readonly string[], hosts: number): Verdict {
   const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
-  return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { advice: seeStatus }) }
+  return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { next: seeStatus }) }
 }
 
 const countControlPlanes = ({ nodes }: ClusterState): number => nodes.filter(isControlPlane).length
@@ -55,7 +55,7 @@ function evaluateWorkload(state: ClusterState, namespace: string, name: string):
   if (!workload) return { isMet: false, saw: `${namespace}/${name} is not installed` }
   const [ready, desired = 1] = [countReady(workload), ...valuesAt(workload, 'status.desiredNumberScheduled')]
   const saw = `${namespace}/${name} has ${counted(ready, 'ready pod')}`
-  return { isMet: ready >= Math.max(1, Number(desired)), saw, advice: seeStatus }
+  return { isMet: ready >= Math.max(1, Number(desired)), saw, next: seeStatus }
 }
 
 /** systemd starts the timers of several hosts up to a minute apart. */
@@ -68,7 +68,7 @@ function evaluateSnapshots({ timers, newestSnapshot: newest }: ClusterState): Ve
     saw: `etcd-snapshot.timer is ${isActive ? 'active' : 'not active'}`,
   }))
   if (!active.isMet) return active
-  if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, advice: seeStatus }
+  if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, next: seeStatus }
   const age = (time: number): string => duration(Math.max(0, Date.now() - time) / 1000)
   const saved = newest ? `the newest snapshot is ${age(newest.getTime())} old` : 'there is no snapshot'
   const lastRun = Math.min(
@@ -78,7 +78,7 @@ function evaluateSnapshots({ timers, newestSnapshot: newest }: ClusterState): Ve
   return {
     isMet: newest !== undefined && newest.getTime() > lastRun - timerSlackMs,
     saw: `the timer ran ${age(lastRun)} ago; ${saved}`,
-    advice: `See journalctl -u etcd-snapshot on ${foldNames([...timers.keys()])}.`,
+    next: `See journalctl -u etcd-snapshot on ${foldNames([...timers.keys()])}.`,
   }
 }
 
@@ -101,7 +101,7 @@ export const availability: readonly Requirement[] = [
     id: 'S4-30-etcd',
     title: 'Three etcd members',
     evaluate({ etcd }) {
-      if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', advice: seeStatus }
+      if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', next: seeStatus }
       const voters = etcd.state.filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
       return evaluateThree(voters.map(nameOf).sort(), etcd.state.length)
     },
@@ -136,8 +136,8 @@ export const availability: readonly Requirement[] = [
     title: 'Two replicas of CoreDNS',
     evaluate(state) {
       const ready = countReady(findWorkload(state, 'kube-system', 'coredns'))
-      const advice = 'Run kubectl -n kube-system scale deployment coredns --replicas=2; status shows pods that fail.'
-      return { isMet: ready >= 2, saw: `${ready} ready`, advice }
+      const next = 'Run kubectl -n kube-system scale deployment coredns --replicas=2; status shows pods that fail.'
+      return { isMet: ready >= 2, saw: `${ready} ready`, next }
     },
   },
   {

@@ -174,8 +174,8 @@ export const hardening: readonly Requirement[] = [
       const flags = evaluateFlags('kube-apiserver', { 'kubelet-certificate-authority': isSet })(state)
       if (!flags.isMet) return flags
       const kubelets = evaluateKubelets({ serverTLSBootstrap: isTrue })(state)
-      const advice = 'Approve pending requests (kubectl get csr), or find the cause with status.'
-      return kubelets.advice ? { ...kubelets, advice } : kubelets
+      const next = 'Approve pending requests (kubectl get csr), or find the cause with status.'
+      return kubelets.next ? { ...kubelets, next } : kubelets
     },
     fix: () =>
       mergeValues([

@@ -30,7 +30,7 @@ export function lineOf(
   state: ClusterState,
   inventory: Inventory,
 ): ReportLine {
-  const { isMet, saw, advice, isMoot } = evaluate(state)
+  const { isMet, saw, next: advice, isMoot } = evaluate(state)
   const values = isMet || advice ? undefined : fix?.(inventory, state)
   const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
   return {

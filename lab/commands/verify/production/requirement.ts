@@ -14,7 +14,7 @@ export interface Verdict {
   /** There is nothing to evaluate, so the line is skipped. */
   readonly isMoot?: boolean
   /** What to do if the inventory's values are not the cause. */
-  readonly advice?: string
+  readonly next?: string
 }
 
 /** What values depend on, besides the cluster's state. */
@@ -42,17 +42,17 @@ export function evaluateEach<T>(hosts: ReadonlyMap<string, T | Error>, evaluate:
   const verdicts = [...hosts].map(([host, found]) => ({
     host,
     ...(found instanceof Error
-      ? { isMet: false, saw: `no answer (${found.message})`, advice: seeStatus }
+      ? { isMet: false, saw: `no answer (${found.message})`, next: seeStatus }
       : evaluate(found)),
   }))
-  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', advice: seeStatus }
+  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', next: seeStatus }
   const unmet = verdicts.filter(({ isMet }) => !isMet)
   const shown = unmet.length > 0 ? unmet : verdicts
   const groups = [...new Set(shown.map(({ saw }) => saw))].map(
     seen => `${seen} on ${foldNames(shown.filter(({ saw }) => saw === seen).map(({ host }) => host))}`,
   )
-  const advice = unmet.every(({ advice }) => advice) ? unmet[0]?.advice : undefined
-  return { isMet: unmet.length === 0, saw: groups.join('; '), ...(advice && { advice }) }
+  const next = unmet.every(({ next }) => next) ? unmet[0]?.next : undefined
+  return { isMet: unmet.length === 0, saw: groups.join('; '), ...(next && { next }) }
 }
 
 export const staticPodsOf = ({ pods }: ClusterState, component: Component): readonly Pod[] =>
