@@ -9,6 +9,7 @@ import { type Document, isSeq, parse, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { AndamioError, usageError } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
+import { isRoot } from '../engine/process/identity.ts'
 import { readJson } from '../engine/state/atomic.ts'
 
 const entries = z.array(z.looseObject({ name: z.string() })).nullish()
@@ -220,7 +221,7 @@ async function edit(path: string, change: (document: Document, config: Config) =
     const yaml = { lineWidth: 0, indentSeq: /^(clusters|contexts):\r?\n +- /m.test(text) }
     const edited = /^\s*\{/.test(text) ? `${JSON.stringify(document, null, 2)}\n` : document.toString(yaml)
     await writePrivateFile(target, edited + rest)
-    if (before && process.getuid?.() === 0) await chown(target, before.uid, before.gid)
+    if (before && isRoot()) await chown(target, before.uid, before.gid)
   } catch (error) {
     throw error instanceof AndamioError ? error : unusable(path, error)
   } finally {

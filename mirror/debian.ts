@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { AndamioError } from '../engine/errors.ts'
+import { isRoot } from '../engine/process/identity.ts'
 import { runProgram } from '../engine/process/run.ts'
 
 /** Keys of Debian's own archive, from the package `debian-archive-keyring`. */
@@ -50,7 +51,7 @@ export function requirePlatform(): void {
 export async function checkMachine(): Promise<void> {
   requirePlatform()
   await requireDebian()
-  if (process.getuid?.() === 0) return
+  if (isRoot()) return
   const { code, stderr, startError } = await runProgram('rootlesskit', ['true'])
   if (code === 0) return
   const why = startError ? 'it is not installed' : stderr.trim()
@@ -61,11 +62,9 @@ export async function checkMachine(): Promise<void> {
 }
 
 /** Prefix of a command that runs as root, or as root of a user namespace. Its mounts end with it, also if it is killed. */
-export const asRoot = (): readonly string[] =>
-  process.getuid?.() === 0 ? ['unshare', '--mount'] : ['rootlesskit', '--pidns']
+export const asRoot = (): readonly string[] => (isRoot() ? ['unshare', '--mount'] : ['rootlesskit', '--pidns'])
 
 /** Throws `mirror-needs-root`. */
 export function requireRoot(why: string, next: string): void {
-  if (process.getuid?.() !== 0)
-    throw new AndamioError({ code: 'mirror-needs-root', message: `The mirror needs root: ${why}`, next })
+  if (!isRoot()) throw new AndamioError({ code: 'mirror-needs-root', message: `The mirror needs root: ${why}`, next })
 }

@@ -57,6 +57,14 @@ export const ticksPerSecond = 100
  */
 export const fieldsFromState = (line: string): readonly string[] => line.slice(line.lastIndexOf(')') + 2).split(' ')
 
+/** Undefined if the process has ended. */
+export async function findParent(pid: number): Promise<number | undefined> {
+  const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
+  return stat ? Number(fieldsFromState(stat)[1]) : undefined
+}
+
+export const isRoot = (): boolean => process.getuid?.() === 0
+
 /** Name of the current user, for messages. In containers, the user may have a UID but no name. */
 export function userName(): string {
   try {

@@ -3,6 +3,7 @@ import { mkdir, rm, symlink } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import { inNamespaces, isOwnOutput } from './buildah.ts'
 
@@ -41,7 +42,6 @@ type Buildah = (
 /** Whether the Dockerfiles of this run are someone else's, such as a student's submission. */
 export const areBuildsUntrusted = (): boolean => !['', '0'].includes(process.env.ANDAMIO_UNTRUSTED_BUILDS ?? '')
 
-const isRoot = (): boolean => process.getuid?.() === 0
 const sandbox = fileURLToPath(new URL('./sandbox.sh', import.meta.url))
 
 /** Those of sandbox.sh; root's namespaces that only clean up after a kill; or buildah alone. */

@@ -1,11 +1,11 @@
 /** Turns the entries of an inventory's `apps` into systems. */
 import { existsSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { dirname, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { counted } from '../../engine/report/text.ts'
+import { expandHome } from '../../engine/state/home.ts'
 import { refOf } from '../../kube/api/objects.ts'
 import { type AppImage, isFolder, listInputs } from '../../kube/images/context.ts'
 import { isUrl } from '../../kube/manifest/read/download.ts'
@@ -133,7 +133,7 @@ export async function readObjects(name: string, entry: AppEntry, progress?: Prog
   return joinReadings([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
 }
 
-const resolverIn = (base: string) => (path: string) => resolve(base, path.replace(/^~(?=\/|$)/, homedir()))
+const resolverIn = (base: string) => (path: string) => resolve(base, expandHome(path))
 
 function resolvePaths(entry: AppEntry, base: string): AppEntry {
   const { folder, manifests, chart, repository, valuesFiles, images = {} } = entry

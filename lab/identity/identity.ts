@@ -8,6 +8,7 @@ import { shownPath } from '../../engine/inventory/text-file.ts'
 import { refuseUnreadable, stateFolder } from '../../engine/play/folders.ts'
 import { lockLab } from '../../engine/play/lab-lock.ts'
 import { ask, isYes } from '../../engine/play/prompt.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { labLayout, recordName } from '../../engine/state/layout.ts'
@@ -68,7 +69,7 @@ export async function identifyLab(search: Search): Promise<Identity> {
 
 /** With `sudo -E`, root finds a user's local lab, and would leave files there that its owner cannot read. */
 function refuseSudo(folder: string): void {
-  if (process.getuid?.() !== 0 || !existsSync(labLayout(folder).uplink)) return
+  if (!isRoot() || !existsSync(labLayout(folder).uplink)) return
   throw new AndamioError({
     code: 'local-hosts-impossible',
     message: "This is an ordinary user's lab",

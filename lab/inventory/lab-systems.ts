@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process'
-import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -9,6 +8,7 @@ import type { Check } from '../../engine/play/checks.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { resources } from '../../engine/resources/catalogue.ts'
+import { expandHome } from '../../engine/state/home.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import {
   type AnySystem,
@@ -31,7 +31,7 @@ export const systems: readonly AnySystem[] = Object.values(all)
  */
 export async function loadSystems({ systems: folders = [], file }: LabHosts): Promise<readonly AnySystem[]> {
   const loaded = folders.map(async (written): Promise<AnySystem> => {
-    const folder = resolve(dirname(file), written.replace(/^~(?=\/|$)/, homedir()))
+    const folder = resolve(dirname(file), expandHome(written))
     const invalid = (message: string, cause?: string) =>
       usageError({
         code: 'system-invalid',

@@ -1,4 +1,4 @@
-import { availableParallelism, homedir } from 'node:os'
+import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
@@ -13,6 +13,7 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import { counted } from '../../engine/report/text.ts'
 import { onOperator, present, type Resource } from '../../engine/resource/resource.ts'
+import { expandHome } from '../../engine/state/home.ts'
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor, withBuiltImage } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
@@ -132,7 +133,7 @@ export const describeImport = (archive: MirrorArchive): string =>
 export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
   const { mirror: named, file } = run.lab
   if (!named) return undefined
-  const path = () => resolve(dirname(file), named.archive.replace(/^~(?=\/)/, homedir()))
+  const path = () => resolve(dirname(file), expandHome(named.archive))
   const archive = { archive: isUrl(named.archive) ? named.archive : path(), sha256: named.sha256.toLowerCase() }
   const missing = { steps: await stepsToBuild(cacheFolder(), mirrorStepsFor(run)), images: missingImages(run) }
   return (await mayProvide(archive, missing, cacheFolder())) ? archive : undefined

@@ -4,6 +4,7 @@ import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { SshConfig } from '../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { loopback } from '../../engine/play/ports.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import {
@@ -29,8 +30,6 @@ export type Way =
   | { readonly by: 'port'; readonly address: string; readonly bind: string; readonly operator?: string }
   /** At their own addresses, with the Docker host as jump host. */
   | { readonly by: 'jump'; readonly jump: readonly SshEndpoint[] }
-
-const loopback = '127.0.0.1'
 
 /**
  * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on

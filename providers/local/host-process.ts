@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
-import { fieldsFromState, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { fieldsFromState, findParent, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -122,9 +122,10 @@ export async function endHost(
 }
 
 async function findSupervisor(host: ProcessIdentity): Promise<ProcessIdentity | undefined> {
-  const read = (path: string) => readFile(`/proc/${path}`, 'utf8').catch(() => '')
-  const parent = Number(fieldsFromState(await read(`${host.pid}/stat`))[1])
-  return (await isAlive(host)) && (await read(`${parent}/cmdline`)).includes(supervise) ? identify(parent) : undefined
+  const parent = await findParent(host.pid)
+  if (!parent || !(await isAlive(host))) return undefined
+  const command = await readFile(`/proc/${parent}/cmdline`, 'utf8').catch(() => '')
+  return command.includes(supervise) ? identify(parent) : undefined
 }
 
 /**

@@ -1,6 +1,7 @@
 import { access, readFile } from 'node:fs/promises'
 import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { loopback } from '../../engine/play/ports.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Found } from '../../engine/provider/provider.ts'
@@ -17,7 +18,7 @@ import { hostLinks, labNames } from './names.ts'
 import { findSite } from './namespaces.ts'
 import { offloadsOff } from './network.ts'
 import { loginUser, makeSeed } from './seed.ts'
-import { findPublished, loopback } from './uplink.ts'
+import { findPublished } from './uplink.ts'
 
 type HostState = { readonly running: boolean }
 

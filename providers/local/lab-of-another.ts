@@ -2,7 +2,7 @@ import { access, readlink } from 'node:fs/promises'
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { sudoAdvice } from '../../engine/errors.ts'
-import { identify } from '../../engine/process/identity.ts'
+import { identify, isRoot } from '../../engine/process/identity.ts'
 import { orphanAdvice } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
@@ -82,7 +82,7 @@ export async function isOrphaned(lab: string): Promise<boolean> {
 /** Writes the records of the lab's network and running hosts, from what the kernel shows. */
 export async function recoverRecords(lab: string, layout: LabLayout): Promise<void> {
   const { namespace, uplink } = await visibleParts(lab)
-  if (process.getuid?.() !== 0 || (!namespace && !uplink)) return
+  if (!isRoot() || (!namespace && !uplink)) return
   const [nic] = networkInterfaces()[labNames(lab).uplink] ?? []
   writeRecord(layout.network, { subnet: nic?.cidr ?? 'unknown', addresses: {} })
   for (const { name, pid } of await findRunningHosts(lab)) {

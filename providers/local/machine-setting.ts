@@ -4,6 +4,7 @@ import { access, chmod, constants, mkdir, readdir, readFile, rm, writeFile } fro
 import { join } from 'node:path'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { inBytes } from '../../engine/state/layout.ts'
@@ -147,7 +148,7 @@ export async function releaseSetting(lab: string, { file, ledger }: MachineSetti
  */
 export async function findSettingBlocker(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
   // For other users, an administrator sets it (setup.ts).
-  if (process.platform !== 'linux' || process.getuid?.() !== 0) return undefined
+  if (process.platform !== 'linux' || !isRoot()) return undefined
   const value = await currentValue(setting)
   if (value >= wanted) return undefined
   const isWritable = await access(setting.file, constants.W_OK).then(

@@ -1,15 +1,13 @@
 // The namespaces of an ordinary user's lab. In them the user is root, and they stand in for the machine of root's lab.
 import { existsSync } from 'node:fs'
-import { readFile, readlink, rm } from 'node:fs/promises'
+import { readlink, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fieldsFromState, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { findParent, identify, isAlive, isRoot, type ProcessIdentity } from '../../engine/process/identity.ts'
 import type { Namespace } from '../../engine/provider/provider.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
-
-export const isRoot = (): boolean => process.getuid?.() === 0
 
 /** A lab stays a user's when root looks at it. */
 export const isRootless = (lab: LabLayout): boolean => !isRoot() || existsSync(lab.uplink)
@@ -31,10 +29,10 @@ const readNamespace = (pid: number | 'self', kind: string): Promise<string | und
   readlink(`/proc/${pid}/ns/${kind}`).catch(() => undefined)
 
 /** The parent of a running host is in the namespaces too, so they outlast a killed keeper. */
-async function findSupervisor(processFile: string): Promise<number | undefined> {
+async function findParentInNamespace(processFile: string): Promise<number | undefined> {
   const pid = await findAlive(processFile)
-  if (pid === undefined) return undefined
-  const parent = Number(fieldsFromState(await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ''))[1])
+  const parent = pid && (await findParent(pid))
+  if (!parent) return undefined
   return (await readNamespace(parent, 'user')) === (await readNamespace('self', 'user')) ? undefined : parent
 }
 
@@ -42,7 +40,7 @@ async function findSupervisor(processFile: string): Promise<number | undefined> 
 export async function findNamespace(lab: LabLayout): Promise<UserNamespace | undefined> {
   if (!isRootless(lab)) return undefined
   let pid = await findAlive(keeperFile(lab))
-  for (const host of foldersIn(lab.hosts)) pid ??= await findSupervisor(lab.host(host).process)
+  for (const host of foldersIn(lab.hosts)) pid ??= await findParentInNamespace(lab.host(host).process)
   const id = pid && (await readNamespace(pid, 'net'))
   if (!pid || !id) return undefined
   return { pid, id, enter: ['nsenter', `--target=${pid}`, '--user', '--mount', '--net', '--preserve-credentials'] }

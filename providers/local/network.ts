@@ -1,4 +1,5 @@
 import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import type { Change, Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -37,7 +38,6 @@ import {
   withMachineLock,
 } from './machine-setting.ts'
 import { type LabNames, labNames, type NetworkSpec } from './names.ts'
-import { isRoot } from './namespaces.ts'
 
 export type NetworkState = FirewallState & {
   readonly subnet: string

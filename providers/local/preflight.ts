@@ -1,6 +1,7 @@
 import { access, constants, mkdir, open, readFile, stat } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -8,7 +9,6 @@ import { freeBytesAt } from '../../engine/state/free-space.ts'
 import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
 import { hostRuns, recordedProcess } from './host-process.ts'
-import { isRoot } from './namespaces.ts'
 
 interface PreflightSpec {
   readonly stateFolder: string

@@ -2,6 +2,7 @@ import { sudoAdvice } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import { isRoot } from '../../engine/process/identity.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import type { Found, Provider, ProviderContext, Setup } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -22,7 +23,7 @@ import {
   mappingsFor,
   noMachineSetting,
 } from './machine-setting.ts'
-import { findNamespace, isRoot, isRootless } from './namespaces.ts'
+import { findNamespace, isRootless } from './namespaces.ts'
 import { findNetworkBlocker, labNetwork, machineWiring, noLabNetwork } from './network.ts'
 import { cannotBe, lackOfRoom, missingPackages, notHere, preflight, sizeDiffers } from './preflight.ts'
 import { pristineAnswer, type RecordedImage } from './pristine.ts'

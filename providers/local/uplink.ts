@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import pRetry from 'p-retry'
 import { AndamioError } from '../../engine/errors.ts'
+import { loopback } from '../../engine/play/ports.ts'
 import { type Daemon, daemonLives, daemonState, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
@@ -13,8 +14,6 @@ import type { LabLayout } from '../../engine/state/layout.ts'
 import { addressIn } from '../../engine/state/subnet.ts'
 import { runHere } from './command.ts'
 import type { UserNamespace } from './namespaces.ts'
-
-export const loopback = '127.0.0.1'
 
 /** Reserved for benchmarks (RFC 2544). The usual 10.0.2.0/24 is the network of a laptop that is a VirtualBox guest. */
 const uplinkSubnet = '198.19.255.0/24'

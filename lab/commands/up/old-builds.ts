@@ -5,6 +5,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Change } from '../../../engine/report/events.ts'
+import { keyOf } from '../../../engine/resource/converge.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
@@ -62,14 +63,15 @@ export const removeOldBuilds = (): Step =>
       // What a restore pushes keeps no record, because its backup may need it again.
       if (isRestore(run) && !run.options.check)
         return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
-      const pushes = [...run.changedOn(registry.name)].filter(key => key.startsWith(`image\0${labRegistry.name}/`))
+      const prefix = keyOf({ kind: 'image', id: `${labRegistry.name}/` })
+      const pushes = [...run.changedOn(registry.name)].filter(key => key.startsWith(prefix))
       if (pushes.length === 0 || isRestore(run)) return
       const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
       if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection) await collect(run)
     },
   })
 
-const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(`${collection.kind}\0${collection.id}`)
+const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(keyOf(collection))
 
 async function collect(run: Run): Promise<void> {
   // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
