@@ -237,7 +237,7 @@ export type Event =
   | RunEnd
 
 /** Distributes over the union, so that an emitter's literal keeps its own fields. */
-type Unstamped<E> = E extends Event ? Omit<E, 'at'> : never
+export type Unstamped<E> = E extends Event ? Omit<E, 'at'> : never
 
 /** Sends an event; the receiver adds the time. */
 export type Emit = (event: Unstamped<Event>) => void

@@ -1,6 +1,7 @@
 import { CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
+import type { Reach } from '../../engine/resource/probe.ts'
 import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
@@ -37,11 +38,21 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
 /** A request got no answer. This fails a check, unless the check is waiting for something. */
 export class NoAnswer extends CheckFailed {}
 
+/** What a wait needs of a run. */
+export interface WaitingRun extends Pick<Run, 'signal'> {
+  reach(): Pick<Reach, 'waiting'>
+}
+
 /**
  * Polls until `ask` returns true, and returns the seconds it took: every second, and up to every five in a long wait. The
  * check fails with the last missing part. An API or a port that does not answer yet is waited for too.
  */
-export async function until(run: Run, what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<number> {
+export async function until(
+  run: WaitingRun,
+  what: string,
+  limitSeconds: number,
+  ask: () => Promise<Met>,
+): Promise<number> {
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000
   const timeoutError = (missing: string) => new CheckFailed(`${missing}, after ${Math.round(seconds())} s`)

@@ -3,7 +3,6 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
-import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { until } from './cluster-reader.ts'
@@ -22,9 +21,9 @@ async function startServer(...statuses: readonly number[]): Promise<string> {
   return `http://127.0.0.1:${await listen(server)}/healthz`
 }
 
-function runWith(waits: unknown[]): Run {
+function runWith(waits: unknown[]) {
   const waiting = (...words: unknown[]) => waits.push(words)
-  return { signal: new AbortController().signal, ports: directPorts(), reach: () => ({ waiting }) } as unknown as Run
+  return { signal: new AbortController().signal, ports: directPorts(), reach: () => ({ waiting }) }
 }
 
 it('waits for a node that forwards the port late, and names it', async () => {

@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { connect as connectTls } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { NoAnswer, until } from './cluster-reader.ts'
+import { NoAnswer, until, type WaitingRun } from './cluster-reader.ts'
 
 /** How to reach the host of a URL. */
 export interface Way {
@@ -87,7 +87,11 @@ export function reason(error: unknown, limit?: AbortSignal): string {
 export const settleSeconds = 60
 
 /** The check fails with the last error if a node has not answered successfully by then. */
-export async function untilAllAnswer(run: Run, urls: readonly string[], limitSeconds: number): Promise<void> {
+export async function untilAllAnswer(
+  run: WaitingRun & Pick<Run, 'ports'>,
+  urls: readonly string[],
+  limitSeconds: number,
+): Promise<void> {
   await until(run, 'the NodePort on every node', limitSeconds, async () => {
     const silent = await Promise.all(urls.map(url => trouble(url, run)))
     return silent.filter(words => words !== undefined).join(', ') || true
@@ -95,7 +99,7 @@ export async function untilAllAnswer(run: Run, urls: readonly string[], limitSec
 }
 
 /** Describes why a request failed; undefined if it succeeded. */
-async function trouble(url: string, run: Run): Promise<string | undefined> {
+async function trouble(url: string, run: HttpOptions['run']): Promise<string | undefined> {
   try {
     const response = await ask('GET', url, { limitMs: 20_000, run })
     const words = await readBodyPrefix(response)

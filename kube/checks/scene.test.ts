@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import type { Run } from '../../engine/play/run.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { NoAnswer } from './cluster-reader.ts'
 import { kubectlOf } from './scene.ts'
 
 async function failureFor(stderr: string): Promise<unknown> {
   const connection = { exec: async () => ({ code: 1, stdout: Buffer.of(), stderr }) }
-  const run = { lab: { groups: new Map() }, session: async () => ({ connection }) } as unknown as Run
+  const run = partialRun({ lab: { groups: new Map() }, session: async () => ({ connection }) })
   return kubectlOf(run, ['exec']).catch(error => error)
 }
 

@@ -8,6 +8,7 @@ import { expect, test } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
@@ -54,10 +55,11 @@ async function runWith(listener: RequestListener, { tls = false, log = [] as str
     async run(_: string, { what }: { what: string }) {
       log.push(`${what} on ${host}`)
       if (host === 'dead') throw new Error('no route')
+      return ''
     },
   })
   const session = async () => ({ connection: { forward } })
-  return { signal: new AbortController().signal, session, hostWriter } as unknown as Run
+  return partialRun({ signal: new AbortController().signal, session, hostWriter })
 }
 
 test('a part says which of its checks fail, or does not answer in time', async () => {

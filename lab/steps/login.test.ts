@@ -12,8 +12,8 @@ import { knownHostLine } from '../../engine/connection/known-hosts.ts'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
-import type { Run } from '../../engine/play/run.ts'
-import type { Event } from '../../engine/report/events.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
+import type { Event, Unstamped } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
@@ -147,13 +147,13 @@ users: [{ name: admin, user: { client-certificate-data: Y2VydA==, client-key-dat
 
 it('reports the kubeconfig and how to use it, as text and as an event', async () => {
   const stateFolder = writeFolder()
-  const events: Event[] = []
-  const run = {
+  const events: Unstamped<Event>[] = []
+  const run = partialRun({
     lab: { groups: new Map([['control-plane', ['cp']]]) },
     found: new Map([['cp', { is: 'running' }]]),
     ports: { isDirect: async () => true },
     stateFolder,
-    emit: (event: Event) => events.push(event),
+    emit: event => events.push(event),
     reach: () => ({
       lab: 'lab',
       stateFolder,
@@ -162,8 +162,8 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
       readOn: async () => present(adminConf),
       tunnelTo: () => undefined,
     }),
-  }
-  await kubeconfig(undefined).perform(run as unknown as Run)
+  })
+  await kubeconfig(undefined).perform(run)
   const path = join(stateFolder, 'kubeconfig')
   expect(await readFile(path, 'utf8')).toContain('198.51.100.7')
   const text = expect.stringMatching(

@@ -1,7 +1,9 @@
 // A lab for tests of `status` and of drills. Its hosts are folders in which the real script of `status` runs.
+
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { promisify } from 'node:util'
 import { SharedValues } from '../../engine/play/host-values.ts'
 import { LossGate } from '../../engine/play/loss-gate.ts'
@@ -9,7 +11,9 @@ import { ReadAhead } from '../../engine/play/read-ahead.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
-import type { Event } from '../../engine/report/events.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
+import type { Found } from '../../engine/provider/provider.ts'
+import type { Event, Unstamped } from '../../engine/report/events.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
@@ -84,9 +88,9 @@ export const haGroups = {
 
 export class FakeLab {
   readonly folder: string = writeFolder()
-  readonly events: Event[] = []
+  readonly events: Unstamped<Event>[] = []
   readonly objects = new Map<string, AnyObject>()
-  readonly found: Map<string, { is: string }>
+  readonly found: Map<string, Pick<Found, 'is'>>
   /** The requests to the API, as `list Pod`. */
   readonly requests: string[] = []
   readonly interrupt = new AbortController()
@@ -173,11 +177,11 @@ export class FakeLab {
       this.#answer(`patch ${ref.kind}`, () => this.edit(ref.kind, ref.name, change))
     const forward = async (_: string, port: number) => {
       if (!this.openPorts.includes(port)) throw new Error('(SSH) Channel open failure: Connection refused')
-      return { destroy: () => true }
+      return new PassThrough()
     }
     const reminders: string[] = []
     const changed = new Set<string>()
-    const run = {
+    const run = partialRun({
       lab: labOf([...this.found.keys()], this.#groups),
       found: this.found,
       stateFolder: join(this.folder, 'state'),
@@ -192,14 +196,14 @@ export class FakeLab {
       ahead: new ReadAhead(),
       values: new SharedValues(({ host, script }) => this.#readOn(host, script)),
       remind: (text: string) => reminders.push(text),
-      emit: (event: Event) => this.events.push(event),
+      emit: event => this.events.push(event),
       session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
       api: async () => present({ reader, writerFor: () => ({ ...reader, patch }) }),
       view: (host: string) =>
         inventoryView(labOf([...this.found.keys()], this.#groups), host, { [systemsFact]: this.systems }),
       apiWriter: async () => undefined,
       reach: () => ({ readOn: this.#readOn.bind(this), waiting: () => undefined }),
-    } as unknown as Run
+    })
     const gate = new LossGate(run, () => undefined)
     return Object.assign(run, { gate, consent: gate.consent.bind(gate) })
   }

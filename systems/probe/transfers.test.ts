@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { describe, expect, it } from 'vitest'
 import { listen, serve } from '../../engine/connection/testing/http.ts'
 import type { Run } from '../../engine/play/run.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -69,17 +70,22 @@ async function nodes(
     spec: { ports: [{ nodePort: name === probe.service ? probe.nodePort : probe.localNodePort }] },
   })
   const scripts: string[] = []
-  const run = {
+  const run = partialRun({
     signal,
     hostsIn: () => ['nfs'],
     view: (host: string) => viewOf({ host }),
-    hostWriter: async () => ({ run: async (script: string) => scripts.push(script) }),
+    hostWriter: async () => ({
+      async run(script: string) {
+        scripts.push(script)
+        return ''
+      },
+    }),
     lab: { groups: new Map([['workers', workers]]) },
     api: async () => present({ reader: { list: async () => pods, get } }),
     reach: () => ({ hostsOf: () => names }),
     ports: directPorts(addresses),
-  }
-  return { run: run as unknown as Run, connections, scripts }
+  })
+  return { run, connections, scripts }
 }
 
 describe('a transfer', () => {

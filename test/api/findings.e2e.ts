@@ -1,7 +1,7 @@
 /** What the plan says about objects without a cluster is what a real API server and scheduler say. */
 import { afterAll, expect, test } from 'vitest'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
-import type { Run } from '../../engine/play/run.ts'
+import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { ApiRefusal } from '../../kube/api/errors.ts'
 import { type AnyObject, type Pod, refOf } from '../../kube/api/objects.ts'
@@ -67,13 +67,13 @@ test('an existing lab is warned only of what its cluster lacks or is about to pr
   }))
   const findings = lintApp([withContainer({ env, comand: [] }), note('a.test', 'a'), note('b.test', 'b')])
   const warnings: string[] = []
-  const run = {
+  const run = partialRun({
     lab,
     options: { playbook: 'up' },
     found: new Map([['cp', { is: 'running' }]]),
     api: async () => present({ reader: api }),
-    emit: ({ text }: { text: string }) => warnings.push(text),
-  } as unknown as Run
+    emit: event => event.type === 'notice' && warnings.push(event.text),
+  })
   const { first, beforeApply } = reportFindings(findings, [])
   for (const step of [first, beforeApply]) await step.perform(run)
   expect(warnings).toEqual(

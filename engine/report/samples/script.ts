@@ -1,7 +1,5 @@
-import type { Event, HostCount } from '../events.ts'
+import type { Event, HostCount, Unstamped } from '../events.ts'
 import { add } from '../tally.ts'
-
-type Unstamped<E> = E extends Event ? Omit<E, 'at'> : never
 
 /** Builds the events of a run, with its own clock. For tests and for trying out reports. */
 export class Script {

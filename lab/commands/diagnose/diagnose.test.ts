@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { unreachable } from '../../../engine/connection/failures.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
+import type { Found } from '../../../engine/provider/provider.ts'
 import { absent, present } from '../../../engine/resource/resource.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { diagnose } from './diagnose.ts'
@@ -11,14 +12,16 @@ import { diagnose } from './diagnose.ts'
 const folder = useEmptyFolder()
 
 /** Simulates a lab without a cluster, with hosts in these states. Running hosts answer, except `silent`. */
-function labOf(states: Readonly<Record<string, string>>) {
+function labOf(states: Readonly<Record<string, Found['is']>>) {
   const texts: string[] = []
   const paths: unknown[] = []
-  const run = {
+  const run = partialRun({
     lab: { name: 'bare', hosts: Object.keys(states).map(name => ({ name })) },
     found: new Map(Object.entries(states).map(([name, is]) => [name, { is }])),
     api: async () => absent,
-    emit: ({ text, path }: { text: string; path?: string }) => {
+    emit: event => {
+      if (event.type !== 'notice') return
+      const { text, path } = event
       texts.push(text)
       if (path !== undefined) paths.push(path)
     },
@@ -28,8 +31,8 @@ function labOf(states: Readonly<Record<string, string>>) {
         return present(`state of ${host}`)
       },
     }),
-  }
-  return { run: run as unknown as Run, texts, paths }
+  })
+  return { run, texts, paths }
 }
 
 it('contains the log of a restarted container from before the restart', async () => {
@@ -44,7 +47,7 @@ it('contains the log of a restarted container from before the restart', async ()
     list: async ({ kind }: { kind: string }) => (kind === 'Pod' ? [pod] : []),
     logs: async (...asked: unknown[]) => `log of ${JSON.stringify(asked.slice(2))}`,
   }
-  await diagnose(file).perform({ ...run, api: async () => present({ reader }) } as unknown as Run)
+  await diagnose(file).perform(partialRun({ ...run, api: async () => present({ reader }) }))
   const archive = gunzipSync(await readFile(file)).toString()
   for (const [name, log] of [
     ['first.log', '["first",200,{"previous":false}]'],

@@ -5,8 +5,8 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import { inventoryView } from '../../../engine/play/role.ts'
-import type { Run } from '../../../engine/play/run.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { directPorts } from '../../../engine/play/testing/ports.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
@@ -28,7 +28,7 @@ async function openLab() {
   const run = {
     lab,
     stateFolder: '/nonexistent',
-    found: new Map([['cp', { is: 'running' }]]),
+    found: new Map([['cp', { is: 'running' as const }]]),
     ports,
     signal: interrupt.signal,
     view: (host: string) => inventoryView(lab, host),
@@ -38,7 +38,7 @@ async function openLab() {
   const start = (...args: string[]) =>
     new Promise((emit, reject) =>
       forward(args)
-        .perform({ ...run, emit } as unknown as Run)
+        .perform(partialRun({ ...run, emit }))
         .catch(reject),
     )
   return { port, start }

@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
-import type { Event } from '../../../engine/report/events.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
+import type { Found } from '../../../engine/provider/provider.ts'
+import type { Event, Unstamped } from '../../../engine/report/events.ts'
 import { Late } from '../../../engine/resource/late.ts'
 import { absent, present } from '../../../engine/resource/resource.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
@@ -39,12 +40,12 @@ const well = pod('etcd-cp', [{ name: 'etcd', image: '', imageID: '', ready: true
 async function statusOf(
   nodes: readonly Node[],
   pods: readonly Pod[],
-  hosts = { cp: 'running', worker1: 'running' },
+  hosts: Readonly<Record<string, Found['is']>> = { cp: 'running', worker1: 'running' },
   { replicas = 2, rules = '' } = {},
 ) {
-  const events: Event[] = []
+  const events: Unstamped<Event>[] = []
   const names = Object.keys(hosts)
-  const run = {
+  const run = partialRun({
     lab: {
       name: 'seen',
       hosts: names.map(name => ({ name, groups: ['all', 'cluster'] })),
@@ -70,15 +71,15 @@ async function statusOf(
       host,
       groups: ['control-plane'],
       lab: {
-        fact: () => new Late('systems', () => []),
+        fact: () => new Late('systems', () => [] as never),
         hostsOf: () => [host],
         addressOf: () => new Late('address', () => '192.0.2.1'),
       },
     }),
-    emit: (event: Event) => events.push(event),
-  }
+    emit: event => events.push(event),
+  })
   const ended = await status()
-    .perform(run as unknown as Run)
+    .perform(run)
     .catch((error: unknown) => error)
   const notices = events.flatMap(event => (event.type === 'notice' ? [event] : []))
   return { ended, text: notices.map(({ text }) => text), data: notices.flatMap(({ data }) => data ?? []) }
@@ -135,7 +136,7 @@ it.each([
   ['a node that is not Ready', [node('cp'), node('worker1', false)], 'running', 70, 'node worker1 is not Ready'],
   ['a host that is not a node', [node('cp')], 'running', 70, 'worker1 is not a node'],
   ['a host that is stopped', [node('cp'), node('worker1')], 'stopped', 69, 'worker1 is stopped'],
-])('fails for %s', async (_, nodes, worker1, exit, cause) => {
+] as const)('fails for %s', async (_, nodes, worker1, exit, cause) => {
   const { ended } = await statusOf(nodes, [well], { cp: 'running', worker1 })
   expect(ended).toMatchObject({ exit, failure: { code: 'lab-not-ready', cause } })
 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { unreachable } from '../../../engine/connection/failures.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
 import { nodesAndPods, unsettled } from '../../../kube/checks/nodes.ts'
@@ -78,7 +78,7 @@ test('contacts hosts in parallel, and names all that do not answer', async () =>
     throw unreachable(host, 'nothing listens there')
   }
   const reach = () => ({ readOn: async () => present('boot this-boot') })
-  const looking = nodesAndPods.look({ lab: { hosts }, session, reach } as unknown as Run)
+  const looking = nodesAndPods.look(partialRun({ lab: { hosts }, session, reach }))
   await expect(looking).rejects.toThrow(
     'worker1 cannot be reached: nothing listens there; nfs cannot be reached: nothing listens there',
   )

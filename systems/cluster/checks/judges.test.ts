@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { present, unknown } from '../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
@@ -47,12 +47,15 @@ describe('the members of etcd', () => {
 
   test('are asked again if their list times out', async () => {
     const answers = [unknown('cp: Error: context deadline exceeded'), present(recordedEtcd('healthy'))]
-    const run = {
+    const run = partialRun({
       signal: new AbortController().signal,
       view: () => ({ lab: { hostsOf: () => hosts } }),
-      reach: () => ({ readOn: async () => answers.shift(), waiting: () => undefined }),
-    }
-    expect(await healthyMembers(run as unknown as Run)).toEqual(healthy)
+      reach: () => ({
+        readOn: async () => answers.shift() ?? expect.unreachable('a third request'),
+        waiting: () => undefined,
+      }),
+    })
+    expect(await healthyMembers(run)).toEqual(healthy)
   })
 
   test('have a quorum of more than half', () => {

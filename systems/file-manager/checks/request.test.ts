@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
@@ -17,7 +17,7 @@ function requestOf(broker: { port: number }, server: { port: number }, lab = 'la
     host: '127.0.0.1',
     port: (port === brokerPort ? broker : server).port,
   })
-  return request({ lab: { name: lab }, ports: { expose } } as unknown as Run, 'cp')
+  return request(partialRun({ lab: { name: lab }, ports: { expose } }), 'cp')
 }
 
 test('passes once a server has registered, and not while broker and server merely listen', async () => {

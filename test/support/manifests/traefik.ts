@@ -5,8 +5,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
 import type { RoleView } from '../../../engine/play/role.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import type { Notice } from '../../../engine/report/events.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
@@ -55,16 +54,18 @@ export async function printAddresses({ api }: Cluster, view: RoleView, isDirect 
     const port = valuesAt(containerOf(view), 'ports').find(each => fieldAt(each, ['hostPort']) === hostPort)
     return connect(Number(fieldAt(port, ['containerPort'])), '127.0.0.1')
   }
-  await appAddresses().perform({
-    options: {},
-    lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
-    counts: new Map([['cluster', { changed: 1 }]]),
-    view: () => view,
-    api: async () => present({ reader: api }),
-    ports: { connect: connectToNode, isDirect: async () => isDirect, addressOf: () => '10.55.0.12' },
-    emit({ level, text }: Notice) {
-      printed[level] += `${text}\n`
-    },
-  } as unknown as Run)
+  await appAddresses().perform(
+    partialRun({
+      options: {},
+      lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
+      counts: new Map([['cluster', { changed: 1 }]]),
+      view: () => view,
+      api: async () => present({ reader: api }),
+      ports: { connect: connectToNode, isDirect: async () => isDirect, addressOf: () => '10.55.0.12' },
+      emit(event) {
+        if (event.type === 'notice') printed[event.level] += `${event.text}\n`
+      },
+    }),
+  )
   return printed
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import type { Run } from '../../../engine/play/run.ts'
-import type { Event } from '../../../engine/report/events.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
+import type { Event, Unstamped } from '../../../engine/report/events.ts'
 import type { Reach } from '../../../engine/resource/probe.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -19,15 +19,15 @@ interface Parts {
 
 /** What checks and commands use of a run, for a cluster without hosts. Their events are collected. */
 export function runWithoutHosts({ reader, lab, folder, controlPlanes, ports = {}, readOn }: Parts) {
-  const events: Event[] = []
+  const events: Unstamped<Event>[] = []
   const groups = new Map(Object.entries({ 'control-plane': controlPlanes, workers: ['worker1'] }))
   const hosts = [...groups].flatMap(([group, names]) => names.map(name => ({ name, groups: [group], size: {} })))
-  const run = {
+  const run = partialRun({
     lab: { name: 'demo', file: `${folder}/lab.yaml`, groups, hosts },
     found: new Map(),
     stateFolder: folder,
     signal: new AbortController().signal,
-    emit: (event: Event) => events.push(event),
+    emit: event => events.push(event),
     api: async () => present({ reader }),
     view: () => viewOfLab(lab),
     reach: () => ({ waiting: () => undefined, readOn, hostsOf: (group: string) => groups.get(group) ?? [] }),
@@ -40,6 +40,6 @@ export function runWithoutHosts({ reader, lab, folder, controlPlanes, ports = {}
         return socket
       },
     },
-  }
-  return { run: run as unknown as Run, events }
+  })
+  return { run, events }
 }

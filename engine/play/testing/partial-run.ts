@@ -1,0 +1,19 @@
+import type { Run } from '../run.ts'
+
+/** Any member may be left out, also in what a method returns. The compiler needs the limit of three levels. */
+type Subset<T, Path extends unknown[] = []> = Path['length'] extends 3
+  ? T
+  : T extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Subset<Result, Path>
+    : T extends Promise<infer Value>
+      ? Promise<Subset<Value, Path>>
+      : T extends ReadonlyMap<infer Key, infer Value>
+        ? ReadonlyMap<Key, Partial<Pick<Value, keyof Value>>>
+        : T extends readonly (infer Item)[]
+          ? readonly Subset<Item, Path>[]
+          : T extends object
+            ? T | { readonly [Name in keyof T]?: Subset<T[Name], [...Path, Name]> | undefined }
+            : T
+
+/** A double with only the members that the code under test uses. `createRun` makes a real run. */
+export const partialRun = (members: Subset<Run>): Run => members as Run
