@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { request as requestByTls } from 'node:https'
 import { isIP } from 'node:net'
@@ -6,6 +5,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { connect as connectTls } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
+import { waitForResponse } from '../../engine/connection/http-response.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { NoAnswer, until, type WaitingRun } from './cluster-reader.ts'
 
@@ -51,13 +51,9 @@ export async function ask(
         : socket
     const send = secure ? requestByTls : request
     const question = send(url, { method, headers, defaultPort, createConnection, signal: limit })
-    const response = once(question, 'response') as Promise<[IncomingMessage]>
-    // Later errors are reported by the answer, or by its reader.
-    question.on('error', () => undefined)
     if (body) pipeline(Readable.from(body), question).catch(() => undefined)
     else question.end()
-    const [message] = await response
-    return message
+    return await waitForResponse(question)
   } catch (error) {
     throw new NoAnswer(`${method} ${url}: ${reason(error, limit)}`)
   }

@@ -1,8 +1,8 @@
 // With an alarm, etcd refuses every write, but stays ready, and so does the API server.
-import { once } from 'node:events'
-import { get, type IncomingMessage } from 'node:http'
+import { get } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, type Resource, unknown } from '../../engine/resource/resource.ts'
@@ -19,11 +19,7 @@ async function readHealth(socket: Duplex): Promise<string> {
     createConnection: () => socket,
     signal: AbortSignal.timeout(5000),
   })
-  const [response] = (await once(
-    request.on('error', () => undefined),
-    'response',
-  )) as [IncomingMessage]
-  return text(response)
+  return text(await waitForResponse(request))
 }
 
 /** From the first of these members that answers; null if there is no alarm. etcdctl is slow to start, so it comes second. */

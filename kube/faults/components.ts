@@ -1,9 +1,9 @@
 // Stops and starts the parts of a cluster, for drills and for checks that disturb it. No data is touched.
 
-import { once } from 'node:events'
-import { type IncomingMessage, request } from 'node:http'
+import { request } from 'node:http'
 import { connect } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
+import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -108,8 +108,7 @@ export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds 
     const socket = await unlessAborted(limit, connection.forward(loopback, Number(port)), late => late.destroy())
     // SSH has authenticated the host, nothing secret is sent, and the controllers sign their own certificates.
     const createConnection = () => (protocol === 'https:' ? connect({ socket, rejectUnauthorized: false }) : socket)
-    const question = request({ path, createConnection, signal: limit }).on('error', () => undefined)
-    const [answer] = (await once(question.end(), 'response')) as [IncomingMessage]
+    const answer = await waitForResponse(request({ path, createConnection, signal: limit }).end())
     const failing = [...(await readBodyPrefix(answer)).matchAll(/^\[-\](\S+)/gm)].map(([, check]) => check)
     // An API server without anonymous access does not say more than that it answers.
     if (answer.statusCode === 200 || answer.statusCode === 401) return undefined

@@ -1,10 +1,10 @@
 /** Lists the addresses of an app's Ingress objects and routes, and probes them. */
-import { once } from 'node:events'
-import { type IncomingMessage, request } from 'node:http'
+import { request } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { within } from '../../engine/connection/failures.ts'
+import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
@@ -98,8 +98,7 @@ async function get(
   // A NodePort may be that of a database.
   const mustServe = path !== undefined
   try {
-    sent.on('error', () => undefined).end()
-    const [{ statusCode = 0, statusMessage, headers }] = (await once(sent, 'response')) as [IncomingMessage]
+    const { statusCode = 0, statusMessage, headers } = await waitForResponse(sent.end())
     const isUnmatched = statusCode === 404 || (staysOnHttp === true && headers.location === `https://${host}${path}`)
     return {
       text: `${statusCode} ${statusMessage}`.trim(),

@@ -1,0 +1,9 @@
+import { once } from 'node:events'
+import type { ClientRequest, IncomingMessage } from 'node:http'
+
+/** Rejects if the request fails first. Later errors reach whoever reads the response. */
+export async function waitForResponse(request: ClientRequest): Promise<IncomingMessage> {
+  request.on('error', () => undefined)
+  const [response] = await once(request, 'response')
+  return response
+}
