@@ -3,7 +3,7 @@ import { rename, rm, symlink } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { AndamioError } from '../engine/errors.ts'
 import type { GoVariables } from '../kube/images/program.ts'
-import { askTool } from '../kube/images/tool.ts'
+import { tryTool } from '../kube/images/tool.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
 import { openSuite } from './debian-archive.ts'
 import type { MirrorStep, StepWork } from './step.ts'
@@ -69,7 +69,7 @@ async function unpackIfNewEnough(work: StepWork, minor: string, packages: readon
 
 /** Empty without a Go on the PATH. */
 async function readInstalledVersion(): Promise<string> {
-  const { stdout } = await askTool('go', ['env', 'GOVERSION'], { timeoutSeconds: 120, env: { GOTOOLCHAIN: 'local' } })
+  const { stdout } = await tryTool('go', ['env', 'GOVERSION'], { timeoutSeconds: 120, env: { GOTOOLCHAIN: 'local' } })
   return stdout.trim()
 }
 

@@ -108,7 +108,7 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
     command: [process.execPath, staticServer, aptRoot, address, String(ports.apt)],
     settings: [await readFile(staticServer, 'utf8'), aptRoot, address, String(ports.apt)],
     // Its root is a folder without a listing, so 404 means that it serves.
-    answers: async () => (await httpStatus(`http://${address}:${ports.apt}/`)) === 404,
+    isReady: async () => (await httpStatus(`http://${address}:${ports.apt}/`)) === 404,
   }
   const command = [registryProgram, 'serve', configurationFile(stateFolder)]
   const registry: Daemon = {
@@ -117,7 +117,7 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
     folder,
     command,
     settings: [...command, configuration, certificate],
-    answers: async () => (await httpStatus(`https://${address}:${ports.registry}/v2/`)) === 200,
+    isReady: async () => (await httpStatus(`https://${address}:${ports.registry}/v2/`)) === 200,
   }
   const { namespace } = options
   if (!namespace) return { apt, registry, configuration }
@@ -135,7 +135,7 @@ function moveInto({ enter, id }: Namespace, daemon: Daemon, port: number): Daemo
     ...daemon,
     command: [...enter, ...daemon.command],
     settings: [...daemon.settings, id],
-    answers: async () => (await runProgram(program, args)).stdout.length > 0,
+    isReady: async () => (await runProgram(program, args)).stdout.length > 0,
   }
 }
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { expect, test, vi } from 'vitest'
-import { optionsOf, understood } from '../engine/play/options.ts'
+import { optionsOf, parsedOrThrow } from '../engine/play/options.ts'
 import { readArguments } from '../engine/play/read-arguments.mjs'
 import { readOptions } from '../engine/play/read-options.mjs'
 import { commandsByName } from '../lab/program/commands.mjs'
@@ -49,7 +49,7 @@ async function parse(line: string): Promise<void> {
   const { program } = commandsByName.get(name) ?? expect.unreachable(`there is no command ${name}`)
   const args = splitArguments(rest)
   if (args.includes('--help')) return
-  if (program) understood(readArguments(await findParser(program), args), name)
+  if (program) parsedOrThrow(readArguments(await findParser(program), args), name)
   else {
     const [, about] = await written(name)
     optionsOf(name, readOptions(name, args, about), about)

@@ -17,7 +17,7 @@ import { draftEntries } from '../lab/apps/init/entries.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
-import { cannotBe } from '../providers/local/preflight.ts'
+import { whyUnsupported } from '../providers/local/preflight.ts'
 import { findProgram } from '../providers/shared/call-tool.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { runScript, scriptCommand } from './program.ts'
@@ -39,7 +39,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
   const shipped = readdirSync(inventories).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
   // As a plain `up` chooses.
   const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
-  const usual = cannotBe() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
+  const usual = whyUnsupported() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
   const program = scriptCommand(
     'init',
     "It finds the project's manifests and Dockerfiles, or converts its Compose file.",

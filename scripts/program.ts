@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { exitCode } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { helpFooter } from '../engine/play/help-footer.mjs'
-import { understood } from '../engine/play/options.ts'
+import { parsedOrThrow } from '../engine/play/options.ts'
 import { quietly, readArguments } from '../engine/play/read-arguments.mjs'
 import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors } from '../lab/program/playbook.ts'
@@ -25,6 +25,6 @@ export const runScript = (
       process.stdout.write(read.help + helpFooter(command.name(), about))
       return exitCode.done
     }
-    understood(read, command.name())
+    parsedOrThrow(read, command.name())
     return work()
   })

@@ -59,7 +59,7 @@ describe('a simulated host', () => {
     expect([code, stdout.toString(), stderr, commands]).toEqual([7, 'out', 'err', ['timeout -k 2 5 sh -s < in']])
     await connection.close()
     const wrongKey = { ...endpoint, identityFiles: [join(folder, '.ssh/host')] }
-    await expect(connectSsh('sim', wrongKey, { patienceSeconds: 0 })).rejects.toMatchObject({
+    await expect(connectSsh('sim', wrongKey, { retrySeconds: 0 })).rejects.toMatchObject({
       failure: { code: 'login-refused' },
     })
     server.close()

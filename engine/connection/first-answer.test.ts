@@ -1,6 +1,6 @@
 import { createServer, type Socket } from 'node:net'
 import { expect, it, vi } from 'vitest'
-import { sshAnswers, waitForSsh } from './first-answer.ts'
+import { sendsSshBanner, waitForSsh } from './first-answer.ts'
 import { listen } from './testing/http.ts'
 import { findFreePort } from './testing/port.ts'
 
@@ -9,13 +9,13 @@ const startServer = (onConnection: (socket: Socket) => void, port?: number): Pro
 
 it('accepts only a banner as an answer', async () => {
   const ssh = await startServer(socket => socket.end('SSH-2.0-OpenSSH_9.2p1\r\n'))
-  expect(await sshAnswers('127.0.0.1', ssh, 30_000)).toBe(true)
+  expect(await sendsSshBanner('127.0.0.1', ssh, 30_000)).toBe(true)
   const web = await startServer(socket => socket.end('HTTP/1.1 400 Bad Request\r\n'))
-  expect(await sshAnswers('127.0.0.1', web, 30_000)).toBe(false)
+  expect(await sendsSshBanner('127.0.0.1', web, 30_000)).toBe(false)
   const silent = await startServer(() => {})
-  expect(await sshAnswers('127.0.0.1', silent, 50)).toBe(false)
+  expect(await sendsSshBanner('127.0.0.1', silent, 50)).toBe(false)
   const hangsUp = await startServer(socket => socket.destroy())
-  expect(await sshAnswers('127.0.0.1', hangsUp, 30_000)).toBe(false)
+  expect(await sendsSshBanner('127.0.0.1', hangsUp, 30_000)).toBe(false)
 })
 
 it('waits for a server that is not up yet', async () => {

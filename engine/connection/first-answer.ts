@@ -4,7 +4,7 @@ import { notYet, pollUntil } from '../process/poll.ts'
 import { unlessAborted } from './failures.ts'
 
 /** Tries once whether an SSH server sends its banner within `limitMs`. */
-export async function sshAnswers(address: string, port: number, limitMs: number): Promise<boolean> {
+export async function sendsSshBanner(address: string, port: number, limitMs: number): Promise<boolean> {
   const socket = createConnection({ host: address, port })
   const signal = AbortSignal.timeout(limitMs)
   try {
@@ -19,7 +19,7 @@ export async function sshAnswers(address: string, port: number, limitMs: number)
   }
 }
 
-export interface AnswerWait {
+export interface SshWait {
   readonly address: string
   readonly port: number
   readonly limitSeconds: number
@@ -29,10 +29,10 @@ export interface AnswerWait {
 }
 
 /** Waits for the banner of an SSH server. Returns false after the time limit. */
-export async function waitForSsh(wait: AnswerWait): Promise<boolean> {
+export async function waitForSsh(wait: SshWait): Promise<boolean> {
   const { address, port, limitSeconds, throwIfHostFailed, signal } = wait
   return pollUntil({ limitSeconds, everySeconds: 0.1 }, async () => {
-    if (await unlessAborted(signal, sshAnswers(address, port, 2000), () => undefined)) return true
+    if (await unlessAborted(signal, sendsSshBanner(address, port, 2000), () => undefined)) return true
     await throwIfHostFailed()
     return notYet(false)
   })

@@ -115,7 +115,7 @@ describe('sudo', () => {
 describe('a connection that fails', () => {
   test('connection refused: retried until the time limit, and reported', async () => {
     const onRetry = vi.fn()
-    const run = connectSsh('fake', endpoint(await findFreePort()), { patienceSeconds: 2, onRetry })
+    const run = connectSsh('fake', endpoint(await findFreePort()), { retrySeconds: 2, onRetry })
     await expect(run).rejects.toMatchObject({
       exit: 69,
       failure: { code: 'unreachable', cause: 'nothing listens there (ECONNREFUSED)' },
@@ -130,7 +130,7 @@ describe('a connection that fails', () => {
     const onRetry = (): void => {
       late ??= startFaultyWire(host.port, port)
     }
-    const connection = await connectSsh('fake', endpoint(port), { patienceSeconds: 15, onRetry })
+    const connection = await connectSsh('fake', endpoint(port), { retrySeconds: 15, onRetry })
     expect((await connection.exec('true', { timeoutSeconds: 9 })).code).toBe(0)
     await connection.close()
     await (await late)?.close()
@@ -152,7 +152,7 @@ describe('a connection that fails', () => {
   // The line with which sshd of OpenSSH 9.8 and later drops connections (`drop_connection` in sshd.c).
   test('the text of a sshd that refuses connections is reported', async () => {
     const server = createServer(socket => socket.end('Not allowed at this time\r\n'))
-    const run = connectSsh('fake', endpoint(await listen(server)), { patienceSeconds: 0.2 })
+    const run = connectSsh('fake', endpoint(await listen(server)), { retrySeconds: 0.2 })
     const cause = 'it answers "Not allowed at this time" instead of an ssh handshake'
     await expect(run).rejects.toMatchObject({ exit: 69, failure: { code: 'unreachable', cause } })
   })
@@ -161,7 +161,7 @@ describe('a connection that fails', () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
     const wire = await startFaultyWire(host.port)
     wire.fallSilent()
-    const run = connectSsh('fake', endpoint(wire.port), { handshakeSeconds: 0.3, patienceSeconds: 0.2 })
+    const run = connectSsh('fake', endpoint(wire.port), { handshakeSeconds: 0.3, retrySeconds: 0.2 })
     const cause = 'it does not answer: no ssh handshake in time'
     await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause } })
     await wire.close()
@@ -172,7 +172,7 @@ describe('a connection that fails', () => {
     withFake({ swallowsForwards: true }, async ({ port }) => {
       const behind = { ...endpoint(22), jump: [endpoint(port)] }
       // Enough time for the jump host's own handshake on a busy machine.
-      const run = connectSsh('fake', behind, { handshakeSeconds: 3, patienceSeconds: 0.2 })
+      const run = connectSsh('fake', behind, { handshakeSeconds: 3, retrySeconds: 0.2 })
       await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause: 'no connection to it within 3 s' } })
     }))
 

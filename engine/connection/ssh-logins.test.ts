@@ -51,7 +51,7 @@ describe('an agent that asks for approval', () => {
     const key = makeKey(folder, 'user')
     const [{ logIn }, agent] = [await startHost(key), await agentWith(key.file, untilApproved)]
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldAdvanceTime: true })
-    const options = { keys: new KeyRing(), patienceSeconds: 0 }
+    const options = { keys: new KeyRing(), retrySeconds: 0 }
     const first = logIn(agent, options)
     await expect.poll(() => existsSync(at('prompts')), { timeout: 20_000 }).toBe(true)
     vi.advanceTimersByTime(60_000)

@@ -20,7 +20,7 @@ import { PasswordSudo } from './sudo.ts'
 
 export interface SshOptions extends DialOptions {
   /** How long to retry a host that refuses or is silent. Default 20. */
-  readonly patienceSeconds?: number
+  readonly retrySeconds?: number
   /** Called before every retry, to report what is being waited for. */
   readonly onRetry?: (reason: string) => void
   /** Without it, sudo must not ask for a password. */
@@ -39,7 +39,7 @@ const channels = 5
  * (exit 65); only temporary errors are retried.
  */
 export async function connectSsh(host: string, endpoint: SshEndpoint, options: SshOptions = {}): Promise<Connection> {
-  const { patienceSeconds = 20, onRetry, signal } = options
+  const { retrySeconds = 20, onRetry, signal } = options
   const attempt = async (): Promise<readonly SshLink[]> => {
     signal?.throwIfAborted()
     return dialChain(host, endpoint, options)
@@ -50,7 +50,7 @@ export async function connectSsh(host: string, endpoint: SshEndpoint, options: S
     factor: 1.5,
     maxTimeout: 3000,
     randomize: true,
-    maxRetryTime: patienceSeconds * 1000,
+    maxRetryTime: retrySeconds * 1000,
     onFailedAttempt: ({ error }) =>
       onRetry?.((error as { failure?: { cause?: string } }).failure?.cause ?? error.message),
     shouldRetry: () => !signal?.aborted,

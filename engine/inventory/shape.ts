@@ -78,7 +78,7 @@ export function shaped(
   const { value } = document
   if (value === null || typeof value !== 'object' || Array.isArray(value)) {
     const typo = typeof value === 'string' && /[:=]/.test(value) ? findTypoInMap(value) : undefined
-    const message = typo?.message ?? `expected an inventory: lab, provider, hosts ..., got ${said(value)}`
+    const message = typo?.message ?? `expected an inventory: lab, provider, hosts ..., got ${describeValue(value)}`
     document.problem([], message, typo?.next)
     document.throwIfAny()
   }
@@ -104,7 +104,7 @@ function providerOf(
     document.problem(['provider'], `${given} is not part of this version`, next)
     return undefined
   }
-  const message = given === undefined ? 'is missing' : `expected a provider, got ${said(given)}`
+  const message = given === undefined ? 'is missing' : `expected a provider, got ${describeValue(given)}`
   document.problem(['provider'], message, didYouMean(String(given), available, 'there are'))
   return available.find(known => known === closest(String(given), available))
 }
@@ -135,14 +135,16 @@ export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue
     document.problem(path, `is missing, expected ${issue.message}`)
     return
   }
-  const { message, next } = slipInValue(got, issue) ?? { message: `expected ${issue.message}, got ${said(got)}` }
+  const { message, next } = slipInValue(got, issue) ?? {
+    message: `expected ${issue.message}, got ${describeValue(got)}`,
+  }
   document.problem(path, message, next)
 }
 
 /** Explains a value of another type if the intention is clear. */
 function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { next?: string }) | undefined {
   const expected = issue.code === 'invalid_type' ? issue.expected : ''
-  const message = `expected ${issue.message}, got ${said(got)}`
+  const message = `expected ${issue.message}, got ${describeValue(got)}`
   const isMap = expected === 'record' || expected === 'object'
   if (isMap && got === null) return { message, next: 'indent its content by two more spaces' }
   if (typeof got !== 'string') return undefined
@@ -154,7 +156,7 @@ function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'messag
 }
 
 /** Returns a short form of a value for messages. */
-export function said(value: unknown): string {
+export function describeValue(value: unknown): string {
   if (value === null) return 'nothing'
   if (Array.isArray(value)) return 'a list'
   if (typeof value === 'object') return 'a map'

@@ -4,7 +4,7 @@ import { Secret } from '../shell/secret.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import type { InventoryDocument, Path } from './document.ts'
 import { AddressesOf, type RoleEntry } from './lab.ts'
-import { said } from './shape.ts'
+import { describeValue } from './shape.ts'
 
 /** Defaults by role and variable, which define the variables that an inventory may set, and their types. */
 export type RoleVars = Readonly<Record<string, Readonly<Record<string, Sample>>>>
@@ -194,7 +194,7 @@ function mismatch(value: Json, sample: Sample): Misfit | undefined {
   const isSecret = secretNamedBy(value) !== undefined
   if (isSecret && (typeof sample === 'string' || sample instanceof Secret)) return undefined
   if (sample instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', next: secretForm }
-  const got = isSecret ? 'a secret, which is text' : said(value)
+  const got = isSecret ? 'a secret, which is text' : describeValue(value)
   if (sample instanceof AddressesOf) return mismatch(value, ['10.20.0.11'])
   if (Array.isArray(sample)) {
     const [first] = sample as readonly Json[]

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { exitCode } from '../errors.ts'
 import type { Event } from '../report/events.ts'
-import { lookAt, skipUnless } from './checks.ts'
+import { runChecks, skipUnless } from './checks.ts'
 import { createRun } from './testing/runs.ts'
 
 function startRun() {
@@ -18,9 +18,9 @@ function startRun() {
 test('a check without its prerequisite is skipped with the reason, and does not fail the run', async () => {
   const { run, events } = startRun()
   const failing = { id: 'a', title: 'It answers', look: () => Promise.reject(new Error('refused')) }
-  expect(await lookAt(run, [skipUnless(false, 'needs two workers', failing)])).toBe(0)
+  expect(await runChecks(run, [skipUnless(false, 'needs two workers', failing)])).toBe(0)
   expect(events.at(-1)).toMatchObject({ type: 'check.end', skipped: true, saw: 'needs two workers' })
-  expect(await lookAt(run, [skipUnless(true, 'needs two workers', failing)])).toBe(1)
+  expect(await runChecks(run, [skipUnless(true, 'needs two workers', failing)])).toBe(1)
 })
 
 test('an interrupted check does not count as failed', async () => {
@@ -33,6 +33,6 @@ test('an interrupted check does not count as failed', async () => {
       throw interrupt.signal.reason
     },
   }
-  await expect(lookAt(run, [waiting, waiting])).rejects.toMatchObject({ exit: exitCode.interrupted })
+  await expect(runChecks(run, [waiting, waiting])).rejects.toMatchObject({ exit: exitCode.interrupted })
   expect(events.map(({ type }) => type)).toEqual(['check.start'])
 })

@@ -36,14 +36,14 @@ export function checks(title: string, list: readonly Check[]): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const failed = await withPlay(run, title, [], () => lookAt(run, list))
+      const failed = await withPlay(run, title, [], () => runChecks(run, list))
       if (failed > 0) throw new RunStopped(exitCode.failed)
     },
   })
 }
 
 /** Runs the checks in order and reports each result. Returns the number of failures. */
-export async function lookAt(run: Run, list: readonly Check[]): Promise<number> {
+export async function runChecks(run: Run, list: readonly Check[]): Promise<number> {
   let failed = 0
   for (const check of list) {
     if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
@@ -96,7 +96,7 @@ const factsMilliseconds = 10_000
  * Connects to every running host that has not failed yet, in parallel. Hosts that do not answer are reported and added
  * to `run.failures`. Throws errors that do not concern a single host.
  */
-export async function askHosts(run: Run): Promise<void> {
+export async function connectHosts(run: Run): Promise<void> {
   const running = run.lab.hosts
     .map(({ name }) => name)
     .filter(host => run.found.get(host)?.is === 'running' && !run.failures.has(host))

@@ -18,7 +18,7 @@ async function up(answers: () => Promise<void>, check = false): Promise<readonly
     kind,
     id: 'a',
     probe: onOperator(async () => (there[kind] ? present(true) : absent)),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: kind, before: false, after: true }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: kind, before: false, after: true }]),
     async apply() {
       await apply()
       there[kind] = true

@@ -18,7 +18,7 @@ test('removing a lab can be interrupted anywhere: all hosts stop first, and the 
       kind,
       id: host,
       probe: onOperator(async () => (there ? present('there') : absent)),
-      diff: is => (is.is === 'absent' ? [] : [{ attribute: 'there', before: true, after: null }]),
+      diff: current => (current.is === 'absent' ? [] : [{ attribute: 'there', before: true, after: null }]),
       async apply() {
         done.push(`${kind} ${host}`)
         there = false

@@ -48,7 +48,7 @@ const slow: Resource<true> = {
   kind: 'slow',
   id: 'thing',
   probe: { of: 'host', keys: [], script: () => 'echo no', parse: () => absent },
-  diff: is => (is.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
+  diff: current => (current.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
   apply: async on => {
     const script = sh`: >${join(folder, 'begun')}; until [ -e ${join(folder, 'go')} ] || [ ! -d ${folder} ]; do sleep 0.05; done`
     await on.run(script, { what: 'make the thing' })

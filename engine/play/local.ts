@@ -66,7 +66,7 @@ export function local(title: string, options: LocalOptions, work: Work): Step {
           isDone = await isSatisfied(title, options, work)
           return present(isDone)
         }),
-        diff: is => compare({ done: true }, { done: is.is === 'present' && is.state }),
+        diff: current => compare({ done: true }, { done: current.is === 'present' && current.state }),
         unsure: () => (isDone && run.skippedLocal ? `local ${run.skippedLocal} may change it` : undefined),
         adviseOn: () => 'Check that the step creates its creates, makes done true, and leaves its sources as they are.',
         apply: () => execute(title, options, work, place),

@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
 import { expandHome } from '../state/home.ts'
-import { answerTo } from './prompt.ts'
+import { promptFor } from './prompt.ts'
 import { RunStopped } from './stop.ts'
 
 /**
@@ -61,7 +61,7 @@ export const askPassphrase = async (file: string, signal: AbortSignal): Promise<
 
 async function readSecret(question: string, signal: AbortSignal): Promise<Secret> {
   try {
-    return new Secret(await answerTo(question, { echo: false }, signal))
+    return new Secret(await promptFor(question, { echo: false }, signal))
   } finally {
     process.stderr.write('\n')
   }

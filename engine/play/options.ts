@@ -57,7 +57,7 @@ const DEFAULT_FORKS = 10
  * connection: a mistyped `--check` must never become a real run.
  */
 export function optionsOf(playbook: string, read: Read, about: OptionsFor): Options {
-  const { values, args } = understood(read, calledAs(playbook))
+  const { values, args } = parsedOrThrow(read, calledAs(playbook))
   const own = new Set((about.extraOptions ?? []).map(({ flags }) => new Option(flags).attributeName()))
   const extra = Object.entries(values).filter(([name]) => own.has(name)) as [string, string | boolean][]
   const shared = Object.fromEntries(Object.entries(values).filter(([name]) => !own.has(name)))
@@ -141,7 +141,7 @@ export interface OptionsFor {
 type Values = Extract<Read, { values: unknown }>
 
 /** Returns the values of a command line without `--help`. Throws a usage error (exit 64) if it was not understood. */
-export function understood(read: Read, called: string): Values {
+export function parsedOrThrow(read: Read, called: string): Values {
   if ('values' in read) return read
   if ('refused' in read) throw usageError({ message: read.refused, place: called, next: read.next })
   throw new Error('--help is handled earlier')

@@ -36,7 +36,7 @@ function made(name: string, script?: string): Resource<boolean> {
       script: () => script ?? sh`if [ -e ${path} ]; then echo yes; else echo no; fi`,
       parse: output => (output === 'yes' ? present(true) : absent),
     },
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
     apply: async on => {
       await on.run(sh`echo made >> ${path}`, { what: `make ${name}` })
     },

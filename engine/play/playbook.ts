@@ -12,7 +12,7 @@ import { sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { describeHolder, type Holder, holderOf, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
 import { Run } from './run.ts'
-import { type OnAnswers, type RunOptions, type RunParts, UnderWay } from './run-parts.ts'
+import { InProgress, type OnAnswers, type RunOptions, type RunParts } from './run-parts.ts'
 import { providedFacts, refuseLeftOut, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
 import { type Build, recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
@@ -105,7 +105,7 @@ class Execution {
   readonly #playbook: Playbook
   readonly #context: PlaybookContext
   readonly #began = performance.now()
-  readonly #underWay = new UnderWay()
+  readonly #inProgress = new InProgress()
   readonly #watchdog = new Watchdog()
   readonly #providerAt = memoize(folder => this.#context.provider(this.#providerContext(folder)))
   readonly #interrupts: Interrupts
@@ -228,7 +228,7 @@ class Execution {
   readonly #emit: Emit = event => {
     if (this.#hasEnded) return
     const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
-    this.#underWay.on(stamped)
+    this.#inProgress.on(stamped)
     this.#watchdog.on(stamped)
     this.#hasBegun ||= begins(stamped)
     if (isChange(stamped) && this.#lock && this.#playbook.build && this.#run)
@@ -256,7 +256,7 @@ class Execution {
       signal,
       lab: { ...lab, key },
       emit: this.#emit,
-      underWay: this.#underWay,
+      inProgress: this.#inProgress,
       stateFolder: folder,
       provider: await this.#providerAt(folder),
       connect: connect(this.#providerContext(folder), signal),
@@ -274,7 +274,7 @@ class Execution {
 
   /** Called in the middle of anything: emit everything before the first await. */
   #exitAtOnce(): void {
-    if (!this.#context.options.check) for (const text of this.#underWay.words()) this.#warn(text)
+    if (!this.#context.options.check) for (const text of this.#inProgress.words()) this.#warn(text)
     this.#remind(exitCode.interrupted)
     this.#reportEnd(exitCode.interrupted)
     void endProcess(this.#context.reporters)

@@ -15,7 +15,7 @@ const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, don
  * Reads one line from the terminal. Meanwhile the terminal sends no signals: Ctrl-C arrives as a key, and Ctrl-D ends
  * the input. Both are passed to the run as an interrupt. Throws `RunStopped`, exit 130.
  */
-export async function answerTo(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
+export async function promptFor(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
   prompting.publish(true)
   const output = echo ? process.stderr : nullStream()
   const terminal = createInterface({ input: process.stdin, output, terminal: true })
@@ -53,7 +53,7 @@ export async function ask(question: string, signal: AbortSignal): Promise<string
     })
   }
   const { isTTY, columns } = process.stderr
-  return answerTo(isTTY ? wrapQuestion(question, columns || 80) : question, { echo: true }, signal)
+  return promptFor(isTTY ? wrapQuestion(question, columns || 80) : question, { echo: true }, signal)
 }
 
 /** The items of a list get a hanging indent. */

@@ -58,14 +58,14 @@ it('predicts the change of a later play that follows from an earlier one', async
   const copy = file({ path: '/srv/b', content: 'old' })
   const removesCopy: typeof config = {
     ...config,
-    async apply(on, is) {
-      await config.apply(on, is)
+    async apply(on, current) {
+      await config.apply(on, current)
       await on.run('rm /srv/b', { what: 'rm' })
     },
   }
   const follows: typeof copy = {
     ...copy,
-    diff: (is, will) => copy.diff(will.change(config) ? { is: 'absent' } : is, will),
+    diff: (current, will) => copy.diff(will.change(config) ? { is: 'absent' } : current, will),
   }
   const steps = readingAhead(
     playOf('first', () => [removesCopy]),

@@ -43,7 +43,7 @@ export interface RunParts extends Pick<RunCore, 'options' | 'lab' | 'stateFolder
   /** The run that holds the lab while this one only reads. */
   readonly heldBy?: Holder | undefined
   /** Records every command that runs on a host. */
-  readonly underWay?: UnderWay
+  readonly inProgress?: InProgress
   connect(host: string, found: Found & { is: 'running' }): Promise<Connection>
   /** Facts that roles may ask for before they are known; if undefined, any. */
   readonly facts?: readonly string[] | undefined
@@ -77,7 +77,7 @@ interface Begun {
 }
 
 /** Records what a run has begun and not ended, to show it after an interrupt. */
-export class UnderWay {
+export class InProgress {
   readonly #resources = new Map<string, Begun>()
   readonly #orders = new Set<Begun>()
 

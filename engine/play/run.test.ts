@@ -85,7 +85,7 @@ const file = (name: string, meanwhile = async (): Promise<unknown> => undefined)
     script: () => sh`if [ -e ${`/srv/${name}`} ]; then echo yes; else echo no; fi`,
     parse: output => (output === 'yes' ? present(true) : absent),
   },
-  diff: is => (is.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
+  diff: current => (current.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
   async apply(on) {
     await meanwhile()
     await on.run(sh`touch ${`/srv/${name}`}`, { what: `make ${name}` })
@@ -153,7 +153,7 @@ it('is not needed for resources on this machine', async () => {
     kind: 'own',
     id: 'x',
     probe: onOperator(async () => (here ? present<true>(true) : absent)),
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: 'made', before: false, after: true }]),
     apply: async () => {
       here = true
     },

@@ -1,7 +1,7 @@
 import type { Connection, UploadEntry } from '../connection/connection.ts'
 import { AndamioError, type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
-import type { Found, Provider, Words } from '../provider/provider.ts'
+import type { Description, Found, Provider } from '../provider/provider.ts'
 import type { Emit, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
 import { roleFacts } from '../resource/facts.ts'
 import type { HostFacts, HostWriter } from '../resource/host.ts'
@@ -23,7 +23,7 @@ import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { ReadAhead } from './read-ahead.ts'
 import { givenVars, type RoleView, resolveVars } from './role.ts'
-import { byUp, type OnAnswers, type RunCore, type RunOptions, type RunParts, type UnderWay } from './run-parts.ts'
+import { byUp, type InProgress, type OnAnswers, type RunCore, type RunOptions, type RunParts } from './run-parts.ts'
 
 interface HostSession {
   readonly connection: Connection
@@ -44,7 +44,7 @@ export class Run implements RunCore {
   readonly emit: Emit
   readonly signal: AbortSignal
   readonly onAnswers: OnAnswers | undefined
-  readonly underWay: UnderWay | undefined
+  readonly inProgress: InProgress | undefined
   /** Checked before every write on a host or API of the lab. */
   readonly lease: LabLease | undefined
   /** Another run that is changing the lab while this one only reads. */
@@ -55,7 +55,7 @@ export class Run implements RunCore {
   /** What is left for the user to do; printed at the end, where it does not scroll away. */
   readonly reminders: string[] = []
   /** Reminders for a run that ends early; evaluated only then. */
-  readonly unlessDone: (() => Words | undefined)[] = []
+  readonly unlessDone: (() => Description | undefined)[] = []
   /** Names of the APIs that were used. */
   readonly apis = new Set<string>()
   readonly ports: Ports = new Ports(this)
@@ -90,7 +90,7 @@ export class Run implements RunCore {
     this.signal = parts.signal
     this.#connect = parts.connect
     this.onAnswers = parts.onAnswers
-    this.underWay = parts.underWay
+    this.inProgress = parts.inProgress
     this.heldBy = parts.heldBy
     this.#factNames = parts.facts
     for (const [name, value] of Object.entries(parts.known ?? {})) this.#facts.set(name, value)
@@ -225,7 +225,7 @@ export class Run implements RunCore {
       emit: this.emit,
       signal: this.signal,
       ...(this.lease ? { permission: this.lease } : {}),
-      begins: what => this.underWay?.order(host, what),
+      begins: what => this.inProgress?.order(host, what),
       writerOf: target => this.apiWriter(target, host),
       bundle,
       rebooted: () => this.refreshFacts(host),

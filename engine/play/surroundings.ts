@@ -100,8 +100,8 @@ export class HostSurroundings implements Surroundings {
 /** In check mode `before` was not applied, so the resource that undoes it still looks converged. */
 const undoing = (before: readonly AnyResource[], resource: AnyResource): AnyResource => ({
   ...resource,
-  diff(is, will) {
-    const changes = resource.diff(is, will)
+  diff(current, will) {
+    const changes = resource.diff(current, will)
     const isUndone = before.some(other => !isCondition(other) && will.change(other))
     if (changes.length > 0 || !isUndone || isCondition(resource) || resource.expand) return changes
     const fromNothing = resource.diff(absent, will)

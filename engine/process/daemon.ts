@@ -23,7 +23,7 @@ export interface Daemon {
    */
   readonly settings: readonly string[]
   /** Whether it serves yet. */
-  readonly answers: () => Promise<boolean>
+  readonly isReady: () => Promise<boolean>
   /** Default 120. */
   readonly startSeconds?: number
 }
@@ -82,7 +82,7 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
   const limit = daemon.startSeconds ?? defaultStartSeconds
   const timeoutError = () => notStarted(daemon, `does not answer after ${limit} s`)
   await pollUntil({ limitSeconds: limit, everySeconds: 0.05, signal, timeoutError }, async () => {
-    if (await daemon.answers()) return
+    if (await daemon.isReady()) return
     if (ended) throw await notStarted(daemon, 'ended right after its start')
     return notYet()
   })

@@ -31,7 +31,7 @@ export type Found =
   | { readonly is: 'unknown'; readonly why: string }
 
 /** The same information as text and as data. */
-export interface Words {
+export interface Description {
   readonly text: string
   readonly data?: Readonly<Record<string, Json>>
 }
@@ -109,7 +109,7 @@ export interface Provider {
    * Parts of the lab that cost money by the hour, as last seen, and how to remove them: for a run that ends early.
    * Sends no request, because it may be called at any moment. Undefined if there are none.
    */
-  billableLeftovers?(): Words | undefined
+  billableLeftovers?(): Description | undefined
   /** Resources that are applied on a host at its first login, before all others. */
   firstLogin?(host: string): readonly AnyResource[]
   /** Leftovers that still carry the lab's name; called after removal. */

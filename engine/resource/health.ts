@@ -19,5 +19,5 @@ export interface Outage {
 export interface Health<S extends Json = Json> {
   readonly probe: Probe<S>
   /** Pure. Undefined if it works. */
-  findOutage(is: Present<S> | Absent, target: string): Outage | undefined
+  findOutage(current: Present<S> | Absent, target: string): Outage | undefined
 }

@@ -140,21 +140,23 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     kind: 'group',
     id: name,
     probe: groupProbe(name, output => takenId(entries(output, 'group'), name, 'gid', gid)),
-    refuse: (is, will) => prerequisiteMissing(`group ${name}`, is.lacks, will),
-    warnings: (is, changes) =>
-      is.is === 'present' && changes.length > 0
-        ? [`The files of the group ${name} keep the gid ${is.state.gid}. Give them the new one with permissions().`]
+    refuse: (current, will) => prerequisiteMissing(`group ${name}`, current.lacks, will),
+    warnings: (current, changes) =>
+      current.is === 'present' && changes.length > 0
+        ? [
+            `The files of the group ${name} keep the gid ${current.state.gid}. Give them the new one with permissions().`,
+          ]
         : [],
-    diff: is => {
-      if (is.is === 'absent') return compare({ gid: gid ?? 'chosen by the host' }, {})
-      return gid === undefined ? [] : compare({ gid }, is.state)
+    diff: current => {
+      if (current.is === 'absent') return compare({ gid: gid ?? 'chosen by the host' }, {})
+      return gid === undefined ? [] : compare({ gid }, current.state)
     },
-    apply: async (on, is) => {
+    apply: async (on, current) => {
       const script =
-        is.is === 'absent'
+        current.is === 'absent'
           ? sh`groupadd ${number} ${system ? ['--system'] : []} -- ${name}`
           : sh`groupmod ${number} -- ${name}`
-      await on.run(script, { what: `${is.is === 'absent' ? 'add' : 'change'} group ${name}` })
+      await on.run(script, { what: `${current.is === 'absent' ? 'add' : 'change'} group ${name}` })
     },
   }
 }
@@ -169,8 +171,8 @@ export function groupAbsent(name: string): Resource<GroupState> {
         .filter(({ fields }) => fields[2] === gid)
         .map(user => ({ kind: 'unused-group', id: name, detail: user.name })),
     ),
-    refuse: (is, will) => prerequisiteMissing(`group ${name}`, is.lacks, will),
-    diff: is => (is.is === 'present' ? removal() : []),
+    refuse: (current, will) => prerequisiteMissing(`group ${name}`, current.lacks, will),
+    diff: current => (current.is === 'present' ? removal() : []),
     apply: async on => {
       await on.run(sh`groupdel -- ${name}`, { what: `remove group ${name}` })
     },
@@ -217,23 +219,23 @@ export function user(options: UserOptions): Resource<UserState> {
   const fixed: Record<string, Json> = {}
   for (const [attribute, value] of Object.entries({ uid, group, home, shell, comment }))
     if (value !== undefined) fixed[attribute] = value
-  const changes = (is: Present<UserState> | Absent) => {
-    if (is.is === 'absent')
+  const changes = (current: Present<UserState> | Absent) => {
+    if (current.is === 'absent')
       return compare(
         {
           uid: 'chosen by the host',
-          ...('namesakeGid' in is && { group: name }),
+          ...('namesakeGid' in current && { group: name }),
           ...fixed,
           ...(groups.length > 0 && { groups }),
         } as DesiredState,
         {},
       )
-    const missing = groups.filter(group => !is.state.groups.includes(group))
-    const wanted = missing.length > 0 ? { groups: [...is.state.groups, ...missing].sort() } : {}
-    return compare({ ...fixed, ...wanted }, is.state)
+    const missing = groups.filter(group => !current.state.groups.includes(group))
+    const wanted = missing.length > 0 ? { groups: [...current.state.groups, ...missing].sort() } : {}
+    return compare({ ...fixed, ...wanted }, current.state)
   }
-  const newPassword = (is: Present<UserState> | Absent) =>
-    is.is === 'present' && is.state.hasPassword ? undefined : password
+  const newPassword = (current: Present<UserState> | Absent) =>
+    current.is === 'present' && current.state.hasPassword ? undefined : password
   return {
     kind: 'user',
     id: name,
@@ -244,31 +246,32 @@ export function user(options: UserOptions): Resource<UserState> {
       needsIdle:
         (uid ?? home) === undefined ? undefined : state => differs(uid, state.uid) || differs(home, state.home),
     }),
-    warnings: is => {
-      if (is.is === 'present') return changeWarnings(options, is.state)
+    warnings: current => {
+      if (current.is === 'present') return changeWarnings(options, current.state)
       // On Ubuntu, the group admin may use sudo.
-      return !system && group === undefined && 'namesakeGid' in is && Number(is.namesakeGid) < firstUserId
+      return !system && group === undefined && 'namesakeGid' in current && Number(current.namesakeGid) < firstUserId
         ? [`The user ${name} gets the rights of the system group ${name}. To avoid that, declare another group.`]
         : []
     },
-    diff: is => {
-      const after = newPassword(is)?.digest()
-      const before = is.is === 'present' ? 'different' : null
-      return [...changes(is), ...(after ? [{ attribute: 'password', before, after }] : [])]
+    diff: current => {
+      const after = newPassword(current)?.digest()
+      const before = current.is === 'present' ? 'different' : null
+      return [...changes(current), ...(after ? [{ attribute: 'password', before, after }] : [])]
     },
-    refuse: (is, will) => prerequisiteMissing(`user ${name}`, is.lacks, will),
-    apply: async (on, is) => {
+    refuse: (current, will) => prerequisiteMissing(`user ${name}`, current.lacks, will),
+    apply: async (on, current) => {
       const settings = flags({ '--uid': uid, '--gid': group, '--home': home, '--shell': shell, '--comment': comment })
       const add = () => [
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
-        ...(group !== undefined ? [] : 'namesakeGid' in is ? ['--gid', name] : ['--user-group']),
+        ...(group !== undefined ? [] : 'namesakeGid' in current ? ['--gid', name] : ['--user-group']),
         ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
       ]
-      const script = is.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : modifyScript(options, is.state)
-      if (changes(is).length > 0)
-        await on.run(script, { what: `${is.is === 'absent' ? 'add' : 'change'} user ${name}` })
-      const hash = newPassword(is)?.hash().reveal()
+      const script =
+        current.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : modifyScript(options, current.state)
+      if (changes(current).length > 0)
+        await on.run(script, { what: `${current.is === 'absent' ? 'add' : 'change'} user ${name}` })
+      const hash = newPassword(current)?.hash().reveal()
       if (hash)
         await on.run('chpasswd --encrypted', { what: `set the password of ${name}`, stdin: `${name}:${hash}\n` })
     },
@@ -348,12 +351,15 @@ export function userAbsent(name: string, { removeHome = false }: UserAbsentOptio
     kind: 'user',
     id: checkAccount(name),
     probe: userProbe(name, { needsIdle: () => true }),
-    refuse: (is, will) => prerequisiteMissing(`user ${name}`, is.lacks, will),
+    refuse: (current, will) => prerequisiteMissing(`user ${name}`, current.lacks, will),
     wish: { removeHome },
-    diff: is => {
-      if (is.is === 'absent') return []
+    diff: current => {
+      if (current.is === 'absent') return []
       const loses = [{ what: `the home of ${name}`, consent: 'given' }] as const
-      return [...removal(), ...(removeHome ? [{ attribute: 'home', before: is.state.home, after: null, loses }] : [])]
+      return [
+        ...removal(),
+        ...(removeHome ? [{ attribute: 'home', before: current.state.home, after: null, loses }] : []),
+      ]
     },
     apply: async on => {
       await on.run(sh`userdel ${removeHome ? ['--remove'] : []} -- ${name}`, { what: `remove user ${name}` })

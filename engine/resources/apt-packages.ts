@@ -75,27 +75,27 @@ export function aptPackages(
   const replacing = wanted.flatMap(({ name, replaces }) => (replaces ? [{ name, replaces }] : []))
   const unversioned = wanted.flatMap(({ name, version }) => (version === undefined ? name : []))
   // The lab's own roles ignore apt's marks, so that a lab of an earlier release needs no change.
-  const automatic = (is: Present<PackagesState> | Absent) =>
-    names.filter(name => resource.site && is.is === 'present' && is.state[name]?.automatic)
+  const automatic = (current: Present<PackagesState> | Absent) =>
+    names.filter(name => resource.site && current.is === 'present' && current.state[name]?.automatic)
   const resource: Resource<PackagesState> = {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     alters: [...starts.map(unitRef), ...alters],
     probe: replacing.length > 0 ? replacingProbe(names, replacing) : wantedProbe(names, unversioned),
     ...(flags.length > 0 && { wish: { flags } }),
-    diff: is => [
-      ...wanted.flatMap(one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined)),
-      ...automatic(is).map(name => ({ attribute: `${name} mark`, before: 'auto', after: 'manual' })),
+    diff: current => [
+      ...wanted.flatMap(one => packageChange(one, current.is === 'present' ? current.state[one.name] : undefined)),
+      ...automatic(current).map(name => ({ attribute: `${name} mark`, before: 'auto', after: 'manual' })),
     ],
-    refuse: is =>
-      is.is === 'present'
-        ? (conflict(replacing.map(({ name }) => name).join(', '), is.state) ??
-          wanted.map(one => refusal(one, is.state[one.name], downgrade)).find(Boolean))
+    refuse: current =>
+      current.is === 'present'
+        ? (conflict(replacing.map(({ name }) => name).join(', '), current.state) ??
+          wanted.map(one => refusal(one, current.state[one.name], downgrade)).find(Boolean))
         : undefined,
-    apply: async (on, is) => {
-      await install(on, wanted, is, flags)
-      if (automatic(is).length > 0)
-        await on.run(sh`apt-mark manual ${automatic(is)}`, { what: 'mark packages as manually installed' })
+    apply: async (on, current) => {
+      await install(on, wanted, current, flags)
+      if (automatic(current).length > 0)
+        await on.run(sh`apt-mark manual ${automatic(current)}`, { what: 'mark packages as manually installed' })
     },
   }
   return resource
@@ -171,11 +171,11 @@ export const installPackages = (on: HostWriter, names: readonly string[]): Promi
 async function install(
   on: HostWriter,
   wanted: readonly AptPackage[],
-  is: Present<PackagesState> | Absent,
+  current: Present<PackagesState> | Absent,
   flags: readonly string[] = [],
 ): Promise<void> {
   const missing = wanted.filter(
-    one => packageChange(one, is.is === 'present' ? is.state[one.name] : undefined).length > 0,
+    one => packageChange(one, current.is === 'present' ? current.state[one.name] : undefined).length > 0,
   )
   if (missing.length === 0) return
   await repairDpkg(on)
@@ -249,10 +249,11 @@ export function aptPackagesAbsent(
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     probe: remainsProbe(names),
-    diff: is => (is.is === 'absent' ? [] : Object.entries(is.state).map(([name, state]) => describePurge(name, state))),
-    apply: async (on, is) => {
+    diff: current =>
+      current.is === 'absent' ? [] : Object.entries(current.state).map(([name, state]) => describePurge(name, state)),
+    apply: async (on, current) => {
       // In this order, because a package whose configuration fails can only be removed.
-      if (is.is === 'present') await purge(on, Object.keys(is.state))
+      if (current.is === 'present') await purge(on, Object.keys(current.state))
       await repairDpkg(on)
     },
   }
@@ -277,8 +278,8 @@ function hold(names: readonly string[], held: boolean): Resource<PackagesState> 
     kind: 'apt-hold',
     id: names.join(' '),
     probe: dpkgProbe(names),
-    diff: is => {
-      const found = names.map(name => [name, is.is === 'present' && (is.state[name]?.held ?? false)])
+    diff: current => {
+      const found = names.map(name => [name, current.is === 'present' && (current.state[name]?.held ?? false)])
       return compare(desired, Object.fromEntries(found))
     },
     apply: async on => {

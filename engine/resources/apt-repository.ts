@@ -77,14 +77,14 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
     kind: 'apt-repository',
     id: name,
     probe: repositoryProbe(name),
-    diff: is => {
-      const state = is.is === 'present' ? is.state : undefined
+    diff: current => {
+      const state = current.is === 'present' ? current.state : undefined
       const desired = { lists: list }
       const fetched = state?.lists.find(found => found === known(list))
       return [...files(state).flatMap(({ changes }) => changes), ...compare(desired, { lists: fetched ?? null })]
     },
-    refuse: (is, will) => {
-      const all = files(is.is === 'present' ? is.state : undefined)
+    refuse: (current, will) => {
+      const all = files(current.is === 'present' ? current.state : undefined)
       return (
         all.map(({ file, found }) => partBlocker(file)(present({ file: found }), will)).find(Boolean) ??
         expired(name, known(key))
@@ -92,9 +92,11 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
     },
     warnings: is =>
       files(stateOf(is) ?? undefined).flatMap(({ file, found }) => partWarnings(file)(present({ file: found }))),
-    texts: is => files(is.is === 'present' ? is.state : undefined).map(({ text }) => text),
-    apply: async (on, is) => {
-      const changed = files(is.is === 'present' ? is.state : undefined).filter(({ changes }) => changes.length > 0)
+    texts: current => files(current.is === 'present' ? current.state : undefined).map(({ text }) => text),
+    apply: async (on, current) => {
+      const changed = files(current.is === 'present' ? current.state : undefined).filter(
+        ({ changes }) => changes.length > 0,
+      )
       const fetched = list instanceof Late ? list.now() : list
       const prepare = `(umask 022; mkdir -p /etc/apt/keyrings)\n${dropLists(fetched)}`
       await on.run(prepare, { what: `drop the lists of ${name}` })
@@ -157,9 +159,10 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
     kind: 'apt-repository',
     id: name,
     probe: repositoryProbe(name),
-    diff: is => (is.is === 'present' && (is.state.source || is.state.key || is.state.pin) ? removal() : []),
-    refuse: (is, will) => {
-      const { source, pin, key } = stateOf(is) ?? {}
+    diff: current =>
+      current.is === 'present' && (current.state.source || current.state.key || current.state.pin) ? removal() : [],
+    refuse: (current, will) => {
+      const { source, pin, key } = stateOf(current) ?? {}
       const lacks = files.flatMap((path, index) => obstaclesAt(path, [source, pin, key][index] ?? null))
       return prerequisiteMissing(`apt-repository ${name}`, lacks, will)
     },

@@ -49,8 +49,8 @@ export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): 
     },
     diff: changesOf,
     unsure,
-    apply: async (on, is) => {
-      const upgrades = changesOf(is).filter(({ before }) => before !== null)
+    apply: async (on, current) => {
+      const upgrades = changesOf(current).filter(({ before }) => before !== null)
       if (upgrades.length === 0) return
       await repairDpkg(on)
       // apt marks every package that is named as manually installed, which would hide it from autoremove.
@@ -87,8 +87,8 @@ export function aptAutoremove(): Resource<SimulationState> {
     },
     diff: changesOf,
     unsure,
-    apply: async (on, is) => {
-      const names = changesOf(is).map(({ attribute }) => attribute)
+    apply: async (on, current) => {
+      const names = changesOf(current).map(({ attribute }) => attribute)
       await repairDpkg(on)
       failIfBad(
         on,
@@ -101,8 +101,10 @@ export function aptAutoremove(): Resource<SimulationState> {
 
 const unsure = (_: unknown, will: WillChange): string | undefined => whyUnpredictable(will, mayAlterPackages)
 
-const changesOf = (is: Present<SimulationState> | Absent): readonly Change[] =>
-  is.is === 'present' ? Object.entries(is.state).map(([attribute, versions]) => ({ attribute, ...versions })) : []
+const changesOf = (current: Present<SimulationState> | Absent): readonly Change[] =>
+  current.is === 'present'
+    ? Object.entries(current.state).map(([attribute, versions]) => ({ attribute, ...versions }))
+    : []
 
 const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies Partial<HostProbe<SimulationState>>
 
@@ -129,7 +131,7 @@ const packageLists = (maxAgeHours: number): Resource<boolean> => ({
   kind: 'apt-lists',
   id: `at most ${maxAgeHours} hours old`,
   probe: { of: 'host', keys: [], script: () => ageScript, parse: output => present(isFresh(output, maxAgeHours)) },
-  diff: is => compare({ fresh: true }, { fresh: is.is === 'present' && is.state }),
+  diff: current => compare({ fresh: true }, { fresh: current.is === 'present' && current.state }),
   apply: async on => {
     await aptUpdate(on)
     await on.run(sh`install -D -m 0644 /dev/null ${listsMarker}`, { what: 'record the age of the package lists' })

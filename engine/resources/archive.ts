@@ -62,8 +62,9 @@ function archiveOf(options: ArchiveOptions): Resource<ArchiveState> {
       `trusted-path ${path}`,
       `writable ${path}`,
     ]),
-    diff: is => (is.is === 'absent' ? compare(desired, {}) : compare({ ...desired, files: 'as unpacked' }, is.state)),
-    refuse: (is, will) => prerequisiteMissing(`archive ${id}`, is.lacks, will),
+    diff: current =>
+      current.is === 'absent' ? compare(desired, {}) : compare({ ...desired, files: 'as unpacked' }, current.state),
+    refuse: (current, will) => prerequisiteMissing(`archive ${id}`, current.lacks, will),
     apply: async on => {
       const script = sh`export LC_ALL=C; umask 022; folder=${path}; record=${record}
 ${raw(unpackScript(selection))}
@@ -92,8 +93,8 @@ export function archiveAbsent(path: string, { name }: Pick<ArchiveOptions, 'name
     kind: 'archive',
     id,
     probe: withPrerequisites(archiveProbe(path, record), [`trusted-path ${path}`, `writable ${path}`]),
-    refuse: (is, will) => prerequisiteMissing(`archive ${id}`, is.lacks, will),
-    diff: is => (is.is === 'present' ? removal() : []),
+    refuse: (current, will) => prerequisiteMissing(`archive ${id}`, current.lacks, will),
+    diff: current => (current.is === 'present' ? removal() : []),
     apply: async on => {
       const script = sh`folder=${path}; name=$(cat ${`${record}/folders`} | ${raw(findUntrustedLinks)})
 [ -z "$name" ] || { echo "$name" >&2; exit 1; }

@@ -21,17 +21,17 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
     id,
     after,
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(output) },
-    diff(is) {
-      const holds = known(expect) === (is.is === 'present' ? is.state : null)
+    diff(current) {
+      const holds = known(expect) === (current.is === 'present' ? current.state : null)
       return compare({ holds: expect instanceof Late ? expect.map(() => true) : true }, { holds })
     },
-    refuse(is, will) {
+    refuse(current, will) {
       const expected = known(expect)
       if (expected === undefined || after.some(other => will.change(other))) return undefined
       return {
         code: 'assertion-failed',
         message: `Assertion failed: ${id}`,
-        cause: `found ${JSON.stringify(is.is === 'present' ? is.state : null)}, expected ${JSON.stringify(expected)}`,
+        cause: `found ${JSON.stringify(current.is === 'present' ? current.state : null)}, expected ${JSON.stringify(expected)}`,
         next,
       }
     },

@@ -46,8 +46,8 @@ export function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclu
 }
 
 function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Resource<AuthorizedKeysState> {
-  const edit = (is: Present<AuthorizedKeysState> | Absent) => {
-    const before = is.is === 'present' ? is.state.text : ''
+  const edit = (current: Present<AuthorizedKeysState> | Absent) => {
+    const before = current.is === 'present' ? current.state.text : ''
     const lines = before === '' ? [] : before.replace(/\n$/, '').split('\n')
     const found = keysIn(lines)
     const desired = update(found)
@@ -70,16 +70,17 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
     // With the keys, so that several roles can each add their own.
     id: [checkAccount(user), ...[...named.keys()].map(key => key.slice(0, 15))].join(' '),
     probe: withPrerequisites(keysProbe(user), [`user ${user}`]),
-    diff: is => edit(is).changes,
-    refuse: (is, will) =>
+    diff: current => edit(current).changes,
+    refuse: (current, will) =>
       prerequisiteMissing(
         `The keys of ${user}`,
-        is.is === 'present' ? obstaclesAt(is.state.path, is.state.file) : is.lacks,
+        current.is === 'present' ? obstaclesAt(current.state.path, current.state.file) : current.lacks,
         will,
       ),
-    warnings: (is, changes) => (is.is === 'present' && changes.length > 0 ? rewriteWarnings(user, is.state) : []),
-    apply: async (on, is) => {
-      const { before, text } = edit(is)
+    warnings: (current, changes) =>
+      current.is === 'present' && changes.length > 0 ? rewriteWarnings(user, current.state) : [],
+    apply: async (on, current) => {
+      const { before, text } = edit(current)
       const stdin = Buffer.from(`${sha256(Buffer.from(before, 'latin1'))}\n${text}`, 'latin1')
       const output = await on.run(asUser(user, writeScript), { what: `write the authorized keys of ${user}`, stdin })
       if (output === 'changed') throw concurrentEditError(on, `~${user}/.ssh/authorized_keys`)

@@ -124,8 +124,8 @@ it('probes resources again that depend on a file in the bundle', async () => {
       script: () => sh`cmp -s /srv/many/1 /srv/copy && echo same || echo other`,
       parse: output => present(output),
     },
-    diff: is =>
-      is.is === 'present' && is.state === 'same' ? [] : [{ attribute: 'is', before: 'other', after: 'same' }],
+    diff: current =>
+      current.is === 'present' && current.state === 'same' ? [] : [{ attribute: 'is', before: 'other', after: 'same' }],
     apply: async on => void (await on.run('cp /srv/many/1 /srv/copy', { what: 'copy' })),
   }
   const { failure, verdicts } = await converge([...files(2), copy])

@@ -85,7 +85,7 @@ export function command(options: CommandOptions): Command {
   return {
     ...common,
     probe: guardOf(options),
-    diff: is => compare({ done: true }, { done: is.is === 'present' }),
+    diff: current => compare({ done: true }, { done: current.is === 'present' }),
     warnings: () => describeUnsetSecrets(options),
     apply: on => execute(on, options, scriptOf(options)),
   }
@@ -154,7 +154,7 @@ function untilEqual(
       // A late value may turn out to be a secret.
       parse: output => (known(want) === undefined ? absent : present(comparable(output))),
     },
-    diff: is => compare({ value: wanted }, is.is === 'present' ? { value: is.state } : {}),
+    diff: current => compare({ value: wanted }, current.is === 'present' ? { value: current.state } : {}),
     warnings: () => describeUnsetSecrets(options),
     apply: on => execute(on, options, scriptOf(options)),
   }
@@ -185,10 +185,11 @@ else echo unrecorded; fi`,
       parse: output =>
         output === 'unrecorded' ? present(output) : output === definitionOf(options) ? present('done') : absent,
     },
-    diff: (is, will) => compare({ done: true }, { done: is.is === 'present' && !watches.some(will.change) }),
+    diff: (current, will) => compare({ done: true }, { done: current.is === 'present' && !watches.some(will.change) }),
     // Earlier releases recorded no definition: the current one is taken as the one that ran.
-    async adopt(writer, is) {
-      if (is.is === 'present' && is.state === 'unrecorded') await execute(await writer(), options, storeDefinition)
+    async adopt(writer, current) {
+      if (current.is === 'present' && current.state === 'unrecorded')
+        await execute(await writer(), options, storeDefinition)
     },
     // Hash the inputs first: a change during the command was not read by it.
     apply: on =>

@@ -53,9 +53,9 @@ export function composeProject(options: ComposeProjectOptions): Resource<Compose
     after: [...files.map(id => ({ kind: 'file', id })), ...watches],
     watches,
     probe: withPrerequisites(projectProbe(name, { files, inputs, jobs }), ['program docker', `file ${file}`]),
-    diff: (is, will) => {
-      if (is.is === 'absent') return compare({ state: 'running' }, {})
-      const { containers, hasFile, hasInputs } = is.state
+    diff: (current, will) => {
+      if (current.is === 'absent') return compare({ state: 'running' }, {})
+      const { containers, hasFile, hasInputs } = current.state
       const isCurrent = hasFile && hasInputs && ![...files, ...inputs].some(id => will.change({ kind: 'file', id }))
       return [
         ...compare({ configuration: 'current' }, { configuration: isCurrent ? 'current' : 'older' }),
@@ -64,14 +64,15 @@ export function composeProject(options: ComposeProjectOptions): Resource<Compose
         ),
       ]
     },
-    unsure: (is, will) =>
-      is.is === 'present' && !watches.some(will.change)
+    unsure: (current, will) =>
+      current.is === 'present' && !watches.some(will.change)
         ? whyUnpredictable(will, earlier => earlier.kind !== 'file' && writesAt(earlier, file))
         : undefined,
-    refuse: (is, will) => prerequisiteMissing(`compose ${name}`, is.lacks, will),
-    apply: async (on, is, unseen) => {
+    refuse: (current, will) => prerequisiteMissing(`compose ${name}`, current.lacks, will),
+    apply: async (on, current, unseen) => {
       const hasNewInputs = inputs.some(id => unseen?.change({ kind: 'file', id }))
-      const recreate = is.is === 'present' && (!is.state.hasInputs || hasNewInputs) ? ['--force-recreate'] : []
+      const recreate =
+        current.is === 'present' && (!current.state.hasInputs || hasNewInputs) ? ['--force-recreate'] : []
       const script = sh`${raw(defineCompose)}
 files=$( ${raw(sumsOf(files))} ); inputs=$( ${raw(sumsOf(inputs))} )
 cd ${dirname(file)}
@@ -91,7 +92,7 @@ export function composeProjectAbsent(name: string): Resource<ComposeState> {
     kind: 'compose',
     id: name,
     probe: projectProbe(name, { files: [], inputs: [], jobs: [] }),
-    diff: is => (is.is === 'present' ? removal() : []),
+    diff: current => (current.is === 'present' ? removal() : []),
     apply: async on => {
       const script = sh`docker ps --all --quiet --filter ${labelOf(name)} | xargs -r docker stop | xargs -r docker rm
 docker network ls --quiet --filter ${labelOf(name)} | xargs -r docker network rm

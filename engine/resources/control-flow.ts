@@ -47,12 +47,12 @@ export function read(
       const cause = earlier.findLast(name => causes?.has(name) ?? true)
       return cause && `${cause} may change it`
     },
-    expand(is) {
-      const output = is.is === 'present' ? is.state : ''
+    expand(current) {
+      const output = current.is === 'present' ? current.state : ''
       return resourcesWithin(id, [output], () => then(output))
     },
-    warnings: is =>
-      is.is === 'present' && is.state.includes('\uFFFD')
+    warnings: current =>
+      current.is === 'present' && current.state.includes('\uFFFD')
         ? [`The output of the read ${id} is not UTF-8 text, so it arrives damaged. fetchFile copies bytes.`]
         : [],
     apply: neverApplied,

@@ -37,7 +37,7 @@ export function cronJob({ name, schedule, run, user = 'root', env = {} }: CronJo
     ...job,
     probe: pathProbe(path, undefined, ['program cron', `user ${user}`]),
     // The package creates the folder, so report the package first.
-    refuse: (is, will) => job.refuse?.({ ...is, lacks: is.lacks?.toReversed() ?? [] }, will),
+    refuse: (current, will) => job.refuse?.({ ...current, lacks: current.lacks?.toReversed() ?? [] }, will),
     puts: is => (is.lacks ? undefined : job.puts?.(is)),
   }
 }

@@ -37,19 +37,19 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
       `writable ${dirname(path)}`,
       `writable ${path}`,
     ]),
-    diff: is => {
-      if (is.is === 'absent') return []
-      const { type, entries } = is.state
+    diff: current => {
+      if (current.is === 'absent') return []
+      const { type, entries } = current.state
       if (!recursive || !entries) return removal(type)
       const detail = `with ${entries} ${entries === 1 ? 'entry' : 'entries'}`
       const loses = [{ what: `the directory ${path}`, detail, consent: 'given' }] as const
       return removal(`${type} ${detail}`).map(change => ({ ...change, loses }))
     },
-    refuse: (is, will) =>
-      is.is === 'present'
-        ? (occupied(path, 'directory', is.state) ??
-          notEmpty(path, is.state, recursive, will) ??
-          prerequisiteMissing(path, is.lacks, will))
+    refuse: (current, will) =>
+      current.is === 'present'
+        ? (occupied(path, 'directory', current.state) ??
+          notEmpty(path, current.state, recursive, will) ??
+          prerequisiteMissing(path, current.lacks, will))
         : undefined,
     apply: async on => {
       const script = recursive ? sh`rm -rf --one-file-system -- ${path}` : sh`rmdir -- ${path}`

@@ -28,24 +28,30 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
     kind: 'directory',
     id: path,
     probe: pathProbe(path, entry.owner, followKeys(path, follow)),
-    diff: is => {
-      if (is.is === 'absent') return compare(desired, {})
-      const { type, mode } = is.state
-      return compare(desired, type === 'directory' ? { type, mode, owner: ownerAs(desired.owner, is.state) } : { type })
+    diff: current => {
+      if (current.is === 'absent') return compare(desired, {})
+      const { type, mode } = current.state
+      return compare(
+        desired,
+        type === 'directory' ? { type, mode, owner: ownerAs(desired.owner, current.state) } : { type },
+      )
     },
-    refuse: (is, will) => {
-      const found = stateOf(is)
+    refuse: (current, will) => {
+      const found = stateOf(current)
       // Its parents are created with it, and stay as they are if it exists.
-      const lacks = (is.lacks ?? []).filter(({ kind }) => kind !== 'directory' && !(found && kind === 'writable'))
+      const lacks = (current.lacks ?? []).filter(({ kind }) => kind !== 'directory' && !(found && kind === 'writable'))
       return (
-        (follow && found?.target ? findDanglingLink(path, is, will) : occupied(path, 'directory', found)) ??
+        (follow && found?.target ? findDanglingLink(path, current, will) : occupied(path, 'directory', found)) ??
         prerequisiteMissing(path, [...lacks, ...obstaclesAt(path, found)], will)
       )
     },
     warnings(is) {
       return this.site ? defaultWarnings(options, is, mode) : []
     },
-    puts: is => ((is.is === 'present' && is.state.type !== 'directory') || hasObstacle(path, is) ? undefined : entry),
+    puts: current =>
+      (current.is === 'present' && current.state.type !== 'directory') || hasObstacle(path, current)
+        ? undefined
+        : entry,
     apply: on => on.makeDirectory(entry),
   }
 }
@@ -59,12 +65,12 @@ export function symlink({ path, target }: { path: string; target: string }): Res
     kind: 'file',
     id: path,
     probe: pathProbe(path),
-    diff: is =>
+    diff: current =>
       compare(
         { type: 'symlink', target },
-        is.is === 'present' ? { type: is.state.type, target: is.state.target ?? null } : {},
+        current.is === 'present' ? { type: current.state.type, target: current.state.target ?? null } : {},
       ),
-    refuse: (is, will) => occupied(path, 'link', stateOf(is)) ?? findFileBlocker(path, is, will),
+    refuse: (current, will) => occupied(path, 'link', stateOf(current)) ?? findFileBlocker(path, current, will),
     apply: async on => {
       const script = sh`
 parent=${path}; parent=\${parent%/*}; new=$(mktemp -u "$parent/.tmp-XXXXXXXX")

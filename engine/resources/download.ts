@@ -27,7 +27,8 @@ export interface DownloadOptions extends Download, PreserveOption {
 /** These files may have gigabytes, and the probe hashes them. */
 const timeoutSeconds = 300
 
-const typeChange = (is: Present<PathState> | Absent) => compare({ type: 'file' }, { type: stateOf(is)?.type ?? 'file' })
+const typeChange = (current: Present<PathState> | Absent) =>
+  compare({ type: 'file' }, { type: stateOf(current)?.type ?? 'file' })
 
 /**
  * A file that the host downloads. It replaces the old one only if it has the checksum. Its directory must exist.
@@ -39,22 +40,25 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
   const { path, mode = '0644', backup } = options
   const owner = ownerPair(options.owner ?? 'root')
   const desired = { content: checkDownload(options), mode: checkMode(mode), owner }
-  const hasContent = (is: Present<PathState> | Absent) => stateOf(is)?.sha256 === desired.content
+  const hasContent = (current: Present<PathState> | Absent) => stateOf(current)?.sha256 === desired.content
   return {
     kind: 'file',
     id: checkPath(path),
     probe: { ...pathProbe(path, owner, ['program curl']), timeoutSeconds },
-    diff: is => {
-      const changes = [...typeChange(is), ...compare(desired, is.is === 'present' ? attributesOf(is.state, owner) : {})]
-      return stateOf(is)?.secret ? withoutHashes(changes) : changes
+    diff: current => {
+      const changes = [
+        ...typeChange(current),
+        ...compare(desired, current.is === 'present' ? attributesOf(current.state, owner) : {}),
+      ]
+      return stateOf(current)?.secret ? withoutHashes(changes) : changes
     },
-    refuse: (is, will) => findFileBlocker(path, is, will, hasContent(is)),
+    refuse: (current, will) => findFileBlocker(path, current, will, hasContent(current)),
     warnings: is => [
       ...defaultWarnings(options, is, mode),
       ...(hasContent(is) ? [] : replacementWarnings(path, stateOf(is))),
     ],
-    apply: async (on, is) => {
-      if (hasContent(is))
+    apply: async (on, current) => {
+      if (hasContent(current))
         await on.run(sh`chown -h -- ${owner} ${path}; chmod -- ${mode} ${path}`, {
           what: `set owner and mode of ${path}`,
         })
@@ -94,19 +98,19 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     id: path,
     after: [source, ...after],
     probe: copyProbe(from, path, owner),
-    diff: is => {
-      if (is.is === 'absent') return compare(desired, {})
-      const content = is.state.isCopy ? desired.content : 'different'
+    diff: current => {
+      if (current.is === 'absent') return compare(desired, {})
+      const content = current.state.isCopy ? desired.content : 'different'
       const changes = once
         ? []
-        : [...typeChange(is), ...compare(desired, { ...attributesOf(is.state, owner), content })]
-      const { sourceMode } = is.state
+        : [...typeChange(current), ...compare(desired, { ...attributesOf(current.state, owner), content })]
+      const { sourceMode } = current.state
       const copiesMode = changes.length > 0 && mode === undefined && sourceMode !== undefined
-      return copiesMode ? [...changes, ...compare({ mode: sourceMode }, is.state)] : changes
+      return copiesMode ? [...changes, ...compare({ mode: sourceMode }, current.state)] : changes
     },
-    unsure: (is, will) =>
-      is.is === 'present' && !once ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
-    refuse: (is, will) => findFileBlocker(path, is, will),
+    unsure: (current, will) =>
+      current.is === 'present' && !once ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
+    refuse: (current, will) => findFileBlocker(path, current, will),
     warnings: (is, changes) =>
       changes.length === 0
         ? []

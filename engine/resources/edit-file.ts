@@ -68,26 +68,26 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
     probe: contentProbe(path, owner, options.follow),
     wish: { edits: edits.map((edit, index) => changeOf(edit, index).attribute) },
     join: later => ('editing' in later ? joinEdits(options, (later as EditedFile).editing) : undefined),
-    diff: is => {
-      if (is.is === 'absent') return needsFile ? [...edits.map(changeOf), ...compare(attributes, {})] : []
-      const found = { mode: is.state.mode, owner: owner ? ownerAs(owner, is.state) : null }
-      return [...planEdits(options, is).changes, ...compare(attributes, found)]
+    diff: current => {
+      if (current.is === 'absent') return needsFile ? [...edits.map(changeOf), ...compare(attributes, {})] : []
+      const found = { mode: current.state.mode, owner: owner ? ownerAs(owner, current.state) : null }
+      return [...planEdits(options, current).changes, ...compare(attributes, found)]
     },
-    unsure: (is, will) => {
-      if (is.is === 'absent')
+    unsure: (current, will) => {
+      if (current.is === 'absent')
         return edits.every(isInsertion) ? undefined : whyUnpredictable(will, earlier => writesAt(earlier, path))
-      const isRecorded = is.state.type === 'file' && !contents.has(is.state)
+      const isRecorded = current.state.type === 'file' && !contents.has(current.state)
       return isRecorded ? 'its text can be read once the host exists' : undefined
     },
-    refuse: (is, will) => {
+    refuse: (current, will) => {
       const lacks =
-        is.is === 'absent' && !create
+        current.is === 'absent' && !create
           ? [{ kind: 'file', id: path }]
-          : [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is), inPlace)]
-      const { problem } = planEdits(options, is)
+          : [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current), inPlace)]
+      const { problem } = planEdits(options, current)
       return problem
         ? notEditable(path, problem)
-        : prerequisiteMissing(is.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
+        : prerequisiteMissing(current.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
     warnings: (is, changes) => {
       const { text, problem, warnings = [] } = planEdits(options, is)
@@ -106,9 +106,9 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
         .slice(0, 1)
         .map(({ attribute }) => partText(attribute, { path, content: hidden ?? text }, stateOf(is), options.showDiff))
     },
-    apply: async (on, is) => {
-      const found = is.is === 'present' ? is.state : undefined
-      const content = Buffer.from(edits.reduce(applyEdit, readText(options, is)), encodingOf(options, is))
+    apply: async (on, current) => {
+      const found = current.is === 'present' ? current.state : undefined
+      const content = Buffer.from(edits.reduce(applyEdit, readText(options, current)), encodingOf(options, current))
       const part = {
         path,
         content,
@@ -118,7 +118,7 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
       }
       await replaceFile(on, part, { ...options, expected: found?.sha256 ?? null })
     },
-    adopt: async (writer, is) => (hasSecret() ? adoptSecret(path, writer, is) : undefined),
+    adopt: async (writer, current) => (hasSecret() ? adoptSecret(path, writer, current) : undefined),
   }
   return resource
 }
@@ -171,22 +171,22 @@ function planEdits(options: EditFileOptions, is: Found): EditPlan {
 }
 
 /** Latin-1 has a character for every byte, so it keeps the text of any encoding that extends ASCII. */
-function encodingOf({ encoding }: EditFileOptions, is: Found): 'latin1' | 'utf8' {
-  const content = is.is === 'present' && contents.get(is.state)
+function encodingOf({ encoding }: EditFileOptions, current: Found): 'latin1' | 'utf8' {
+  const content = current.is === 'present' && contents.get(current.state)
   return encoding ?? (content && !isUtf8(content) ? 'latin1' : 'utf8')
 }
 
-function readText(options: EditFileOptions, is: Found): string {
-  const target = stateOf(is)?.target
+function readText(options: EditFileOptions, current: Found): string {
+  const target = stateOf(current)?.target
   if (target !== undefined)
     throw new EditError(
       `it is a link to ${target}, ${options.follow ? 'which does not exist' : 'and follow is not set'}`,
     )
-  const content = is.is === 'present' ? contents.get(is.state) : Buffer.alloc(0)
+  const content = current.is === 'present' ? contents.get(current.state) : Buffer.alloc(0)
   if (!content) throw new EditError('it is not a regular file')
   if (content.length > largestFile) throw new EditError('it is larger than 1 MiB')
   if (content.includes(0)) throw new EditError('it is binary, or text in UTF-16')
-  const encoding = encodingOf(options, is)
+  const encoding = encodingOf(options, current)
   if (encoding === 'latin1') checkCharacters(options)
   return content.toString(encoding)
 }

@@ -27,20 +27,21 @@ export function adaptToHost<O extends Options, S extends Json>(
 ): Resource<S> {
   const declared = make(options)
   if (!options.preserve && !options.follow && loneUser(options) === undefined) return declared
-  const adapt = (is: Present<S> | Absent, will?: WillChange): Resource<S> => {
-    const overrides = overridesFor(options, is, will)
+  const adapt = (current: Present<S> | Absent, will?: WillChange): Resource<S> => {
+    const overrides = overridesFor(options, current, will)
     return Object.keys(overrides).length > 0 ? make({ ...options, ...overrides }) : declared
   }
-  const withoutGroup = (is: Present<S> | Absent) =>
-    is.lacks ? { ...is, lacks: is.lacks.filter(lack => !isImpliedGroup(options, lack)) } : is
+  const withoutGroup = (current: Present<S> | Absent) =>
+    current.lacks ? { ...current, lacks: current.lacks.filter(lack => !isImpliedGroup(options, lack)) } : current
   return {
     ...declared,
-    diff: (is, will) => adapt(is, will).diff(is, will),
-    refuse: (is, will) => adapt(is, will).refuse?.(withoutGroup(is), will) ?? findLinkBlocker(options, is),
+    diff: (current, will) => adapt(current, will).diff(current, will),
+    refuse: (current, will) =>
+      adapt(current, will).refuse?.(withoutGroup(current), will) ?? findLinkBlocker(options, current),
     warnings(is, changes) {
       return adapt(is).warnings?.call(this, is, changes) ?? []
     },
-    apply: (on, is) => adapt(is).apply(on, is),
+    apply: (on, current) => adapt(current).apply(on, current),
     ...(declared.puts && {
       puts: is =>
         findLinkBlocker(options, is) || is.lacks?.some(lack => isImpliedGroup(options, lack))
@@ -51,8 +52,11 @@ export function adaptToHost<O extends Options, S extends Json>(
 }
 
 /** A link to a private file would become a file with the default mode. */
-function findLinkBlocker({ path, preserve, follow, mode }: Options, is: Present<Json> | Absent): Failure | undefined {
-  const target = is.is === 'present' && (is.state as PathState).target
+function findLinkBlocker(
+  { path, preserve, follow, mode }: Options,
+  current: Present<Json> | Absent,
+): Failure | undefined {
+  const target = current.is === 'present' && (current.state as PathState).target
   if (!target || !preserve || follow || mode !== undefined) return undefined
   return {
     code: 'path-occupied',
@@ -67,10 +71,10 @@ export const loneUser = ({ owner }: Pick<Options, 'owner'>): string | undefined 
 
 const isImpliedGroup = (options: Options, { kind, id }: Lack): boolean => kind === 'group' && id === loneUser(options)
 
-function overridesFor(options: Options, is: Present<Json> | Absent, will?: WillChange): Partial<Options> {
-  const group: Lack | undefined = is.lacks?.find(lack => isImpliedGroup(options, lack) && !will?.change(lack))
+function overridesFor(options: Options, current: Present<Json> | Absent, will?: WillChange): Partial<Options> {
+  const group: Lack | undefined = current.lacks?.find(lack => isImpliedGroup(options, lack) && !will?.change(lack))
   // Only resources with the state of a path have `preserve` and `follow`.
-  const found = is.is === 'present' ? (is.state as PathState) : undefined
+  const found = current.is === 'present' ? (current.state as PathState) : undefined
   const isPreserved = options.preserve && (found?.type === 'file' || found?.type === 'directory')
   return {
     ...(isPreserved && { mode: options.mode ?? found.mode, owner: options.owner ?? found.ids }),
@@ -82,19 +86,23 @@ function overridesFor(options: Options, is: Present<Json> | Absent, will?: WillC
 /** Warns of what a mode or an owner that the role has not declared takes from the host. `mode` is the default. */
 export function defaultWarnings(
   options: Partial<Options>,
-  is: Present<PathState> | Absent,
+  current: Present<PathState> | Absent,
   mode?: string,
 ): readonly string[] {
   const { path } = options
-  if (is.is === 'absent')
-    return 'folderGroup' in is && options.owner === undefined
-      ? [`${path} gets the default group root, although its folder passes on ${is.folderGroup}. Declare its owner.`]
+  if (current.is === 'absent')
+    return 'folderGroup' in current && options.owner === undefined
+      ? [
+          `${path} gets the default group root, although its folder passes on ${current.folderGroup}. Declare its owner.`,
+        ]
       : []
-  if (options.mode !== undefined || mode === undefined || is.state.type === 'symlink') return []
-  const [before, after] = [Number.parseInt(is.state.mode, 8), Number.parseInt(mode, 8)]
+  if (options.mode !== undefined || mode === undefined || current.state.type === 'symlink') return []
+  const [before, after] = [Number.parseInt(current.state.mode, 8), Number.parseInt(mode, 8)]
   const effect =
     after & ~before & 0o077
       ? `opens ${path} to more users`
       : before & ~after & 0o7000 && `clears the setuid, setgid and sticky bits of ${path}`
-  return effect ? [`The default mode ${effect}: ${is.state.mode} -> ${mode}. Declare its mode, or preserve: true.`] : []
+  return effect
+    ? [`The default mode ${effect}: ${current.state.mode} -> ${mode}. Declare its mode, or preserve: true.`]
+    : []
 }

@@ -50,14 +50,16 @@ export function fetchFile({ from, into, name = basename(from) }: FetchFileOption
       api: onOperator(() => hashFile(path)),
       combine: compareHashes,
     },
-    diff(is) {
-      const copy = is.is === 'present' ? is.state.copy : null
+    diff(current) {
+      const copy = current.is === 'present' ? current.state.copy : null
       return copy === 'same' ? [] : [{ attribute: 'content', before: copy, after: content }]
     },
-    unsure: (is, will) =>
-      is.is === 'present' && is.state.copy ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
-    refuse: (is, will) =>
-      is.is === 'present' && !is.state.hasSource
+    unsure: (current, will) =>
+      current.is === 'present' && current.state.copy
+        ? whyUnpredictable(will, earlier => writesAt(earlier, from))
+        : undefined,
+    refuse: (current, will) =>
+      current.is === 'present' && !current.state.hasSource
         ? prerequisiteMissing('fetchFile', [{ kind: 'file', id: from }], will)
         : undefined,
     adviseOn: () => `${from} is still being written. Fetch a copy of it that stays as it is.`,

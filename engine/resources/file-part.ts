@@ -166,7 +166,7 @@ export function occupied(
   }
 }
 
-export const stateOf = <S>(is: Present<S> | Absent): S | null => (is.is === 'present' ? is.state : null)
+export const stateOf = <S>(current: Present<S> | Absent): S | null => (current.is === 'present' ? current.state : null)
 
 /** What keeps root from replacing or removing a path, as missing prerequisites. */
 export const obstaclesAt = (path: string, found: PathState | null, inPlace = false): readonly Ref[] => [
@@ -177,12 +177,12 @@ export const obstaclesAt = (path: string, found: PathState | null, inPlace = fal
 /** Returns why the file at `path` cannot be written or removed. */
 export const findFileBlocker = (
   path: string,
-  is: Present<PathState> | Absent,
+  current: Present<PathState> | Absent,
   will: WillChange,
   inPlace = false,
 ): Failure | undefined =>
-  occupied(path, 'file', stateOf(is)) ??
-  prerequisiteMissing(path, [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is), inPlace)], will)
+  occupied(path, 'file', stateOf(current)) ??
+  prerequisiteMissing(path, [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current), inPlace)], will)
 
 /** Warns of what a file loses when a new one replaces it. */
 export function replacementWarnings(path: string, found: PathState | null): readonly string[] {
@@ -251,7 +251,7 @@ export function bootFileAbsent<S extends { readonly file: PathState | null }>({
       script,
       parse: output => present(state(readPath(section(output, 'files'), path))),
     },
-    diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    diff: current => (current.is === 'present' && current.state.file ? removal() : []),
     refuse: removalBlocker(path),
     apply: async on => {
       await on.run(sh`rm -f -- ${[path, ...(alsoRemoves ? [alsoRemoves] : [])]}`, { what: `remove ${path}` })

@@ -27,9 +27,9 @@ test('differences are reported by attribute, content by its hash', async () => {
   await host().sh('printf old >/etc/drifted; chmod 0600 /etc/drifted')
   const wish = file({ path: '/etc/drifted', content: 'new' })
   const output = await host().sh(wish.probe.of === 'host' ? wish.probe.script(wish.probe.keys) : '')
-  const is = wish.probe.of === 'host' ? wish.probe.parse(output) : absent
-  if (is.is !== 'present') expect.fail(JSON.stringify(is))
-  expect(wish.diff(is, nothing)).toEqual([
+  const current = wish.probe.of === 'host' ? wish.probe.parse(output) : absent
+  if (current.is !== 'present') expect.fail(JSON.stringify(current))
+  expect(wish.diff(current, nothing)).toEqual([
     { attribute: 'content', before: sha256('old'), after: sha256('new') },
     { attribute: 'mode', before: '0600', after: '0644' },
   ])

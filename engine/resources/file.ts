@@ -125,9 +125,9 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
     kind: 'file',
     id: path,
     probe: pathProbe(path, part.owner, followKeys(path, follow)),
-    diff: is => (once && is.is === 'present' ? [] : fileChanges(part, stateOf(is))),
-    refuse: (is, will) =>
-      findFileBlocker(path, is, will, inPlace) ?? (follow ? findDanglingLink(path, is, will) : undefined),
+    diff: current => (once && current.is === 'present' ? [] : fileChanges(part, stateOf(current))),
+    refuse: (current, will) =>
+      findFileBlocker(path, current, will, inPlace) ?? (follow ? findDanglingLink(path, current, will) : undefined),
     warnings(is, changes) {
       const ignored = [...cronWarnings(part), ...sudoWarnings(path)]
       if (changes.length === 0) return ignored
@@ -146,9 +146,9 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
         : undefined
     },
     apply: on => (isPlain ? putFile(on, part) : replaceFile(on, part, options)),
-    async adopt(writer, is) {
+    async adopt(writer, current) {
       // The lab's own secrets are in private files.
-      if (this.site && holdsSecret(part)) await adoptSecret(path, writer, is)
+      if (this.site && holdsSecret(part)) await adoptSecret(path, writer, current)
     },
     ...(after && { after }),
     ...(!isPlain && { wish: { validate: validate ?? null, once, backup, inPlace, follow: follow ?? false } }),
@@ -156,12 +156,16 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
 }
 
 /** Such a path must not be written together with an earlier one, because that would skip its refusal. */
-export const hasObstacle = (path: string, is: Present<PathState> | Absent): boolean =>
-  [...(is.lacks ?? []), ...obstaclesAt(path, stateOf(is))].some(({ kind }) => kind in obstacles)
+export const hasObstacle = (path: string, current: Present<PathState> | Absent): boolean =>
+  [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current))].some(({ kind }) => kind in obstacles)
 
 /** A link that was to be followed is still a link only if it leads nowhere. */
-export function findDanglingLink(path: string, is: Present<PathState> | Absent, will: WillChange): Failure | undefined {
-  const target = stateOf(is)?.target
+export function findDanglingLink(
+  path: string,
+  current: Present<PathState> | Absent,
+  will: WillChange,
+): Failure | undefined {
+  const target = stateOf(current)?.target
   return target === undefined
     ? undefined
     : prerequisiteMissing(`The link ${path}`, [{ kind: 'path', id: resolve(dirname(path), target) }], will)
@@ -173,8 +177,8 @@ export function fileAbsent(path: string): Resource<PathState> {
     kind: 'file',
     id: checkPath(path),
     probe: pathProbe(path),
-    diff: is => (is.is === 'present' ? removal(is.state.type) : []),
-    refuse: (is, will) => findFileBlocker(path, is, will),
+    diff: current => (current.is === 'present' ? removal(current.state.type) : []),
+    refuse: (current, will) => findFileBlocker(path, current, will),
     apply: async on => {
       await on.run(sh`rm -f -- ${path}`, { what: `remove ${path}` })
     },

@@ -73,20 +73,20 @@ export function firewall({ allow, deny = [] }: FirewallOptions): Resource<Firewa
       const more = (later as Partial<Firewall>).rules
       return more && firewall({ allow: [...allow, ...more.allow], deny: [...deny, ...more.deny] })
     },
-    diff: is => {
-      const state = is.is === 'present' ? is.state : undefined
+    diff: current => {
+      const state = current.is === 'present' ? current.state : undefined
       return [
         ...partChanges('rules', file, state?.file ?? null),
         ...compare({ live: 'as stored', atBoot: true }, state ?? {}),
       ]
     },
-    refuse: (is, will) => {
-      const connection = is.is === 'present' && is.state.connection
+    refuse: (current, will) => {
+      const connection = current.is === 'present' && current.state.connection
       if (connection && renderRules(rules) && !admits(rules, connection)) return lockout(connection)
-      return partBlocker(file)(is, will) ?? prerequisiteMissing('The firewall', is.lacks, will)
+      return partBlocker(file)(current, will) ?? prerequisiteMissing('The firewall', current.lacks, will)
     },
     warnings: partWarnings(file),
-    texts: is => [partText('rules', file, is.is === 'present' ? is.state.file : null)],
+    texts: current => [partText('rules', file, current.is === 'present' ? current.state.file : null)],
     apply: async on => {
       await replaceFile(on, file, { validate: 'nft --check -f "$file"' })
       await putFile(on, rootFile(unitPath, unitText))
@@ -103,10 +103,11 @@ export function firewallAbsent(): Resource<FirewallState> {
     kind: 'firewall',
     id: 'input',
     probe: firewallProbe,
-    diff: is => (is.is === 'present' && (is.state.file || is.state.live || is.state.atBoot) ? removal() : []),
+    diff: current =>
+      current.is === 'present' && (current.state.file || current.state.live || current.state.atBoot) ? removal() : [],
     refuse: removalBlocker(rulesPath),
-    apply: async (on, is) => {
-      const script = sh`${raw(is.is === 'present' && is.state.live ? `nft delete table ${table}` : '')}
+    apply: async (on, current) => {
+      const script = sh`${raw(current.is === 'present' && current.state.live ? `nft delete table ${table}` : '')}
 if [ -e ${unitPath} ]; then systemctl stop ${unit}; fi
 rm -f ${[unitLink, unitPath, rulesPath]}; systemctl daemon-reload`
       await on.run(script, { what: 'remove the firewall rules' })

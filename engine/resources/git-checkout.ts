@@ -74,12 +74,13 @@ ${raw(asUser(user, [environment, resolved ? '' : resolve, stateScript(path)].joi
     id: checkPath(path),
     ...(after && { after }),
     probe: withPrerequisites(probe, ['program git', `user ${checkAccount(user)}`, `trusted-path ${path}`]),
-    diff: is => compare({ commit, origin: repository, local: null }, is.is === 'present' ? is.state : {}),
-    refuse: (is, will) => {
-      if (is.is === 'present' && is.state.local) return localChanges(path, is.state.local)
+    diff: current =>
+      compare({ commit, origin: repository, local: null }, current.is === 'present' ? current.state : {}),
+    refuse: (current, will) => {
+      if (current.is === 'present' && current.state.local) return localChanges(path, current.state.local)
       return resolved === null
         ? unknownRef(repository, ref)
-        : prerequisiteMissing(`git ${path}`, lacksForUser(user, is), will)
+        : prerequisiteMissing(`git ${path}`, lacksForUser(user, current), will)
     },
     apply: async on => {
       const checkOut = sh`${raw(environment)}; cd ${path}

@@ -34,11 +34,11 @@ export function hostNames({ lab, names, addresses, keep, path = hostsFile }: Hos
     kind: 'host-names',
     id: path,
     probe: onOperator(async () => present(await read(path, lab))),
-    diff(is) {
-      const { lines, writable } = is.is === 'present' ? is.state : { lines: [], writable: true }
+    diff(current) {
+      const { lines, writable } = current.is === 'present' ? current.state : { lines: [], writable: true }
       return writable ? compare({ lines: desired(lines) }, { lines }) : []
     },
-    apply: async (_, is) => write(path, lab, desired(is.is === 'present' ? is.state.lines : []).now()),
+    apply: async (_, current) => write(path, lab, desired(current.is === 'present' ? current.state.lines : []).now()),
   }
 }
 
@@ -50,7 +50,7 @@ export const hostNamesAbsent = (lab: string, path = hostsFile): Resource<Lines, 
     const found = await read(path, lab)
     return found.lines.length === 0 ? absent : present(found)
   }),
-  diff: is => (is.is === 'present' && is.state.writable ? removal() : []),
+  diff: current => (current.is === 'present' && current.state.writable ? removal() : []),
   apply: () => write(path, lab, []),
 })
 

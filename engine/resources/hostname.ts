@@ -33,15 +33,15 @@ export function hostname(name: string): Resource<HostnameState> {
       script: namesScript,
       parse: output => present({ live: section(output, 'live'), file: readPath(section(output, 'files'), file.path) }),
     },
-    diff: is => [
-      ...compare({ live: name }, is.is === 'present' ? { live: is.state.live } : {}),
-      ...partChanges('at boot', file, is.is === 'present' ? is.state.file : null),
+    diff: current => [
+      ...compare({ live: name }, current.is === 'present' ? { live: current.state.live } : {}),
+      ...partChanges('at boot', file, current.is === 'present' ? current.state.file : null),
     ],
     refuse: partBlocker(file),
     warnings: partWarnings(file),
-    texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
-    apply: async (on, is) => {
-      const found = is.is === 'present' ? is.state.file : null
+    texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
+    apply: async (on, current) => {
+      const found = current.is === 'present' ? current.state.file : null
       // In containers /proc/sys is read-only, and only the system call may set the name.
       const script = sh`read -r live </proc/sys/kernel/hostname
 [ "$live" = ${name} ] || hostname ${name}`
@@ -61,7 +61,8 @@ type HostsState = PathState & { readonly rewritten?: true }
 export function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource<PathState> {
   const content = entries instanceof Late ? entries.map(render) : render(entries)
   const hosts = file({ path, content })
-  const isRewritten = (is: Present<HostsState> | Absent) => is.is === 'present' && is.state.rewritten === true
+  const isRewritten = (current: Present<HostsState> | Absent) =>
+    current.is === 'present' && current.state.rewritten === true
   return {
     ...hosts,
     probe: {
@@ -75,15 +76,15 @@ export function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource
         return present(isManaged(section(output, 'cloud-init')) ? { ...found, rewritten: true } : found)
       },
     },
-    diff: (is, will) => [
-      ...hosts.diff(is, will),
-      ...(isRewritten(is) ? [{ attribute: 'at boot', before: 'written by cloud-init', after: 'kept' }] : []),
+    diff: (current, will) => [
+      ...hosts.diff(current, will),
+      ...(isRewritten(current) ? [{ attribute: 'at boot', before: 'written by cloud-init', after: 'kept' }] : []),
     ],
     puts: is => (isRewritten(is) ? undefined : hosts.puts?.(is)),
-    apply: async (on, is) => {
-      if (isRewritten(is))
+    apply: async (on, current) => {
+      if (isRewritten(current))
         await on.upload({ path: cloudConfig, content: 'manage_etc_hosts: false\n', mode: '0644', owner: 'root:root' })
-      if (hosts.diff(is, { change: () => false }).length > 0) await hosts.apply(on, is)
+      if (hosts.diff(current, { change: () => false }).length > 0) await hosts.apply(on, current)
     },
   }
 }

@@ -41,20 +41,21 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
         return { ...present(state), ...(lacks.length > 0 && { lacks }) }
       },
     },
-    diff: is => {
-      const loaded = is.is === 'present' ? is.state.loaded : []
+    diff: current => {
+      const loaded = current.is === 'present' ? current.state.loaded : []
       return [
         ...compare(desired, Object.fromEntries(loaded.map(module => [module, 'loaded']))),
-        ...partChanges('at boot', file, is.is === 'present' ? is.state.file : null),
+        ...partChanges('at boot', file, current.is === 'present' ? current.state.file : null),
       ]
     },
-    refuse: (is, will) => partBlocker(file)(is, will) ?? prerequisiteMissing(`kernel-modules ${name}`, is.lacks, will),
+    refuse: (current, will) =>
+      partBlocker(file)(current, will) ?? prerequisiteMissing(`kernel-modules ${name}`, current.lacks, will),
     warnings: partWarnings(file),
-    texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
-    apply: async (on, is) => {
-      const found = is.is === 'present' ? is.state.file : null
+    texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
+    apply: async (on, current) => {
+      const found = current.is === 'present' ? current.state.file : null
       // Without an index of modules, as in Docker Desktop, modprobe fails even for one that is built in.
-      const missing = modules.filter(module => is.is !== 'present' || !is.state.loaded.includes(module))
+      const missing = modules.filter(module => current.is !== 'present' || !current.state.loaded.includes(module))
       const script = missing.length > 0 ? sh`modprobe -a -- ${missing}` : ':'
       await on.run(script, { what: `load ${modules.join(' ')}`, ...withFile(file, found) })
     },

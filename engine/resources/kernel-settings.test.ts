@@ -13,7 +13,7 @@ test('network settings obey the laws, also those with several numbers', async ()
   const wish = sysctl({ 'net.ipv4.ip_forward': 1, 'net.ipv4.ping_group_range': '10 20' }, { name: '90-lab' })
   await obeysLaws(root(), { wish })
   expect(await root().sh('cat /proc/sys/net/ipv4/ip_forward')).toBe('1')
-  const { live } = (await answerOf(root(), wish).then(is => is.is === 'present' && is.state)) || {}
+  const { live } = (await answerOf(root(), wish).then(current => current.is === 'present' && current.state)) || {}
   expect(live).toEqual({ 'net.ipv4.ip_forward': '1', 'net.ipv4.ping_group_range': '10 20' })
 })
 

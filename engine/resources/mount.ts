@@ -49,25 +49,25 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
     kind: 'mount',
     id: where,
     probe: unitProbe({ unit, inputs: [], file: file.path, where }),
-    diff: (is, will) => [
-      ...unitChanges(desired, is, will),
-      ...(is.is === 'present' && is.state.mounted ? wrong(is.state.mounted) : []),
+    diff: (current, will) => [
+      ...unitChanges(desired, current, will),
+      ...(current.is === 'present' && current.state.mounted ? wrong(current.state.mounted) : []),
     ],
     refuse: partBlocker(file),
     warnings: partWarnings(file),
-    texts: is => [partText('file', file, is.is === 'present' ? is.state.file : null)],
-    apply: (on, is) => applyUnit(on, desired, mountedBySomeoneElse(is, wrong) ? restarted(is) : is),
+    texts: current => [partText('file', file, current.is === 'present' ? current.state.file : null)],
+    apply: (on, current) => applyUnit(on, desired, mountedBySomeoneElse(current, wrong) ? restarted(current) : current),
   }
 }
 
 const checkWhere = (where: string) => checkName('mount point', checkPath(where), /^[A-Za-z0-9_.:/@-]+$/)
 
-const mountedBySomeoneElse = (is: Present<UnitState> | Absent, wrong: (mounted: Mounted) => readonly unknown[]) =>
-  is.is === 'present' && is.state.mounted !== null && wrong(is.state.mounted).length > 0
+const mountedBySomeoneElse = (current: Present<UnitState> | Absent, wrong: (mounted: Mounted) => readonly unknown[]) =>
+  current.is === 'present' && current.state.mounted !== null && wrong(current.state.mounted).length > 0
 
 /** The same state, but as one that must be remounted. */
-const restarted = (is: Present<UnitState> | Absent): Present<UnitState> | Absent =>
-  is.is === 'present' ? { ...is, state: { ...is.state, stale: ['source'] } } : is
+const restarted = (current: Present<UnitState> | Absent): Present<UnitState> | Absent =>
+  current.is === 'present' ? { ...current, state: { ...current.state, stale: ['source'] } } : current
 
 /** Removes the mount, now and at boot. Fails if it is in use. */
 export function mountAbsent(where: string): Resource<UnitState> {
@@ -77,7 +77,7 @@ export function mountAbsent(where: string): Resource<UnitState> {
     kind: 'mount',
     id: where,
     probe: unitProbe({ unit, inputs: [], file: path, where }),
-    diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    diff: current => (current.is === 'present' && current.state.file ? removal() : []),
     refuse: removalBlocker(path),
     apply: async on => {
       await on.run(unitRemoval(unit, path), { what: `unmount ${where}`, timeoutSeconds: 180 })

@@ -36,7 +36,7 @@ export type ExportState = {
 }
 
 type Found = Present<ExportState> | Absent
-const found = (is: Found): ExportState => (is.is === 'present' ? is.state : { exported: {}, file: null })
+const found = (current: Found): ExportState => (current.is === 'present' ? current.state : { exported: {}, file: null })
 
 const checkExport = (path: string) => checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
 const exportsFile = (path: string): string => `/etc/exports.d/${path.slice(1).replaceAll('/', '-')}.exports`
@@ -79,9 +79,9 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     id: path,
     probe: exportProbe(path, file.path),
     health: exportHealth(path, to),
-    diff: is => {
-      const { exported, file } = found(is)
-      const clients = known(wanted(is))
+    diff: current => {
+      const { exported, file } = found(current)
+      const clients = known(wanted(current))
       if (known(others) === 'kept until now') {
         // Clients that leave are predicted from the state after that list; if addresses are not known yet, none is
         // predicted.
@@ -101,14 +101,17 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
       const wanting = served.find(client => !options.every(option => exported[client]?.includes(option)))
       const left =
         wanting === undefined ? [] : [{ attribute: 'options', before: exported[wanting] ?? null, after: options }]
-      return [...changes, ...left, ...partChanges('file', fileFor(wanted(is)), file)]
+      return [...changes, ...left, ...partChanges('file', fileFor(wanted(current)), file)]
     },
-    refuse: (is, will) => findNameClash(path, found(is)) ?? partBlocker(file)(is, will),
+    refuse: (current, will) => findNameClash(path, found(current)) ?? partBlocker(file)(current, will),
     warnings: is => partWarnings(fileFor(wanted(is)))(is),
     texts: is => [partText('file', fileFor(wanted(is)), found(is).file)],
-    apply: async (on, is) => {
+    apply: async (on, current) => {
       await on.run('(umask 022; mkdir -p /etc/exports.d)', { what: 'make /etc/exports.d' })
-      await on.run('exportfs -ra', { what: `export ${path}`, ...withFile(fileFor(wanted(is)), found(is).file) })
+      await on.run('exportfs -ra', {
+        what: `export ${path}`,
+        ...withFile(fileFor(wanted(current)), found(current).file),
+      })
     },
   }
 }
@@ -120,8 +123,8 @@ export function nfsExportAbsent(path: string): Resource<ExportState> {
     kind: 'nfs-export',
     id: path,
     probe: exportProbe(path, file),
-    diff: is => {
-      const { file, exported, otherPath } = found(is)
+    diff: current => {
+      const { file, exported, otherPath } = found(current)
       return otherPath === undefined && (file || Object.keys(exported).length > 0) ? removal() : []
     },
     refuse: removalBlocker(file),
@@ -176,11 +179,11 @@ function exportHealth(path: string, to: NfsExportOptions['to']): Health<ExportSt
       parse: output =>
         present({ ...probe.parse(output).state, answers: ['0', '127'].includes(section(output, 'ping').trim()) }),
     },
-    findOutage(is, host) {
+    findOutage(current, host) {
       const about = { part: `${path} on ${host}`, within: `nfs-server on ${host}` }
-      const refused = (known(to) ?? []).filter(client => !found(is).exported[client])
+      const refused = (known(to) ?? []).filter(client => !found(current).exported[client])
       if (refused.length > 0) return { ...about, state: `is not exported to ${refused.join(', ')}` }
-      if (is.is === 'absent' || is.state.answers) return undefined
+      if (current.is === 'absent' || current.state.answers) return undefined
       const next = ['exec', host, '--', 'systemctl', 'restart', 'nfs-server'] as const
       return { ...about, state: 'is exported, but the NFS server does not answer', next }
     },

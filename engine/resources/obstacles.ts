@@ -60,8 +60,10 @@ until [ -z "$link" ] || [ -L "$link" ]; do link=\${link%/*}; done
 done`
 
 /** For a folder that root only creates and `user` fills: once it exists, no link can mislead root. */
-export const lacksForUser = (user: string, is: Present<Json> | Absent): readonly Ref[] | undefined =>
-  user !== 'root' && is.is === 'present' ? is.lacks?.filter(({ kind }) => kind !== 'trusted-path') : is.lacks
+export const lacksForUser = (user: string, current: Present<Json> | Absent): readonly Ref[] | undefined =>
+  user !== 'root' && current.is === 'present'
+    ? current.lacks?.filter(({ kind }) => kind !== 'trusted-path')
+    : current.lacks
 
 /** Prints `? writable $path` if it exists and root cannot write to it. */
 export const readOnlyScript: string = sh`[ -w "$path" ] || [ ! -e "$path" ] || printf '? writable %s\n' "$path"`

@@ -18,10 +18,10 @@ async function converge(resource: Resource<any, any>): Promise<readonly unknown[
     if (resource.probe.of !== 'api') throw new Error('the probe must run on this machine')
     return (await resource.probe.read(undefined)) as Answer<never>
   }
-  const is = await look()
-  if (is.is === 'unknown') throw new Error(is.why)
-  const changes = resource.diff(is, nothing)
-  if (changes.length > 0) await resource.apply(undefined, is)
+  const current = await look()
+  if (current.is === 'unknown') throw new Error(current.why)
+  const changes = resource.diff(current, nothing)
+  if (changes.length > 0) await resource.apply(undefined, current)
   const after = await look()
   if (after.is === 'unknown') throw new Error(after.why)
   expect(resource.diff(after, nothing)).toEqual([])

@@ -20,8 +20,11 @@ export function operatorFile(path: string, content: Content): Resource<FileState
     kind: 'operator-file',
     id: path,
     probe: onOperator(() => readState(path)),
-    diff: is =>
-      withoutSecrets(compare({ content: digest(content), mode }, is.is === 'present' ? is.state : {}), content),
+    diff: current =>
+      withoutSecrets(
+        compare({ content: digest(content), mode }, current.is === 'present' ? current.state : {}),
+        content,
+      ),
     apply: () => writePrivateFile(path, bytes(content)),
   }
 }
@@ -35,7 +38,7 @@ export function operatorFileAbsent(path: string, above: readonly string[] = []):
     kind: 'operator-file',
     id: path,
     probe: onOperator(() => readState(path)),
-    diff: is => (is.is === 'present' ? removal() : []),
+    diff: current => (current.is === 'present' ? removal() : []),
     async apply() {
       await rm(path, { force: true })
       for (const folder of [dirname(path), ...above])

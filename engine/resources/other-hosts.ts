@@ -73,7 +73,7 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       'Check the name of the group, and its hosts in the inventory. If there may be none, add allowEmpty: true.',
     )
   const id = `${options.id} of ${foldNames(names) || 'no host'}`
-  const readingsOf = (is: { readonly is: string; readonly state?: readonly Reading[] }) => is.state ?? []
+  const readingsOf = (current: { readonly is: string; readonly state?: readonly Reading[] }) => current.state ?? []
   const firstMissing = (is: Parameters<typeof readingsOf>[0]) => readingsOf(is).find(({ problem }) => problem)
   return {
     kind: 'read',
@@ -84,13 +84,13 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       target: hostsOfLab,
       read: async (lab: Reach) => present(await Promise.all(names.map(host => readOne(lab, host, options)))),
     },
-    diff: is => (firstMissing(is) ? [{ attribute: 'known', before: false, after: true }] : []),
+    diff: current => (firstMissing(current) ? [{ attribute: 'known', before: false, after: true }] : []),
     unsure(is) {
       const { host, changedBy } = readingsOf(is).find(({ changedBy }) => changedBy) ?? {}
       return changedBy ? `${changedBy.kind} ${changedBy.id} on ${host} may change it` : firstMissing(is)?.problem
     },
-    refuse(is) {
-      const { host, problem = '' } = firstMissing(is) ?? {}
+    refuse(current) {
+      const { host, problem = '' } = firstMissing(current) ?? {}
       return {
         code: 'state-unknown',
         message: `Cannot read ${options.id} of ${host}, so nothing that depends on it was changed`,

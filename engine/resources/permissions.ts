@@ -57,27 +57,27 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
       `trusted-path ${dirname(path)}`,
       ...(recursive ? [] : [`writable ${path}`]),
     ]),
-    diff: is => {
-      if (is.is === 'absent') return compare(desired, {})
+    diff: current => {
+      if (current.is === 'absent') return compare(desired, {})
       return rules.flatMap(({ attribute, desired: after }) => {
-        const found = is.state[attribute]
+        const found = current.state[attribute]
         if (!found) return []
         return { attribute, before: found.entries > 1 ? `${found.entries} entries differ` : found.value, after }
       })
     },
-    warnings: is => {
-      const files = is.is === 'present' && is.state.setid?.entries
+    warnings: current => {
+      const files = current.is === 'present' && current.state.setid?.entries
       const where = recursive ? `${counted(files || 0, 'file')} in ${path}` : path
       return files
         ? [`The new owner clears the setuid and setgid bits of ${where}. To keep them, declare the mode.`]
         : []
     },
-    unsure: (is, will) =>
-      recursive && is.is === 'present' && Object.keys(is.state).length === 0
+    unsure: (current, will) =>
+      recursive && current.is === 'present' && Object.keys(current.state).length === 0
         ? whyUnpredictable(will, earlier => writesAt(earlier, path))
         : undefined,
-    refuse: (is, will) => {
-      const lacks = [...(is.is === 'absent' ? [{ kind: 'path', id: path }] : []), ...(is.lacks ?? [])]
+    refuse: (current, will) => {
+      const lacks = [...(current.is === 'absent' ? [{ kind: 'path', id: path }] : []), ...(current.lacks ?? [])]
       return prerequisiteMissing(`permissions ${path}`, lacks, will)
     },
     apply: async on => {

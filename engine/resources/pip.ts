@@ -36,13 +36,13 @@ export function pipPackages(packages: readonly string[], options: PipOptions): R
   if (index !== undefined) refusePassword(index)
   return {
     ...identify(requirements, options),
-    diff: is =>
+    diff: current =>
       requirements.flatMap(({ name, version }) => {
-        const before = versionsOf(is)[name] ?? null
+        const before = versionsOf(current)[name] ?? null
         const isMet = before !== null && (version === undefined || isSameVersion(before, version))
         return isMet ? [] : { attribute: name, before, after: version ?? 'installed' }
       }),
-    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, is), will),
+    refuse: (current, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, current), will),
     apply: async on => {
       // All of them, so that pip keeps the declared version of one that another depends on.
       const install = sh`[ -x ${`${venv}/bin/pip`} ] || python3 -m venv ${venv}
@@ -60,8 +60,9 @@ export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOpt
   const { venv, user = 'root' } = options
   return {
     ...identify(names.map(parseRequirement), options),
-    diff: is => Object.entries(versionsOf(is)).map(([attribute, before]) => ({ attribute, before, after: null })),
-    refuse: (is, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, is), will),
+    diff: current =>
+      Object.entries(versionsOf(current)).map(([attribute, before]) => ({ attribute, before, after: null })),
+    refuse: (current, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, current), will),
     apply: async on => {
       await on.run(asUser(user, sh`${pip(venv)} uninstall --yes -- ${names}`), {
         what: `pip uninstall ${names.join(' ')}`,
@@ -72,7 +73,7 @@ export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOpt
 
 const pip = (venv: string) => [`${venv}/bin/python`, '-Im', 'pip', '--no-input', '--disable-pip-version-check']
 
-const versionsOf = (is: Present<PipState> | Absent): PipState => (is.is === 'present' ? is.state : {})
+const versionsOf = (current: Present<PipState> | Absent): PipState => (current.is === 'present' ? current.state : {})
 
 function identify(requirements: readonly Requirement[], { venv, user = 'root' }: PipOptions) {
   const names = requirements.map(({ name }) => name)

@@ -43,8 +43,8 @@ export function reboot({
 }: RebootOptions = {}): Resource<BootState> {
   const watches = flatRefs(freshAfter)
   const inputs = inputsOf(watches)
-  const diff: Resource<BootState>['diff'] = (is, will) => {
-    const state = is.is === 'present' ? is.state : undefined
+  const diff: Resource<BootState>['diff'] = (current, will) => {
+    const state = current.is === 'present' ? current.state : undefined
     const reasons = inputs.filter(path => state?.stale.includes(path) || will.change({ kind: 'file', id: path }))
     if (ifRequired && state?.required) reasons.push(requiredFile)
     return reasons.length === 0 ? [] : [{ attribute: 'booted', before: `before ${reasons.join(', ')}`, after: 'again' }]
@@ -64,11 +64,11 @@ export function reboot({
         .findLast(({ kind }) => /^(apt-(packages|upgrade|autoremove)|command|read)$/.test(kind))
       return cause && `${cause.kind} ${cause.id} may require it`
     },
-    refuse: is =>
-      is.is === 'present' && ['docker', 'podman', 'oci'].includes(is.state.container)
+    refuse: current =>
+      current.is === 'present' && ['docker', 'podman', 'oci'].includes(current.state.container)
         ? {
             code: 'reboot-impossible',
-            message: `This host is a ${is.state.container} container, which would stop instead of rebooting`,
+            message: `This host is a ${current.state.container} container, which would stop instead of rebooting`,
             next: 'Leave the reboot out for containers, with a variable of the role, or use virtual machines.',
           }
         : undefined,

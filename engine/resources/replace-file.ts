@@ -90,10 +90,10 @@ ${raw(renameScript(path, backup))}`
 export async function adoptSecret(
   path: string,
   writer: () => Promise<HostWriter>,
-  is: Present<PathState> | Absent,
+  current: Present<PathState> | Absent,
 ): Promise<void> {
-  if (is.is === 'absent' || is.state.type !== 'file' || is.state.secret) return
-  await (await writer()).run(listAsSecret(is.state.resolved ?? path), { what: `record that ${path} has a secret` })
+  if (current.is === 'absent' || current.state.type !== 'file' || current.state.secret) return
+  await (await writer()).run(listAsSecret(current.state.resolved ?? path), { what: `record that ${path} has a secret` })
 }
 
 /** Renames `$file` to `path`. A backup ends in a tilde, which apt, cron, sudo and systemd ignore in their folders. */

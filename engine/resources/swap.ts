@@ -22,12 +22,12 @@ export function swapOff(): Resource<SwapState> {
     kind: 'swap',
     id: 'off',
     probe: { of: 'host', keys: [], script: () => swapScript, parse: output => present(readSwap(output)) },
-    diff: is => {
-      const { active, atBoot, services = [] } = is.is === 'present' ? is.state : { active: [], atBoot: true }
+    diff: current => {
+      const { active, atBoot, services = [] } = current.is === 'present' ? current.state : { active: [], atBoot: true }
       return compare({ active: [], atBoot: false, services: [] }, { active, atBoot, services })
     },
-    apply: async (on, is) => {
-      const services = is.is === 'present' ? (is.state.services ?? []) : []
+    apply: async (on, current) => {
+      const services = current.is === 'present' ? (current.state.services ?? []) : []
       const disable = services.length > 0 ? sh`systemctl disable -- ${services}` : ''
       const script = `${disable}\nsystemctl mask swap.target\nswapoff -a`
       await on.run(script, { what: 'switch swap off', timeoutSeconds: 300 })

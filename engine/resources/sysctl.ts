@@ -75,8 +75,8 @@ export function sysctl(
         })
       },
     },
-    diff: is => {
-      const { live, file: found, overridden = {} } = is.is === 'present' ? is.state : { live: {}, file: null }
+    diff: current => {
+      const { live, file: found, overridden = {} } = current.is === 'present' ? current.state : { live: {}, file: null }
       const atBoot = Object.entries(overridden).map(([setting, by]) => ({
         attribute: `${setting} at boot`,
         before: by,
@@ -84,16 +84,16 @@ export function sysctl(
       }))
       return [...compare(desired, live), ...partChanges('at boot', file, found), ...atBoot]
     },
-    refuse: (is, will) => {
-      const live = is.is === 'present' ? is.state.live : desired
+    refuse: (current, will) => {
+      const live = current.is === 'present' ? current.state.live : desired
       const missing = Object.keys(desired).filter(setting => live[setting] === undefined)
       const lacks = missing.map(id => ({ kind: 'kernel-setting', id }))
-      return partBlocker(file)(is, will) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
+      return partBlocker(file)(current, will) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
     },
     warnings: partWarnings(file),
-    texts: is => [partText('at boot', file, is.is === 'present' ? is.state.file : null)],
-    apply: async (on, is) => {
-      const state = is.is === 'present' ? is.state : undefined
+    texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
+    apply: async (on, current) => {
+      const state = current.is === 'present' ? current.state : undefined
       const differing = compare(desired, state?.live ?? {}).map(({ attribute }) => attribute)
       const set = differing.map(setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
       const overridden = Object.keys(state?.overridden ?? {})

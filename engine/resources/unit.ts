@@ -54,8 +54,12 @@ const goesWithItsFile = (enabled: string, { content }: FilePart): boolean =>
   ofAnotherFile.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
 const enabledAtAll = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
 
-export function unitChanges(desired: UnitSpec, is: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
-  const state = is.is === 'present' ? is.state : undefined
+export function unitChanges(
+  desired: UnitSpec,
+  current: Present<UnitState> | Absent,
+  will: WillChange,
+): readonly Change[] {
+  const state = current.is === 'present' ? current.state : undefined
   const file = desired.file ? partChanges('file', desired.file, state?.file ?? null) : []
   const attributes: Record<string, boolean> = {}
   if (desired.enabled !== undefined) attributes.enabled = desired.enabled
@@ -90,11 +94,11 @@ function staleChanges(
 export async function applyUnit(
   on: HostWriter,
   desired: UnitSpec,
-  is: Present<UnitState> | Absent,
+  current: Present<UnitState> | Absent,
   unseen: WillChange = { change: () => false },
 ): Promise<void> {
-  const state = is.is === 'present' ? is.state : undefined
-  const changes = unitChanges(desired, is, unseen)
+  const state = current.is === 'present' ? current.state : undefined
+  const changes = unitChanges(desired, current, unseen)
   const differs = (attribute: string) => changes.some(change => change.attribute.split(' ')[0] === attribute)
   // systemctl does not enable an alias, and removes one when it disables its unit.
   const unit = desired.file ? desired.unit : (state?.id ?? desired.unit)
@@ -245,16 +249,16 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
     ...(running && { health: unitHealth(unit) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
-    diff: (is, will) => unitChanges(desired, is, will),
-    refuse: (is, will) =>
+    diff: (current, will) => unitChanges(desired, current, will),
+    refuse: (current, will) =>
       file
-        ? partBlocker(file)(is, will)
-        : is.is === 'absent' && (enabled || running)
+        ? partBlocker(file)(current, will)
+        : current.is === 'absent' && (enabled || running)
           ? prerequisiteMissing(`systemd-unit ${unit}`, [{ kind: 'systemd-unit', id: unit }], will)
           : undefined,
     ...(file && { warnings: partWarnings(file) }),
-    texts: is => (file ? [partText('file', file, is.is === 'present' ? is.state.file : null)] : []),
-    apply: (on, is, unseen) => applyUnit(on, desired, is, unseen),
+    texts: current => (file ? [partText('file', file, current.is === 'present' ? current.state.file : null)] : []),
+    apply: (on, current, unseen) => applyUnit(on, desired, current, unseen),
     adviseOn: left => (running && left.some(({ attribute }) => attribute === 'running') ? afterEnd(unit) : undefined),
   }
 }
@@ -266,11 +270,14 @@ const afterEnd = (unit: string): string =>
 function unitHealth(unit: string): Health<UnitState> {
   return {
     probe: unitProbe({ unit, inputs: [] }),
-    findOutage(is, host) {
+    findOutage(current, host) {
       const part = `${unit.replace(/\.service$/, '')} on ${host}`
-      if (is.is === 'absent') return { part, state: 'is not installed' }
-      if (running(is.state)) return undefined
-      return { part, state: is.state.active === 'inactive' ? 'is stopped' : `is not running (${is.state.active})` }
+      if (current.is === 'absent') return { part, state: 'is not installed' }
+      if (running(current.state)) return undefined
+      return {
+        part,
+        state: current.state.active === 'inactive' ? 'is stopped' : `is not running (${current.state.active})`,
+      }
     },
   }
 }
@@ -283,7 +290,7 @@ export function systemdUnitAbsent(name: string): Resource<UnitState> {
     kind: 'systemd-unit',
     id: unit,
     probe: unitProbe({ unit, inputs: [], file: path }),
-    diff: is => (is.is === 'present' && is.state.file ? removal() : []),
+    diff: current => (current.is === 'present' && current.state.file ? removal() : []),
     refuse: removalBlocker(path),
     apply: async on => {
       await on.run(unitRemoval(unit, path), { what: `remove ${unit}`, timeoutSeconds: 300 })

@@ -33,7 +33,7 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
     id,
     ...(after && { after }),
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(read(output)) },
-    diff: is => compare({ met: true }, { met: is.is === 'present' && is.state.met }),
+    diff: current => compare({ met: true }, { met: current.is === 'present' && current.state.met }),
     adviseOn: () => options.next,
     apply(on) {
       const onWait = (detail: string) => on.waiting(id, limitSeconds, detail)

@@ -59,7 +59,7 @@ function wasStartedAgain({ status }: Pod, { restarts }: PodStanding, now: Date):
 }
 
 /** Checks now and then during a wait, without delaying it; returns the last result. */
-export function lookingOn(reader: ClusterReader, everySeconds = 5): () => string | undefined {
+export function watchControlPlane(reader: ClusterReader, everySeconds = 5): () => string | undefined {
   let seen: string | undefined
   let next = performance.now() + everySeconds * 1000
   return () => {

@@ -4,7 +4,7 @@ import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import { type Answer, absent, type Reach } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
-import { lookingOn } from './control-plane-trouble.ts'
+import { watchControlPlane } from './control-plane-trouble.ts'
 import { ApiRefusal, isAlreadyThere, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
 import { pathOf } from './kinds.ts'
 import type { AnyObject, ObjectRef } from './objects.ts'
@@ -155,7 +155,7 @@ export class ClusterWriter extends ClusterReader {
    */
   async until(what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<void> {
     const signal = this.#signal
-    const controlPlane = lookingOn(this)
+    const controlPlane = watchControlPlane(this)
     const onChange = (missing: string) => this.waiting(what, limitSeconds, missing)
     const timeoutError = (missing: string) => timedOut(what, limitSeconds, missing)
     let seen = ''

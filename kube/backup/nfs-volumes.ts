@@ -43,12 +43,19 @@ export const followerKind = 'storage-address'
 export function afterAddressChange(resource: AnyResource): AnyResource {
   const hasFollowed = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
   if (resource.kind === 'manifest' && resource.id.startsWith('PersistentVolume '))
-    return { ...resource, diff: (is, will) => (hasFollowed(will, resource.id) ? [] : resource.diff(is, will)) }
+    return {
+      ...resource,
+      diff: (current, will) => (hasFollowed(will, resource.id) ? [] : resource.diff(current, will)),
+    }
   if (resource.kind === 'manifest' && resource.id.startsWith('Pod '))
-    return { ...resource, diff: (is, will) => resource.diff(hasFollowed(will, resource.id) ? absent : is, will) }
+    return {
+      ...resource,
+      diff: (current, will) => resource.diff(hasFollowed(will, resource.id) ? absent : current, will),
+    }
   if (resource.kind !== 'manifest-ready') return resource
   return {
     ...resource,
-    diff: (is, will) => resource.diff(is, { ...will, change: ref => will.change(ref) || hasFollowed(will, ref.id) }),
+    diff: (current, will) =>
+      resource.diff(current, { ...will, change: ref => will.change(ref) || hasFollowed(will, ref.id) }),
   }
 }

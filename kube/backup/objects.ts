@@ -94,10 +94,10 @@ export async function editedSince(api: ClusterReader, time: Date): Promise<reado
  * The Nodes of a snapshot are Ready, although no kubelet serves them. This marks all but the founder as restored, so that
  * their hosts can join as these Nodes, even if they are other machines now.
  */
-export async function releaseNodes(api: ClusterWriter, founder: string): Promise<void> {
+export async function releaseNodes(api: ClusterWriter, initHost: string): Promise<void> {
   const conditions = [{ type: 'Ready', status: 'Unknown', reason: 'Restored', message: restored }]
   for (const node of await api.list<Node>({ apiVersion: 'v1', kind: 'Node' })) {
     if (node.spec.unschedulable) await api.patch(refOf(node), { spec: { unschedulable: null } })
-    if (node.metadata.name !== founder) await api.patch(refOf(node), { status: { conditions } }, 'status')
+    if (node.metadata.name !== initHost) await api.patch(refOf(node), { status: { conditions } }, 'status')
   }
 }

@@ -65,7 +65,11 @@ export const webhooksResumed = (lab: string): Resource<readonly string[], Cluste
     target: cluster,
     read: async (reader: ClusterReader) => present((await listSuspended(reader)).map(refOf).map(showRef)),
   },
-  diff: is =>
-    (is.is === 'present' ? is.state : []).map(attribute => ({ attribute, before: 'suspended', after: 'active' })),
+  diff: current =>
+    (current.is === 'present' ? current.state : []).map(attribute => ({
+      attribute,
+      before: 'suspended',
+      after: 'active',
+    })),
   apply: async on => setExemption(on, await listSuspended(on), []),
 })

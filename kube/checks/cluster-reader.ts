@@ -36,7 +36,7 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
 }
 
 /** A request got no answer. This fails a check, unless the check is waiting for something. */
-export class NoAnswer extends CheckFailed {}
+export class NoResponse extends CheckFailed {}
 
 /** What a wait needs of a run. */
 export interface WaitingRun extends Pick<Run, 'signal'> {
@@ -64,7 +64,7 @@ export async function until(
     signal: run.signal,
   }
   return pollUntil({ ...polling, timeoutError }, async () => {
-    const missing = await ask().catch(error => (error instanceof NoAnswer ? error.message : reasonToWait(error)))
+    const missing = await ask().catch(error => (error instanceof NoResponse ? error.message : reasonToWait(error)))
     if (missing === true) return seconds()
     if (run.signal.aborted) throw timeoutError(missing)
     return notYet(missing)

@@ -6,7 +6,7 @@ import { listen } from '../../engine/connection/testing/http.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { until } from './cluster-reader.ts'
-import { ask, untilAllAnswer } from './http.ts'
+import { sendRequest, untilAllRespond } from './http.ts'
 
 suiteNeeds('ssh-keygen')
 
@@ -29,13 +29,13 @@ function runWith(waits: unknown[]) {
 it('waits for a node that forwards the port late, and names it', async () => {
   const waits: unknown[] = []
   const url = await startServer(503, 200)
-  await untilAllAnswer(runWith(waits), [url], 20)
+  await untilAllRespond(runWith(waits), [url], 20)
   expect(waits).toEqual([['cluster', 'the NodePort on every node', 20, `GET ${url}: 503 told`]])
 })
 
 it('names every node that has not answered in time', async () => {
   const url = await startServer(503)
-  const asking = untilAllAnswer(runWith([]), [url, 'http://127.0.0.1:1/healthz'], 0)
+  const asking = untilAllRespond(runWith([]), [url, 'http://127.0.0.1:1/healthz'], 0)
   await expect(asking).rejects.toThrow(`GET ${url}: 503 told, GET http://127.0.0.1:1/healthz: connect ECONNREFUSED`)
 })
 
@@ -44,7 +44,7 @@ it('a wait continues after a request without an answer', async () => {
   const [run, url] = [runWith(waits), await startServer(200)]
   server.once('connection', socket => socket.destroy())
   await until(run, 'the page', 60, async () => {
-    const response = await ask('GET', url, { limitMs: 30_000, run })
+    const response = await sendRequest('GET', url, { limitMs: 30_000, run })
     response.destroy()
     return true
   })
@@ -55,5 +55,5 @@ it('a request times out after a garbage collection, too', async () => {
   setFlagsFromString('--expose-gc')
   const url = await startServer(200)
   server.removeAllListeners('request').on('request', () => runInNewContext('gc')())
-  await expect(ask('GET', url, { limitMs: 1000, run: runWith([]) })).rejects.toThrow('aborted due to timeout')
+  await expect(sendRequest('GET', url, { limitMs: 1000, run: runWith([]) })).rejects.toThrow('aborted due to timeout')
 })

@@ -7,7 +7,7 @@ import { connect as connectTls } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { NoAnswer, until, type WaitingRun } from './cluster-reader.ts'
+import { NoResponse, until, type WaitingRun } from './cluster-reader.ts'
 
 /** How to reach the host of a URL. */
 export interface Way {
@@ -32,7 +32,7 @@ interface HttpOptions extends Way {
  * Sends a request on a new connection, so that a Service forwards each one independently. The check fails if there is
  * no answer. The caller must read or destroy the answer's body.
  */
-export async function ask(
+export async function sendRequest(
   method: 'GET' | 'POST' | 'PUT' | 'DELETE',
   url: string,
   { headers = {}, body, limitMs, run, ca, address, insecure }: HttpOptions,
@@ -55,13 +55,15 @@ export async function ask(
     else question.end()
     return await waitForResponse(question)
   } catch (error) {
-    throw new NoAnswer(`${method} ${url}: ${reason(error, limit)}`)
+    throw new NoResponse(`${method} ${url}: ${reason(error, limit)}`)
   }
 }
 
-/** Like `ask`, but returns the whole answer. */
-export async function askText(...request: Parameters<typeof ask>): Promise<{ status: number; text: string }> {
-  const response = await ask(...request)
+/** Like `sendRequest`, but returns the whole answer. */
+export async function requestText(
+  ...request: Parameters<typeof sendRequest>
+): Promise<{ status: number; text: string }> {
+  const response = await sendRequest(...request)
   return { status: response.statusCode ?? 0, text: Buffer.concat(await response.toArray()).toString() }
 }
 
@@ -83,7 +85,7 @@ export function reason(error: unknown, limit?: AbortSignal): string {
 export const settleSeconds = 60
 
 /** The check fails with the last error if a node has not answered successfully by then. */
-export async function untilAllAnswer(
+export async function untilAllRespond(
   run: WaitingRun & Pick<Run, 'ports'>,
   urls: readonly string[],
   limitSeconds: number,
@@ -97,7 +99,7 @@ export async function untilAllAnswer(
 /** Describes why a request failed; undefined if it succeeded. */
 async function trouble(url: string, run: HttpOptions['run']): Promise<string | undefined> {
   try {
-    const response = await ask('GET', url, { limitMs: 20_000, run })
+    const response = await sendRequest('GET', url, { limitMs: 20_000, run })
     const words = await readBodyPrefix(response)
     return response.statusCode === 200 ? undefined : `GET ${url}: ${response.statusCode} ${words}`
   } catch (error) {

@@ -2,7 +2,7 @@ import { setInterval } from 'node:timers/promises'
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { until } from './cluster-reader.ts'
-import { ask, readBodyPrefix, reason, type Way } from './http.ts'
+import { readBodyPrefix, reason, sendRequest, type Way } from './http.ts'
 
 interface Request extends Way {
   readonly method?: 'GET' | 'POST' | 'PUT'
@@ -116,7 +116,12 @@ export function expectServed(load: Load, maxPauseSeconds: number): string {
 async function failureOf(run: Run, request: Request): Promise<string | undefined> {
   const { method = 'GET', url, body, limitMs = 10_000, answered, ...others } = request
   try {
-    const answer = await ask(method, url, { ...others, ...(body && { body: [Buffer.from(body)] }), limitMs, run })
+    const answer = await sendRequest(method, url, {
+      ...others,
+      ...(body && { body: [Buffer.from(body)] }),
+      limitMs,
+      run,
+    })
     const text = await readBodyPrefix(answer)
     if ((answer.statusCode ?? 0) >= 300) return `status ${answer.statusCode}`
     answered?.(text)

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { partialRun } from '../../engine/play/testing/partial-run.ts'
-import { NoAnswer } from './cluster-reader.ts'
+import { NoResponse } from './cluster-reader.ts'
 import { kubectlOf } from './scene.ts'
 
 async function failureFor(stderr: string): Promise<unknown> {
@@ -14,7 +14,7 @@ test.each([
   'error: Get "https://127.0.0.1:6444/api/v1/namespaces/a/pods/client": read tcp: read: connection reset by peer',
   'error: unexpected EOF',
 ])('a wait goes on after kubectl has lost the API (%#)', async stderr => {
-  expect(await failureFor(stderr)).toBeInstanceOf(NoAnswer)
+  expect(await failureFor(stderr)).toBeInstanceOf(NoResponse)
 })
 
 test.each([
@@ -23,5 +23,5 @@ test.each([
 ])("a failure of the pod's command or a refusal is final (%#)", async stderr => {
   const failure = await failureFor(stderr)
   expect(failure).toHaveProperty('message', `kubectl exec: ${stderr}`)
-  expect(failure).not.toBeInstanceOf(NoAnswer)
+  expect(failure).not.toBeInstanceOf(NoResponse)
 })

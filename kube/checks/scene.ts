@@ -2,7 +2,7 @@ import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { adminConfPath, pickControlPlane } from '../api/cluster.ts'
-import { NoAnswer } from './cluster-reader.ts'
+import { NoResponse } from './cluster-reader.ts'
 
 /** Part of a demo: commands as a user would type them, with their output. */
 export const scene = (id: string, title: string, act: () => Promise<void>): Check => ({
@@ -49,7 +49,7 @@ export async function kubectlOf(run: Run, args: readonly string[], timeoutSecond
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
   if (code === 0) return stdout.toString().trim()
   const saw = `kubectl ${args.join(' ')}: ${stderr.trim() || `status ${code}`}`
-  throw hasLostApi(stderr) ? new NoAnswer(saw) : new CheckFailed(saw)
+  throw hasLostApi(stderr) ? new NoResponse(saw) : new CheckFailed(saw)
 }
 
 /** HAProxy cuts the connections to an API server that is not ready for a moment. `stderr` is that of kubectl. */

@@ -8,7 +8,7 @@ import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
 import { firewalledHost } from '../../engine/play/testing/ports.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { resolveAt } from './dns.ts'
-import { ask } from './http.ts'
+import { sendRequest } from './http.ts'
 
 suiteNeeds('ssh-keygen')
 
@@ -23,7 +23,7 @@ describe.runIf(needs('root', '/usr/sbin/sshd'))('checks of a host of which only 
   test('send and receive large bodies', async () => {
     const port = await listen(http.createServer(async (request, response) => response.end(await text(request))))
     const body = Array.from({ length: 80 }, () => Buffer.alloc(65_536, 'x'))
-    const response = await ask('PUT', `http://shop.lab.test:${port}/`, { ...options(), body })
+    const response = await sendRequest('PUT', `http://shop.lab.test:${port}/`, { ...options(), body })
     expect((await text(response)).length).toBe(80 * 65_536)
   })
 
@@ -31,14 +31,17 @@ describe.runIf(needs('root', '/usr/sbin/sshd'))('checks of a host of which only 
     const authority = await makeAuthority('lab', 1)
     const { key, certificate: cert } = await makeServer(authority, ['shop.lab.test'], 1)
     const port = await listen(https.createServer({ key, cert }, ({ headers }, response) => response.end(headers.host)))
-    const get = (name: string) => ask('GET', `https://${name}:${port}/`, { ...options(), ca: authority.certificate })
+    const get = (name: string) =>
+      sendRequest('GET', `https://${name}:${port}/`, { ...options(), ca: authority.certificate })
     expect(await text(await get('shop.lab.test'))).toBe(`shop.lab.test:${port}`)
     await expect(get('other.lab.test')).rejects.toThrow('altnames')
   })
 
   test('time out if the server is silent', async () => {
     const port = await listen(http.createServer())
-    await expect(ask('GET', `http://shop.lab.test:${port}/`, { ...options(), limitMs: 300 })).rejects.toThrow('timeout')
+    await expect(sendRequest('GET', `http://shop.lab.test:${port}/`, { ...options(), limitMs: 300 })).rejects.toThrow(
+      'timeout',
+    )
   })
 
   test('ask the name server by TCP', async () => {

@@ -80,12 +80,12 @@ test.each<[string, (outcome: Outcome) => unknown, (outcome: Outcome) => unknown]
   [
     'no cluster is initialized or reset while a host may have data',
     ({ hosts }) => hosts.some(mayHaveData),
-    ({ failure, founder, resets }) => failure || !(founder || resets),
+    ({ failure, initHost, resets }) => failure || !(initHost || resets),
   ],
   [
     'no cluster is initialized over keys without --take-over',
     ({ hosts, takeOver }) => takeOver.length === 0 && hosts.some(({ keys }) => keys),
-    ({ failure, founder, resets }) => failure || !(founder || resets),
+    ({ failure, initHost, resets }) => failure || !(initHost || resets),
   ],
   [
     'data in another folder stops the run',
@@ -116,7 +116,7 @@ test.each<[string, (outcome: Outcome) => unknown, (outcome: Outcome) => unknown]
   [
     '--take-over starts a new cluster once all data is gone',
     ({ hosts, takeOver }) => takeOver.length > 0 && !hosts.some(mayHaveData),
-    ({ failure, founder, isNew }) => !failure && founder === 'cp' && isNew,
+    ({ failure, initHost, isNew }) => !failure && initHost === 'cp' && isNew,
   ],
 ])('for one and three members, %s', (_, applies, holds) => {
   const cases = outcomes.filter(applies)

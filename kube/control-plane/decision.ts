@@ -5,12 +5,12 @@ import { type Answer, absent, present } from '../../engine/resource/resource.ts'
 import { type EtcdMember, hasQuorum } from './etcd.ts'
 import { type AdvisedLab, adviseChoice, adviseRestoreOrRestart } from './etcd-data.ts'
 import {
-  answeredIn,
   type Evidence,
   type Findings,
   findLostKeys,
   findMembershipBlocker,
   keysLost,
+  listEvidence,
   type Survey,
   summarize,
   twoClusters,
@@ -68,7 +68,7 @@ export function decide(observed: Observed): Decision {
   if (moved || !remains?.hosts.every(host => takeOver.includes(host)))
     return { survey: ofEtcd, blocker, repairBlocker: moved ?? remains?.failure ?? findLostKeys(ofEtcd) }
   const cleared = new Map([...findings].map(([host, found]) => [host, remains.hosts.includes(host) ? absent : found]))
-  const survey = { ...summarize(lab.name, cleared), version: answeredIn(findings)[0]?.version, resets: remains.hosts }
+  const survey = { ...summarize(lab.name, cleared), version: listEvidence(findings)[0]?.version, resets: remains.hosts }
   return { survey, blocker, repairBlocker: undefined }
 }
 
@@ -104,7 +104,7 @@ export function switchesEndpoint(observed: Observed): boolean {
   const isSeveral = findings.size > 1
   return (
     (isSeveral || hasProxy) &&
-    answeredIn(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isSeveral)
+    listEvidence(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isSeveral)
   )
 }
 
@@ -115,7 +115,7 @@ export function planEtcdQuery(observed: Observed): {
 } {
   const findings = etcdFindingsOf(observed)
   const { members, hasProxy } = summarize(observed.lab.name, findings)
-  const answered = answeredIn(findings).filter(({ host }) => members.includes(host)).length
+  const answered = listEvidence(findings).filter(({ host }) => members.includes(host)).length
   const isScalingIn = !isExternal(observed) && findings.size === 1 && switchesEndpoint(observed)
   return {
     hosts: answered > 0 && (isExternal(observed) || findings.size > 1 || hasProxy) ? members : [],
@@ -137,7 +137,7 @@ function findEtcdBlocker(observed: Observed): Failure | undefined {
 }
 
 function findMovedData(lab: Observed['lab'], findings: Findings): Failure | undefined {
-  const moved = answeredIn(findings).find(
+  const moved = listEvidence(findings).find(
     ({ cluster, isUnfinished, otherFolder }) => cluster === lab.name && !isUnfinished && otherFolder,
   )
   if (!moved?.otherFolder) return undefined
@@ -172,7 +172,9 @@ function findRemains(
   lab: Observed['lab'],
   findings: Findings,
 ): { readonly hosts: readonly string[]; readonly failure: Failure } | undefined {
-  const ours = answeredIn(findings).filter(({ cluster = lab.name, isFounding }) => cluster === lab.name && !isFounding)
+  const ours = listEvidence(findings).filter(
+    ({ cluster = lab.name, isFounding }) => cluster === lab.name && !isFounding,
+  )
   // Keys on a host that has never been in the cluster are the user's own CA, which an init uses.
   const hadData = (found: Evidence): boolean => hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)
   const remains = ours.filter(found => hadData(found) || (found.hasData && !hasKeys(found)))

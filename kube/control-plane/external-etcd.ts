@@ -77,7 +77,7 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
 const becomesMember = [{ attribute: 'member', before: null, after: 'voting' }]
 
 /** Starts the first member, with the CA and the data that its host has after a restore or an interrupted run. */
-export function foundEtcd(wanted: WantedSettings): Resource<boolean, NodesWriter> {
+export function initEtcd(wanted: WantedSettings): Resource<boolean, NodesWriter> {
   return task({ kind: 'etcd-member', id: wanted.host }, nodesTarget, becomesMember, async nodes => {
     await startMember(await nodes.shell(wanted.host), resolveSettings(wanted).now(), {})
     await finish(nodes, wanted.host)

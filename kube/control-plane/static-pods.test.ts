@@ -182,9 +182,9 @@ test('a controller that has exited is a difference, but not in the run that has 
   const stopped = parseFiles((onNode(staticPodsScript(paths, [])) + running).replaceAll('running:kube-scheduler', ''))
   const state = present({ ...planRepair(stopped, rendered, settings, {}, paths), isRecorded: true })
   const wanted = { ...settings, address: new Late('address', () => settings.address) }
-  const changesOf = (is: 'member' | 'founder') =>
+  const changesOf = (is: 'member' | 'first') =>
     named({ changes: staticPods({ settings: wanted, is, holders: {} }).diff(state, { change: () => false }) })
-  expect([changesOf('member'), changesOf('founder')]).toEqual([['kube-scheduler running'], []])
+  expect([changesOf('member'), changesOf('first')]).toEqual([['kube-scheduler running'], []])
 })
 
 test('never drops an encryption setting, but adds one', async () => {

@@ -26,7 +26,7 @@ import { copySharedFiles, type Holders } from './shared-files.ts'
 interface StaticPods {
   readonly settings: WantedSettings
   /** Only a member has static pods to compare before its init or join has ended. */
-  readonly is: 'member' | 'founder' | 'joiner'
+  readonly is: 'member' | 'first' | 'joiner'
   readonly holders: Holders
 }
 
@@ -89,7 +89,7 @@ export function staticPods(
       if (current.is === 'present')
         return current.state.changes.filter(change => kind === 'member' || !isStopped(change))
       // A join writes this flag itself, and an init cannot have it.
-      return isHighlyAvailable && kind === 'founder' && !wanted.etcdServers
+      return isHighlyAvailable && kind === 'first' && !wanted.etcdServers
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
     },

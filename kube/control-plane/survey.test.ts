@@ -36,8 +36,11 @@ test('no cluster is initialized while a host has one or is silent, and none on a
   const [, , , complete] = states
   for (const answers of states.flatMap(a => states.flatMap(b => states.map(c => [a, b, c])))) {
     const mayExist = answers.some(answer => answer === complete || answer === silent)
-    const founder = mayExist ? undefined : names[Math.max(0, answers.indexOf(unfinished))]
-    expect(decideFor(findingsOf(answers))).toMatchObject({ founder, isNew: !mayExist && !answers.includes(unfinished) })
+    const initHost = mayExist ? undefined : names[Math.max(0, answers.indexOf(unfinished))]
+    expect(decideFor(findingsOf(answers))).toMatchObject({
+      initHost,
+      isNew: !mayExist && !answers.includes(unfinished),
+    })
   }
 })
 
@@ -49,7 +52,7 @@ test('the CA is unknown while the only members are silent', () => {
 test('a first host that has lost its data is replaced through the others', () => {
   expect(decideFor(findingsOf([blank, member(), member()]), etcd('one-down'))).toMatchObject({
     members: ['cp2', 'cp3'],
-    founder: undefined,
+    initHost: undefined,
     leavers: ['127.0.0.1'],
     refusal: undefined,
     holders: { [nodePaths().ca]: 'cp2' },

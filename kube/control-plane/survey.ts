@@ -83,7 +83,7 @@ export interface Members {
   /** Hosts that are complete members in this lab, and those that cannot be asked: silence proves nothing. */
   readonly members: readonly string[]
   /** The host on which a cluster is initialized, if there is no member. */
-  readonly founder: string | undefined
+  readonly initHost: string | undefined
   /** Members of etcd that are not among `members`: their hosts have left the group, or have lost their data. */
   readonly leavers: readonly EtcdMember[]
   readonly holders: Holders
@@ -119,12 +119,12 @@ export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
   }
 
 /** The hosts that have a control plane before any other joins. */
-export const foundersOf = ({ members, founder }: Members): readonly string[] => (founder ? [founder] : members)
+export const initialMembersOf = ({ members, initHost }: Members): readonly string[] => (initHost ? [initHost] : members)
 
 /** Evidence by host, in the order of the inventory. */
 export type Findings = ReadonlyMap<string, Answer<Evidence>>
 
-export const answeredIn = (findings: Findings): readonly (Evidence & { readonly host: string })[] =>
+export const listEvidence = (findings: Findings): readonly (Evidence & { readonly host: string })[] =>
   [...findings].flatMap(([host, answer]) => (answer.is === 'present' ? [{ host, ...answer.state }] : []))
 
 export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evidence): boolean =>
@@ -132,20 +132,20 @@ export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evid
 
 /** `etcd` are its members, if it has answered. */
 export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdMember[]): Survey {
-  const answered = answeredIn(findings)
+  const answered = listEvidence(findings)
   const isListed = (host: string): boolean => !etcd || !hasQuorum(etcd) || etcd.some(({ name }) => name === host)
   const complete = answered.filter(found => isComplete(lab, found) && isListed(found.host))
   const members = [...findings].flatMap(([host, { is }]) =>
     is === 'unknown' || complete.some(found => found.host === host) ? [host] : [],
   )
   const withData = answered.find(({ hasData }) => hasData)
-  const founder = withData ?? answered.find(({ isUnfinished }) => isUnfinished)
-  const sources = members.length === 0 && founder ? [founder] : complete
+  const initHost = withData ?? answered.find(({ isUnfinished }) => isUnfinished)
+  const sources = members.length === 0 && initHost ? [initHost] : complete
   const ca = complete.find(found => found.ca)?.ca
   const silent = members.length > complete.length && unknown(`until ${members.join(' or ')} answers`)
   return {
     members,
-    founder: members.length > 0 ? undefined : (founder?.host ?? [...findings.keys()][0]),
+    initHost: members.length > 0 ? undefined : (initHost?.host ?? [...findings.keys()][0]),
     leavers: etcd?.filter(({ name }) => !members.includes(name)) ?? [],
     ca: ca === undefined ? silent || absent : present(ca),
     version: complete[0]?.version,
@@ -167,7 +167,7 @@ export function findMembershipBlocker(
   etcd: Answer<readonly EtcdMember[]> | undefined,
   addressOf: (host: string) => string | undefined,
 ): Failure | undefined {
-  const answered = answeredIn(findings).filter(({ host }) => survey.members.includes(host))
+  const answered = listEvidence(findings).filter(({ host }) => survey.members.includes(host))
   if (answered.length === 0) return undefined
   const other = answered.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
   if (other) return twoClusters(other.host, survey.holders[nodePaths().ca] ?? '')

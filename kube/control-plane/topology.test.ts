@@ -39,9 +39,9 @@ test.each([
 })
 
 test.each([
-  ["the cluster's keys is a member", { cp: host(), cp2: controlPlane }, { members: ['cp2'], founder: undefined }],
-  ['restored keys is not new', { cp: host(), cp2: host({ sharedFiles }) }, { founder: 'cp2', isNew: false }],
-  ["only etcd's CA is new", { cp: host({ sharedFiles: etcdCaFiles }) }, { founder: 'cp', isNew: true }],
+  ["the cluster's keys is a member", { cp: host(), cp2: controlPlane }, { members: ['cp2'], initHost: undefined }],
+  ['restored keys is not new', { cp: host(), cp2: host({ sharedFiles }) }, { initHost: 'cp2', isNew: false }],
+  ["only etcd's CA is new", { cp: host({ sharedFiles: etcdCaFiles }) }, { initHost: 'cp', isNew: true }],
 ])('a host with %s', (_, hosts, expected) => {
   expect(ofControlPlanes(hosts)).toMatchObject(expected)
 })

@@ -3,7 +3,7 @@
 import type { Failure } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { etcdCaFiles, heldBy } from './shared-files.ts'
-import { answeredIn, type Evidence, type Findings, type Members, type Survey, summarize } from './survey.ts'
+import { type Evidence, type Findings, listEvidence, type Members, type Survey, summarize } from './survey.ts'
 
 const howToMove = 'To move etcd, make a backup with the previous inventory, and restore it with this one.'
 
@@ -11,7 +11,7 @@ export const staysStacked = `The group etcd is not used: this lab's etcd runs on
 
 /** `findings` are those of the control planes. */
 export const isStacked = (lab: string, findings: Findings): boolean =>
-  answeredIn(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
+  listEvidence(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
 
 /** etcd's CA does not count: a founder gets that before its init begins. */
 export const hasKeys = ({ sharedFiles }: Evidence): boolean =>
@@ -27,15 +27,15 @@ export const withKeysAsData = (findings: Findings): Findings =>
   )
 
 /** Both groups have etcd's CA, so either can give it to the other. */
-export function withExternalEtcd(survey: Survey, { members, founder, leavers, holders }: Members): Survey {
+export function withExternalEtcd(survey: Survey, { members, initHost, leavers, holders }: Members): Survey {
   const ofControlPlanes = Object.entries(survey.holders).filter(([path]) => etcdCaFiles.includes(path))
-  const ofEtcd = founder ? heldBy(founder, etcdCaFiles) : { ...Object.fromEntries(ofControlPlanes), ...holders }
-  return { ...survey, holders: { ...ofEtcd, ...survey.holders }, etcd: { members, founder, leavers, holders: ofEtcd } }
+  const ofEtcd = initHost ? heldBy(initHost, etcdCaFiles) : { ...Object.fromEntries(ofControlPlanes), ...holders }
+  return { ...survey, holders: { ...ofEtcd, ...survey.holders }, etcd: { members, initHost, leavers, holders: ofEtcd } }
 }
 
 /** For an inventory without external etcd: its control planes would found an empty cluster. */
 export function findMissingEtcd(findings: Findings): Failure | undefined {
-  const user = answeredIn(findings).find(found => found.usesExternalEtcd && hasKeys(found))
+  const user = listEvidence(findings).find(found => found.usesExternalEtcd && hasKeys(found))
   if (!user) return undefined
   return {
     code: 'etcd-left',
@@ -47,7 +47,7 @@ export function findMissingEtcd(findings: Findings): Failure | undefined {
 
 /** `findings` are those of the group etcd. */
 export function findForeignMember(lab: string, findings: Findings): Failure | undefined {
-  const other = answeredIn(findings).find(
+  const other = listEvidence(findings).find(
     ({ hasKubelet, hasData, cluster }) => hasKubelet || (hasData && cluster !== lab),
   )
   if (!other) return undefined
@@ -66,7 +66,7 @@ export function findForeignMember(lab: string, findings: Findings): Failure | un
  */
 export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: Findings): Failure | undefined {
   const { members, isNew } = summarize(lab, controlPlanes)
-  const empty = answeredIn(etcdHosts).flatMap(({ host, isEmpty }) => (isEmpty ? [host] : []))
+  const empty = listEvidence(etcdHosts).flatMap(({ host, isEmpty }) => (isEmpty ? [host] : []))
   const withData = summarize(lab, etcdHosts).members.filter(host => !empty.includes(host))
   if (members.length > 0 && withData.length === 0)
     return {
@@ -75,8 +75,8 @@ export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: 
       cause: 'A new etcd would be empty.',
       next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup with --no-volumes.',
     }
-  const isBlank = isNew && !answeredIn(controlPlanes).some(({ isUnfinished }) => isUnfinished)
-  if (!isBlank || !answeredIn(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
+  const isBlank = isNew && !listEvidence(controlPlanes).some(({ isUnfinished }) => isUnfinished)
+  if (!isBlank || !listEvidence(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
   return {
     code: 'cluster-keys-lost',
     message: 'etcd has the objects of a cluster, but no control plane has its keys',

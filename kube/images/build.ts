@@ -16,7 +16,7 @@ import type { ImageCache } from './image-cache.ts'
 import { packageSources, withoutLogins } from './package-sources.ts'
 import type { GoSupply } from './program.ts'
 import { areBuildsUntrusted, openStore, removeStore } from './store.ts'
-import { askTool, runTool } from './tool.ts'
+import { runTool, tryTool } from './tool.ts'
 
 /** What the builds of a run have in common. */
 export interface BuildEnvironment {
@@ -204,7 +204,7 @@ const docker: Builder = {
   program: 'docker',
   async whyNot() {
     // The client is often installed without a daemon; only the server's version shows that one runs.
-    const answer = await askTool('docker', ['version', '--format', '{{.Server.Version}}'], quick)
+    const answer = await tryTool('docker', ['version', '--format', '{{.Server.Version}}'], quick)
     if (answer.code !== 0) return lastLine(answer.stderr)
     const major = Number.parseInt(answer.stdout, 10)
     return major >= 25 ? undefined : `version ${answer.stdout.trim()} cannot save an OCI layout, 25 can`
@@ -224,7 +224,7 @@ const docker: Builder = {
 const podman: Builder = {
   program: 'podman',
   async whyNot() {
-    const answer = await askTool('podman', ['info', '--format', '{{.Store.GraphDriverName}}'], quick)
+    const answer = await tryTool('podman', ['info', '--format', '{{.Store.GraphDriverName}}'], quick)
     return answer.code === 0 ? undefined : lastLine(answer.stderr)
   },
   async build(order) {
@@ -239,7 +239,7 @@ const podman: Builder = {
 const buildah: Builder = {
   program: 'buildah',
   async whyNot() {
-    const answer = await askTool('buildah', ['version'], quick)
+    const answer = await tryTool('buildah', ['version'], quick)
     return answer.code === 0 ? undefined : lastLine(answer.stderr)
   },
   async build(order) {
@@ -267,7 +267,7 @@ async function takeOut(program: string, save: readonly string[], image: string):
   try {
     await runTool(program, save, patient)
   } catch (error) {
-    await askTool(program, remove, quick)
+    await tryTool(program, remove, quick)
     throw error
   }
   await runTool(program, remove, quick)

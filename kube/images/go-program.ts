@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
-import { askTool, runTool, sums } from './tool.ts'
+import { runTool, sums, tryTool } from './tool.ts'
 
 /** With these, programs that use C share their compiled packages with those that do not. */
 export const goTags = ['netgo', 'osusergo']
@@ -59,7 +59,7 @@ export async function compileGo(source: ImageSource, into: string, supply?: GoSu
   const target = [...reproducible, '-mod=readonly', toolIn(folder) ?? '.']
   // The build reports whatever makes this fail.
   const listing =
-    emit && (await askTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
+    emit && (await tryTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
   const stale = new Set(listing?.stdout.match(/\S+/g))
   const [total, began] = [stale.size, performance.now()]
   const seconds = () => (performance.now() - began) / 1000
@@ -113,7 +113,7 @@ const oldestGoMinor = 21
 async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() => Promise<GoVariables>> {
   const found = await supply?.find()
   if (found) return async () => found
-  const { code, stdout, stderr } = await askTool('go', ['version'], { timeoutSeconds: 20 })
+  const { code, stdout, stderr } = await tryTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
   const mayDo = code === 0 && !isTooOld
   // Without a network, the installed Go may still be new enough for this module.

@@ -37,7 +37,7 @@ export function image(
         return found.is === 'present' ? present({ tag }) : found
       },
     },
-    diff: is => (is.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
+    diff: current => (current.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
     async apply(on) {
       if (!context.saved && (await buildInLab?.())) return
       await withBuiltImage(context, built => push(on, context, built, place), environment?.value)

@@ -7,7 +7,7 @@ import {
   machineArchives,
   sourcesFor,
 } from '../../engine/provider/apt-sources.ts'
-import { askTool } from './tool.ts'
+import { tryTool } from './tool.ts'
 
 /**
  * Where this machine's apt, pip, npm and Go get packages, for the `RUN` instructions of a build. They find it in files
@@ -155,7 +155,7 @@ async function npmSettings(environment: Environment, home: string): Promise<stri
 
 /** Proxies, time limits and retries from apt's own configuration. */
 async function aptSettings(): Promise<string> {
-  const { stdout } = await askTool('apt-config', ['dump', 'Acquire'], { timeoutSeconds: 20 })
+  const { stdout } = await tryTool('apt-config', ['dump', 'Acquire'], { timeoutSeconds: 20 })
   return (stdout.match(/^Acquire::(?:\w+::)*(?:Proxy|Timeout|Retries|Verify-Peer)(?:::\S+)? ".+";$/gm) ?? [])
     .map(line => `${line}\n`)
     .join('')
@@ -164,7 +164,7 @@ async function aptSettings(): Promise<string> {
 const ofGo = ['GOPROXY', 'GOSUMDB', 'GOPRIVATE', 'GONOPROXY', 'GONOSUMDB', 'GOINSECURE']
 
 async function goSettings(): Promise<string> {
-  const { code, stdout } = await askTool('go', ['env', '-json', ...ofGo], { timeoutSeconds: 20 })
+  const { code, stdout } = await tryTool('go', ['env', '-json', ...ofGo], { timeoutSeconds: 20 })
   if (code !== 0) return ''
   const settings = Object.entries(JSON.parse(stdout) as Record<string, string>)
   return settings.flatMap(([name, value]) => (value === '' ? [] : `${name}=${value}\n`)).join('')

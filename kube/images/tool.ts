@@ -17,7 +17,7 @@ export interface ToolOptions {
   readonly signal?: AbortSignal
 }
 
-export interface ToolAnswer {
+export interface ToolResult {
   /** Null if the program does not exist, or was killed after its time limit. */
   readonly code: number | null
   readonly stdout: string
@@ -25,7 +25,7 @@ export interface ToolAnswer {
 }
 
 /** Runs a program on the operator's machine, without a shell and without input. Never rejects. */
-export async function askTool(program: string, args: readonly string[], options: ToolOptions): Promise<ToolAnswer> {
+export async function tryTool(program: string, args: readonly string[], options: ToolOptions): Promise<ToolResult> {
   const env = { ...process.env, ...options.env }
   const { code, stopped, startError, stderr, ...result } = await runProgram(program, args, { ...options, env })
   const stdout = result.stdout.toString()
@@ -35,9 +35,9 @@ export async function askTool(program: string, args: readonly string[], options:
   return { code: stopped ? null : code, stdout, stderr: stderr || why }
 }
 
-/** Like `askTool`, but must succeed. Throws `image-build-failed` with the last lines of its output and errors. */
+/** Like `tryTool`, but must succeed. Throws `image-build-failed` with the last lines of its output and errors. */
 export async function runTool(program: string, args: readonly string[], options: ToolOptions): Promise<string> {
-  const { code, stdout, stderr } = await askTool(program, args, options)
+  const { code, stdout, stderr } = await tryTool(program, args, options)
   if (code === 0) return stdout
   throw new AndamioError({
     code: 'image-build-failed',

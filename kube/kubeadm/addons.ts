@@ -175,11 +175,11 @@ export function kubeadmAddon(
       target: cluster,
       read: async (reader: ClusterReader) => present(await readAddon(reader, name)),
     },
-    diff(is, will) {
+    diff(current, will) {
       const becomesReady = [{ attribute: 'ready', before: false, after: true }]
       // A new cluster gets the addons from its init, and they become ready after its network of pods.
-      if (is.is === 'absent') return becomesReady
-      const { missing, off, ready } = is.state
+      if (current.is === 'absent') return becomesReady
+      const { missing, off, ready } = current.state
       const made = missing.map(attribute => ({ attribute, before: null, after: 'as kubeadm makes it' }))
       if (made.length === 0 && !off) return ready && !will.change(podNetwork) ? [] : becomesReady
       if (!off) return made
@@ -189,8 +189,9 @@ export function kubeadmAddon(
           : { attribute: 'nodes', before: 'none', after: 'all' }
       return [...made, on]
     },
-    async apply(on, is) {
-      const { missing, off }: Omit<AddonState, 'ready'> = is.is === 'present' ? is.state : { missing: [], off: false }
+    async apply(on, current) {
+      const { missing, off }: Omit<AddonState, 'ready'> =
+        current.is === 'present' ? current.state : { missing: [], off: false }
       if (missing.length > 0) {
         const wanted = new Map((await manifests(on)).map(object => [showRef(refOf(object)), object]))
         for (const ref of objects.map(showRef).filter(ref => missing.includes(ref))) {

@@ -34,18 +34,18 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
       return found.length === 0 ? absent : present(found)
     },
   }
-  const missing = (is: Present<Pulled> | Absent): readonly string[] =>
-    names().filter(name => is.is === 'absent' || !is.state.includes(name))
+  const missing = (current: Present<Pulled> | Absent): readonly string[] =>
+    names().filter(name => current.is === 'absent' || !current.state.includes(name))
   return {
     kind: 'images-pulled',
     id: what,
     probe,
-    diff: is => [
-      ...missing(is).map(name => ({ attribute: name, before: null, after: 'pulled' })),
+    diff: current => [
+      ...missing(current).map(name => ({ attribute: name, before: null, after: 'pulled' })),
       ...unnamed().map(name => ({ attribute: name, before: null, after: { late: `version of ${name}` } })),
     ],
-    async apply(on, is) {
-      const wanted = missing(is)
+    async apply(on, current) {
+      const wanted = missing(current)
       for (const [index, name] of wanted.entries()) {
         on.waiting(`image ${name}`, pullLimitSeconds, `${index + 1} of ${wanted.length}`)
         await on.run(pullScript(name), { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds }).catch(explainPull)

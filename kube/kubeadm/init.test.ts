@@ -10,9 +10,9 @@ import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
 import {
   type ControlPlane,
+  evaluateControlPlane,
   evidenceScript,
   type InitEvidence,
-  judge,
   kubeadmInit,
   mayReset,
   readEvidence,
@@ -91,20 +91,22 @@ describe('judging the state', () => {
   const answering = present({ failing: [], missing: [] })
 
   test('ready, if the API says so and nothing is missing', () => {
-    expect(judge(present(whole), answering, 'cp')).toEqual(present({ ...whole, api: 'ready', lacking: [] }))
+    expect(evaluateControlPlane(present(whole), answering, 'cp')).toEqual(
+      present({ ...whole, api: 'ready', lacking: [] }),
+    )
   })
 
   test('an API that answers the host but not us is unknown, never down', () => {
-    expect(judge(present(whole), unknown('timed out'), 'cp').is).toBe('unknown')
+    expect(evaluateControlPlane(present(whole), unknown('timed out'), 'cp').is).toBe('unknown')
   })
 
   test('the API is down only if nothing listens', () => {
-    const answer = judge(present({ ...whole, listening: false }), unknown('refused'), 'cp')
+    const answer = evaluateControlPlane(present({ ...whole, listening: false }), unknown('refused'), 'cp')
     expect(answer).toMatchObject({ state: { api: 'down' } })
   })
 
   test("everything is unknown if the host's state is unknown", () => {
-    expect(judge(unknown('silent'), answering, 'cp').is).toBe('unknown')
+    expect(evaluateControlPlane(unknown('silent'), answering, 'cp').is).toBe('unknown')
   })
 })
 

@@ -57,36 +57,37 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     of: 'both',
     host: initEvidence(paths),
     api: clusterParts(host),
-    combine: (onHost: Answer<InitEvidence>, api: Answer<ClusterParts>) => judge(onHost, api, host),
+    combine: (onHost: Answer<InitEvidence>, api: Answer<ClusterParts>) => evaluateControlPlane(onHost, api, host),
   }
 
   return {
     kind: 'kubeadm-init',
     id: host,
     probe,
-    diff(is) {
-      if (is.is === 'absent') return [{ attribute: 'control plane', before: null, after: 'ready' }]
-      const changes = differences(is.state, lab)
-      if (!mayGiveUp || foreign(is.state) || mayReset(is.state)) return changes
+    diff(current) {
+      if (current.is === 'absent') return [{ attribute: 'control plane', before: null, after: 'ready' }]
+      const changes = differences(current.state, lab)
+      if (!mayGiveUp || foreign(current.state) || mayReset(current.state)) return changes
       const loses = [
         { ...lostCluster, detail: `only if it does not start, ${lostCluster.detail}`, risk: 'fallback' as const },
       ]
       return changes.map((change, index) => (index === 0 ? { ...change, loses } : change))
     },
-    refuse(is) {
-      if (is.is !== 'absent' && !takeOver && foreign(is.state)) return foreignControlPlane(host, is.state.cluster)
-      if (is.is !== 'absent' && !foreign(is.state) && !desired.etcdServers && hasLostData(is.state))
+    refuse(current) {
+      if (current.is !== 'absent' && !takeOver && foreign(current.state))
+        return foreignControlPlane(host, current.state.cluster)
+      if (current.is !== 'absent' && !foreign(current.state) && !desired.etcdServers && hasLostData(current.state))
         return lostData(host)
       return findForeignAddress(desired)
     },
-    async apply(on, is) {
+    async apply(on, current) {
       if (desired.hasPeers) return restoreObjects(on)
-      if (is.is === 'absent') return bringUp(on, true)
-      if (foreign(is.state) || mayReset(is.state)) {
+      if (current.is === 'absent') return bringUp(on, true)
+      if (foreign(current.state) || mayReset(current.state)) {
         await clear(on)
         return bringUp(on, true)
       }
-      await bringUp(on, isUnfinished(is.state)).catch(async error => {
+      await bringUp(on, isUnfinished(current.state)).catch(async error => {
         if (!isStartupFailure(error)) throw error
         if (!mayGiveUp) throw controlPlaneDown(host, error)
         await (await on.on(nodes)).consent([{ ...lostCluster, host }])
@@ -142,7 +143,11 @@ const isUnfinished = (state: ControlPlane): boolean =>
   state.begun || !state.finalized || !state.adminConf || state.lacking.length > 0
 
 /** Combines the state of the host with that of the API. */
-export function judge(onHost: Answer<InitEvidence>, api: Answer<ClusterParts>, host: string): Answer<ControlPlane> {
+export function evaluateControlPlane(
+  onHost: Answer<InitEvidence>,
+  api: Answer<ClusterParts>,
+  host: string,
+): Answer<ControlPlane> {
   if (onHost.is !== 'present') return onHost.is === 'absent' ? absent : onHost
   const evidence = onHost.state
   if (api.is === 'present') {

@@ -13,10 +13,10 @@ import type { ClusterWriter } from '../api/writer.ts'
 import { nodePaths } from './config.ts'
 import {
   caHash,
+  evaluateWorker,
   fingerprint,
   type JoinEvidence,
   joinScript,
-  judgeWorker,
   kubeadmJoin,
   readJoinEvidence,
   type Worker,
@@ -128,12 +128,12 @@ describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
 
 describe('judging the state', () => {
   test('if the cluster does not answer, the node is unknown and not absent', () => {
-    expect(judgeWorker(present(joined), unknown('refused')).is).toBe('unknown')
+    expect(evaluateWorker(present(joined), unknown('refused')).is).toBe('unknown')
   })
 
   test('an empty host is absent, also if there is no cluster', () => {
-    expect(judgeWorker(present(blank), present({ ca, node: null })).is).toBe('absent')
-    expect(judgeWorker(present(blank), absent).is).toBe('absent')
+    expect(evaluateWorker(present(blank), present({ ca, node: null })).is).toBe('absent')
+    expect(evaluateWorker(present(blank), absent).is).toBe('absent')
   })
 })
 

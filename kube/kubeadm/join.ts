@@ -71,33 +71,35 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
     of: 'both',
     host: joinEvidence(),
     api: nodeEvidence(host, desired.controlPlane !== undefined),
-    combine: judgeWorker,
+    combine: evaluateWorker,
   }
   return {
     kind: 'kubeadm-join',
     id: host,
     probe,
-    diff(is) {
-      if (is.is === 'absent') return [{ attribute: 'node', before: null, after: 'ready' }]
-      const { controlPlane } = is.state
-      if (isMember(is.state) || !hasJoined(is.state)) return differences(is.state)
-      return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane, ...lossesOf(is.state) }]
+    diff(current) {
+      if (current.is === 'absent') return [{ attribute: 'node', before: null, after: 'ready' }]
+      const { controlPlane } = current.state
+      if (isMember(current.state) || !hasJoined(current.state)) return differences(current.state)
+      return [{ attribute: 'control plane', before: controlPlane, after: !controlPlane, ...lossesOf(current.state) }]
     },
-    refuse(is) {
-      if (is.is === 'absent') return findForeignAddress(desired)
-      if (isForeign(is.state) && !takeOver) return foreignNode(host)
-      const { node } = is.state
-      return node?.ready && isOther(is.state) ? duplicateNode(host, node.machineId) : findForeignAddress(desired)
+    refuse(current) {
+      if (current.is === 'absent') return findForeignAddress(desired)
+      if (isForeign(current.state) && !takeOver) return foreignNode(host)
+      const { node } = current.state
+      return node?.ready && isOther(current.state) ? duplicateNode(host, node.machineId) : findForeignAddress(desired)
     },
-    async apply(on, is) {
+    async apply(on, current) {
       const api = await on.on(cluster)
-      if (is.is === 'present' && isMember(is.state)) {
-        if (is.state.kubelet !== 'active') await on.run('systemctl restart kubelet', { what: 'restart the kubelet' })
-        if (is.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
+      if (current.is === 'present' && isMember(current.state)) {
+        if (current.state.kubelet !== 'active')
+          await on.run('systemctl restart kubelet', { what: 'restart the kubelet' })
+        if (current.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
       } else {
-        if (is.is === 'present' && hasPods(is.state)) await api.consent(await findDrainLosses(api, host, 'none'))
+        if (current.is === 'present' && hasPods(current.state))
+          await api.consent(await findDrainLosses(api, host, 'none'))
         await desired.controlPlane?.leave(on)
-        if (is.is === 'present') await clear(on, api, is.state)
+        if (current.is === 'present') await clear(on, api, current.state)
         await join(on, api, desired)
       }
       await untilReady(api, host)
@@ -124,7 +126,7 @@ export const lostNode = {
 } as const
 
 /** Combines the state of the host with that of the API. */
-export function judgeWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvidence>): Answer<Worker> {
+export function evaluateWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvidence>): Answer<Worker> {
   if (onHost.is !== 'present') return onHost
   if (api.is === 'unknown') return api
   const { ca: clusterCa = null, node = null } = api.is === 'present' ? api.state : {}

@@ -35,9 +35,10 @@ export function onlyNodes(
       target: cluster,
       read: async (reader: ClusterReader) => present(await strayNodes(reader, lab, hosts)),
     },
-    diff: is => (is.is === 'present' ? is.state : []).map(node => ({ attribute: node, before: 'node', after: null })),
-    async apply(on, is) {
-      for (const node of is.is === 'present' ? is.state : []) await removeNode(on, node, drainLimitSeconds)
+    diff: current =>
+      (current.is === 'present' ? current.state : []).map(node => ({ attribute: node, before: 'node', after: null })),
+    async apply(on, current) {
+      for (const node of current.is === 'present' ? current.state : []) await removeNode(on, node, drainLimitSeconds)
     },
   }
 }
@@ -127,8 +128,8 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
     id: names.join(', '),
     waits: true,
     probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await look(reader)) },
-    diff: is =>
-      (is.is === 'present' ? Object.keys(is.state) : names).map(node => ({
+    diff: current =>
+      (current.is === 'present' ? Object.keys(current.state) : names).map(node => ({
         attribute: node,
         before: 'not ready',
         after: 'ready',

@@ -31,8 +31,8 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
       return present(JSON.stringify(problem ?? null))
     },
   },
-  findOutage(is) {
-    const problem: ObjectOutage | null = is.is === 'present' ? JSON.parse(is.state) : null
+  findOutage(current) {
+    const problem: ObjectOutage | null = current.is === 'present' ? JSON.parse(current.state) : null
     const within = ref.namespace && showRef({ kind: 'Namespace', name: ref.namespace })
     return problem ? { part: showRef(ref), ...(within && { within }), ...problem } : undefined
   },

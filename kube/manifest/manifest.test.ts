@@ -137,10 +137,10 @@ test('a refused custom resource is planned only if its own CRD is about to chang
   const resource = resourceOf([note('a.test', 'one'), crd('a.test'), crd('b.test')])
   const dryRun = () => Promise.reject(new ApiRefusal('PATCH', 422, { message: 'field not declared' }))
   if (resource.probe.of !== 'api') expect.fail()
-  const is = await resource.probe.read({ find: async () => undefined, dryRun })
-  if (is.is === 'unknown') expect.fail(is.why)
+  const current = await resource.probe.read({ find: async () => undefined, dryRun })
+  if (current.is === 'unknown') expect.fail(current.why)
   const refuse = (group: string) =>
-    resource.refuse?.(is, { change: ({ id }) => id === `CustomResourceDefinition notes.${group}` })
+    resource.refuse?.(current, { change: ({ id }) => id === `CustomResourceDefinition notes.${group}` })
   expect(refuse('a.test')).toBeUndefined()
   expect(refuse('b.test')).toMatchObject({ code: 'manifest-refused', place: 'it:1' })
 })

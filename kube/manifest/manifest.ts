@@ -137,26 +137,26 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     id,
     asksEarly: true,
     probe: { of: 'api', target: cluster, read: (reader: ClusterReader) => read(reader) },
-    diff: is => (is.is === 'absent' ? [creation] : is.state.differs),
-    refuse(is, will) {
-      const refusal = is.is === 'present' ? is.state.refusal : undefined
+    diff: current => (current.is === 'absent' ? [creation] : current.state.differs),
+    refuse(current, will) {
+      const refusal = current.is === 'present' ? current.state.refusal : undefined
       return refusal && !mayBeAccepted(refusal, will) ? { ...refusal, place } : undefined
     },
-    warnings: is => (is.is === 'present' ? (is.state.warnings ?? []) : []),
-    texts(is) {
-      if (is.is === 'present') {
-        const [first] = is.state.differs
-        return first && is.state.texts ? [{ attribute: first.attribute, name: file, ...is.state.texts }] : []
+    warnings: current => (current.is === 'present' ? (current.state.warnings ?? []) : []),
+    texts(current) {
+      if (current.is === 'present') {
+        const [first] = current.state.differs
+        return first && current.state.texts ? [{ attribute: first.attribute, name: file, ...current.state.texts }] : []
       }
       const object = declared.desired()
       const after = object instanceof Late ? object.map(() => textOf(declared.desired() as AnyObject)) : textOf(object)
       return [{ attribute: 'object', name: file, before: null, after }]
     },
-    async apply(on, is) {
+    async apply(on, current) {
       const [live, desired] = seen ?? (await readDesired(on, catalog, declared))
       if (desired instanceof Late) throw new Error(`${desired.what} was asked for before it is known`)
       wasWritten = true
-      if (live && is.is === 'present' && is.state.replace) await deleteAll(on, [live])
+      if (live && current.is === 'present' && current.state.replace) await deleteAll(on, [live])
       else if (live) await adoptStaleFields(on, live, desired.object)
       await makeRoom(on, catalog, desired)
       await write(on, desired.object, place)

@@ -38,9 +38,9 @@ export function podsDeleted(
         return present({ names: left.map(({ metadata }) => metadata.name), loses })
       },
     },
-    diff(is) {
-      if (is.is === 'absent') return []
-      const { names, loses } = is.state
+    diff(current) {
+      if (current.is === 'absent') return []
+      const { names, loses } = current.state
       return names.map((attribute, index) => ({
         attribute,
         before: 'running',

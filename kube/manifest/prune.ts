@@ -60,15 +60,15 @@ export function pruned(catalog: Catalog, options: PruneOptions): Resource<Prunin
         return present({ deletions, kept })
       },
     },
-    diff: is =>
-      (is.is === 'present' ? is.state.deletions : []).map(({ object, loses }) => ({
+    diff: current =>
+      (current.is === 'present' ? current.state.deletions : []).map(({ object, loses }) => ({
         attribute: object,
         before: 'applied',
         after: null,
         deletes: true,
         ...(loses.length > 0 && { loses }),
       })),
-    warnings: is => (is.is === 'present' ? is.state.kept : []),
+    warnings: current => (current.is === 'present' ? current.state.kept : []),
     async apply(on) {
       const { objects, reclaimed, provisioner } = leftovers
       await deleteInWaves(on, objects)

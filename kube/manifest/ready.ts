@@ -83,9 +83,9 @@ export function manifestReady(
     },
     // What was ready at the start of the play may not be after its change.
     after: objects.map(({ id }) => ({ kind: 'manifest', id })),
-    diff: (is, will) =>
+    diff: (current, will) =>
       objects
-        .filter(({ id }) => is.is === 'absent' || id in is.state || will.change({ kind: 'manifest', id }))
+        .filter(({ id }) => current.is === 'absent' || id in current.state || will.change({ kind: 'manifest', id }))
         .map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' })),
     async apply(on) {
       const rollout = new Rollout(on, objects, wait)

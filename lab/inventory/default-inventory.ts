@@ -14,7 +14,7 @@ import { isRoot } from '../../engine/process/identity.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { visibleParts } from '../../providers/local/lab-of-another.ts'
-import { cannotBe, notHere } from '../../providers/local/preflight.ts'
+import { notHere, whyUnsupported } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
 
 export interface Machine {
@@ -166,7 +166,7 @@ async function listChoices(obstacle: string, { platform }: Machine): Promise<str
 
 const thisMachine = (): Machine => ({
   platform: process.platform,
-  whyNotLocal: cannotBe(),
+  whyNotLocal: whyUnsupported(),
   isRoot: isRoot(),
   hasLocalLab: async () =>
     existsSync(labLayout(stateFolder(localLab)).uplink) || (await visibleParts(localLab)).namespace,

@@ -95,7 +95,7 @@ it('an interrupt ends the attempts to reach a host', async () => {
   const emit = (): void => interrupt.abort(new Error('interrupted'))
   const connect = connector(
     { lab, stateFolder: folder, cacheFolder: folder, emit },
-    { options, patienceSeconds: 30, logged: bare => bare, signal: interrupt.signal },
+    { options, retrySeconds: 30, logged: bare => bare, signal: interrupt.signal },
   )
   const endpoint = sshEndpoint({
     port: await findFreePort(),
@@ -111,7 +111,7 @@ it('does not wait for a host without which the run can go on', async () => {
   let waits = 0
   const connect = connector(
     { lab: {} as LabHosts, stateFolder: folder, cacheFolder: folder, emit: () => void waits++ },
-    { options, patienceSeconds: 30, optional: ['one'], logged: bare => bare, signal: new AbortController().signal },
+    { options, retrySeconds: 30, optional: ['one'], logged: bare => bare, signal: new AbortController().signal },
   )
   const endpoint = sshEndpoint({ port: await findFreePort(), identityFiles: [makeKey(folder, 'key').file] })
   await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toMatchObject({ exit: 69 })

@@ -105,7 +105,7 @@ export async function runPlaybook(
   const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
   const leaseOn = (loaded.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
   const optional = loaded.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
-  const { patienceSeconds = 30 } = about
+  const retrySeconds = about.patienceSeconds ?? 30
   const { onlyRoles } = loaded
   const run = (
     options: Options,
@@ -132,7 +132,7 @@ export async function runPlaybook(
         known: initialFacts(loaded, options),
         outdated: round?.outdated,
         provider: context => providerFor(context, loaded.systems),
-        connect: (context, signal) => connector(context, { options, patienceSeconds, optional, logged, signal, round }),
+        connect: (context, signal) => connector(context, { options, retrySeconds, optional, logged, signal, round }),
         ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
       },
     )
@@ -248,7 +248,7 @@ export type Wrap = (connection: Connection) => Connection
 export interface ConnectorParts {
   readonly options: Options
   /** Seconds to retry a host that refuses or does not answer. */
-  readonly patienceSeconds: number
+  readonly retrySeconds: number
   /** Hosts without which the run can go on: they get one attempt, until they have answered. */
   readonly optional?: readonly string[]
   /** Logs every command. */
@@ -282,22 +282,22 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
   return async (host, { endpoint }): Promise<Connection> => {
     const { connectSsh, reconnecting, keys, wrap } = await loading()
     const password = endpoint.sudoPassword === undefined ? undefined : await sudoPassword(endpoint.sudoPassword)
-    let patienceSeconds = parts.optional?.includes(host) ? 0 : parts.patienceSeconds
+    let retrySeconds = parts.optional?.includes(host) ? 0 : parts.retrySeconds
     const connect = () =>
       connectSsh(host, endpoint, {
         sudoPassword: password,
         keys,
         acceptNewHostKeys: options.acceptNewHostKeys,
-        patienceSeconds,
+        retrySeconds,
         signal,
         onRetry: detail =>
-          patienceSeconds > 0 &&
-          emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: patienceSeconds, seconds: 0 }),
+          retrySeconds > 0 &&
+          emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: retrySeconds, seconds: 0 }),
       })
     const connection = await reconnecting(
       round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect,
     )
-    patienceSeconds = parts.patienceSeconds
+    retrySeconds = parts.retrySeconds
     return wrap(connection)
   }
 }

@@ -6,7 +6,7 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { hasOnly } from '../../kube/control-plane/encryption.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
-import { foundersOf, type Survey, surveyOf } from '../../kube/control-plane/survey.ts'
+import { initialMembersOf, type Survey, surveyOf } from '../../kube/control-plane/survey.ts'
 import { nodes } from '../../kube/nodes/target.ts'
 import { noApiProxy } from '../../roles/api-proxy/role.ts'
 import { containerd } from '../../roles/containerd/role.ts'
@@ -96,14 +96,15 @@ export const startExternalEtcd = (): Step =>
   inOrder(
     ifFound(survey => survey.etcd !== undefined, onEtcdHosts('Start etcd', [etcd])),
     ifFound(
-      (survey, { lab }) => survey.etcd !== undefined && foundersOf(survey.etcd).length < lab.hostsOf(etcdGroup).length,
+      (survey, { lab }) =>
+        survey.etcd !== undefined && initialMembersOf(survey.etcd).length < lab.hostsOf(etcdGroup).length,
       onEtcdHosts('Join the members of etcd', [etcdJoin]),
     ),
   )
 
 export const joinControlPlanes = (): Step =>
   ifFound(
-    (survey, { lab }) => foundersOf(survey).length < lab.hostsOf(controlPlaneGroup).length,
+    (survey, { lab }) => initialMembersOf(survey).length < lab.hostsOf(controlPlaneGroup).length,
     play('Join the control planes', { on: controlPlaneGroup, roles: [controlPlaneJoin] }),
   )
 

@@ -100,14 +100,14 @@ function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
         return left.every(isStaleBridge) ? present(left) : unknown('the changes above may repair the network')
       },
     },
-    diff: is =>
-      [...nodesOf(is.is === 'present' ? is.state : [])].map(([node, fault]) => ({
+    diff: current =>
+      [...nodesOf(current.is === 'present' ? current.state : [])].map(([node, fault]) => ({
         attribute: `Flannel and kube-proxy on ${node}`,
         before: fault.node === node ? fault.why.replace(/: .*/, '') : `not reached by ${fault.node}`,
         after: 'restarted',
       })),
-    async apply(on, is) {
-      const repaired = nodesOf(is.is === 'present' ? is.state : [])
+    async apply(on, current) {
+      const repaired = nodesOf(current.is === 'present' ? current.state : [])
       hasRestarted = true
       await Promise.all([...repaired].map(([node, fault]) => restartAgents(run, on, node, isStaleBridge(fault))))
       await awaitNetwork(run, on, [...repaired.keys()])

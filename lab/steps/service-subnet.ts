@@ -9,7 +9,7 @@ import { shortened } from '../../engine/report/text.ts'
 import { type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import type { Backup } from '../../kube/backup/archive.ts'
 import type { Observed } from '../../kube/control-plane/decision.ts'
-import { answeredIn, type Survey } from '../../kube/control-plane/survey.ts'
+import { listEvidence, type Survey } from '../../kube/control-plane/survey.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import {
   chooseServiceSubnet,
@@ -74,7 +74,7 @@ async function readExisting(
   { controlPlanes, etcdHosts }: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
   { members }: Pick<Survey, 'members'>,
 ): Promise<Cidr | undefined> {
-  const ours = [controlPlanes, etcdHosts].flatMap(answeredIn).filter(({ cluster }) => cluster === run.lab.name)
+  const ours = [controlPlanes, etcdHosts].flatMap(listEvidence).filter(({ cluster }) => cluster === run.lab.name)
   const recorded = ours.find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.

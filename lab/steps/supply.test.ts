@@ -29,7 +29,7 @@ it("down stops the mirror's servers even if the inventory has `source: upstream`
   const server = { name: 'apt', folder: join(folder, 'state', 'andamio', 'supplied', 'mirror') }
   const command = ['sleep', '600']
   const { signal } = new AbortController()
-  await startDaemon({ ...server, title: 'The apt server', command, settings: [], answers: async () => true }, signal)
+  await startDaemon({ ...server, title: 'The apt server', command, settings: [], isReady: async () => true }, signal)
   try {
     const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
     const { exit, stdout, stderr } = await inProcess('down', ['--inventory', inventory, '--yes'], env)

@@ -23,11 +23,11 @@ import {
   readMembers,
 } from '../../kube/control-plane/etcd.ts'
 import {
-  answeredIn,
   type Evidence,
   evidenceScript,
   type Findings,
   isComplete,
+  listEvidence,
   parseEvidence,
   type Survey,
   surveyFact,
@@ -97,7 +97,7 @@ async function readEvidence(run: Run, hosts: readonly string[]): Promise<Finding
 }
 
 const membersOf = (findings: Findings, { members }: Survey): readonly Evidence[] =>
-  answeredIn(findings).filter(({ host }) => members.includes(host))
+  listEvidence(findings).filter(({ host }) => members.includes(host))
 
 async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
   const [controlPlanes, etcdHosts] = await Promise.all([
@@ -141,7 +141,7 @@ const needsAllHosts: Failure = {
 
 /** A new cluster must not be initialized while the lab's control plane is on a host that has left the group. */
 function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
-  const found = answeredIn(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
+  const found = listEvidence(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
   const demoted = found.filter(worker => isComplete(run.lab.name, worker)).map(({ host }) => host)
   const left = [...demoted, ...(found.some(({ hasKubelet }) => hasKubelet) ? retiredHosts(run) : [])]
   if (left.length === 0) return undefined
@@ -155,7 +155,7 @@ function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
 
 /** The workers that have joined a cluster of this lab, as far as they answer. */
 async function findOwnNodes(run: Run, workers: Findings): Promise<readonly string[]> {
-  const joined = answeredIn(workers).filter(({ hasKubelet }) => hasKubelet)
+  const joined = listEvidence(workers).filter(({ hasKubelet }) => hasKubelet)
   const answers = await Promise.all(joined.map(({ host }) => run.reach().readOn(host, foreignScript(run.lab.name))))
   const isForeign = (answer?: Answer<string>): boolean => answer?.is === 'present' && answer.state === 'foreign'
   return joined.filter((_, index) => !isForeign(answers[index])).map(({ host }) => host)

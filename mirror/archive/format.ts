@@ -2,7 +2,7 @@
 // GNU tar does the work, because it keeps the holes of disk images.
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
-import { askTool, type ToolAnswer } from '../../kube/images/tool.ts'
+import { type ToolResult, tryTool } from '../../kube/images/tool.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { forEachWithProgress } from './progress.ts'
 
@@ -27,9 +27,9 @@ export const manifestSchema = z.object({
 export type Manifest = z.infer<typeof manifestSchema>
 
 /** Runs tar. Throws if the disk is full or tar did not run; other failures are left to the caller. */
-export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolAnswer> {
+export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolResult> {
   const env = { LC_ALL: 'C', TAR_OPTIONS: '' }
-  const answer = await askTool('tar', ['--force-local', ...args], { timeoutSeconds: 3600, env, signal })
+  const answer = await tryTool('tar', ['--force-local', ...args], { timeoutSeconds: 3600, env, signal })
   signal.throwIfAborted()
   if (answer.code === null || /No space left|quota exceeded|Wrote only/.test(answer.stderr)) throw tarFailed(answer)
   return answer
@@ -40,7 +40,7 @@ export async function runTar(args: readonly string[], signal: AbortSignal): Prom
   if (answer.code !== 0) throw tarFailed(answer)
 }
 
-const tarFailed = ({ stderr }: ToolAnswer): AndamioError =>
+const tarFailed = ({ stderr }: ToolResult): AndamioError =>
   new AndamioError({
     code: 'mirror-step-failed',
     message: 'tar could not write the files of the mirror',

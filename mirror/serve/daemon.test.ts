@@ -25,7 +25,7 @@ beforeEach(async () => {
     folder: join(folder, 'state'),
     command: [process.execPath, server, join(folder, 'served'), '127.0.0.1', String(port)],
     settings: ['1'],
-    answers: async () => (await httpStatus(`${url}/file`)) === 200,
+    isReady: async () => (await httpStatus(`${url}/file`)) === 200,
   }
 })
 afterEach(() => stopDaemon(daemon))

@@ -541,7 +541,7 @@ interface Outage {
 interface Health<S extends Json = Json> {
   readonly probe: Probe<S>;
   /** Pure. Undefined if it works. */
-  findOutage(is: Present<S> | Absent, target: string): Outage | undefined;
+  findOutage(current: Present<S> | Absent, target: string): Outage | undefined;
 }
 /** Lets a diff ask whether something earlier in the list is about to change, so that check mode can predict changes. */
 interface WillChange {
@@ -560,7 +560,7 @@ interface Dependencies<S> {
   /** Its state depends on what earlier plays do on these hosts. */
   readonly readsFrom?: readonly string[];
   /** Pure. Resources that depend on its state; they are converged directly after it. */
-  expand?(is: Present<S> | Absent): readonly AnyResource[];
+  expand?(current: Present<S> | Absent): readonly AnyResource[];
 }
 /** How a role has declared it, and how two declarations are merged. */
 interface Declaration {
@@ -592,20 +592,20 @@ interface Predictions<S> {
    * an earlier resource may still make it possible. Check mode then fails as the real run does, instead of predicting
    * an impossible change. Called only if `diff` found something.
    */
-  refuse?(is: Present<S> | Absent, will: WillChange): Failure | undefined;
+  refuse?(current: Present<S> | Absent, will: WillChange): Failure | undefined;
   /** Whether the run continues after a refusal, and fails at its end, because the host is usable anyway. */
-  goesOn?(is: Present<S> | Absent): boolean;
+  goesOn?(current: Present<S> | Absent): boolean;
   /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
-  unsure?(is: Present<S> | Absent, will: WillChange): string | undefined;
+  unsure?(current: Present<S> | Absent, will: WillChange): string | undefined;
 }
 /** What it tells the user besides its changes. */
 interface Explanations<S> {
   /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
-  warnings?(is: Present<S> | Absent, changes: readonly Change[]): readonly string[];
+  warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[];
   /** Pure. The next step if these changes are left after it or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined;
   /** Pure. Texts within it, current and desired, for `--diff`. */
-  texts?(is: Present<S> | Absent): readonly TextPart[];
+  texts?(current: Present<S> | Absent): readonly TextPart[];
   /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
   readonly health?: Health<any>;
 }
@@ -624,9 +624,9 @@ interface Scheduling<S, W> {
    * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive ones in a list may then be
    * written together with the first, which saves two round trips each. Undefined if `apply` does more.
    */
-  puts?(is: Present<S> | Absent): UploadEntry | undefined;
+  puts?(current: Present<S> | Absent): UploadEntry | undefined;
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
-  adopt?(writer: () => Promise<W>, is: Present<S> | Absent): Promise<void>;
+  adopt?(writer: () => Promise<W>, current: Present<S> | Absent): Promise<void>;
 }
 /**
  * One thing on a target: a file, a package, a unit, a node of the cluster. It needs a probe, a diff and an `apply`; all
@@ -640,12 +640,12 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref, Dependenc
   readonly id: string;
   readonly probe: Probe<S>;
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
-  diff(is: Present<S> | Absent, will: WillChange): readonly Change[];
+  diff(current: Present<S> | Absent, will: WillChange): readonly Change[];
   /**
    * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
    * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
    */
-  apply(on: W, is: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>;
+  apply(on: W, current: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>;
 }
 /** Resources on other hosts that are applied before and after a change. */
 interface Surround {

@@ -4,7 +4,15 @@ import pRetry from 'p-retry'
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
-import { askTool, type CallTool, callTool, inFlight, readAnswer, type Tool, toolFailed } from '../shared/call-tool.ts'
+import {
+  type CallTool,
+  callTool,
+  inFlight,
+  parseToolOutput,
+  readToolOutput,
+  type Tool,
+  toolFailed,
+} from '../shared/call-tool.ts'
 import { readPublicKey } from '../shared/keys.ts'
 import { usableProxies } from './proxy.ts'
 
@@ -163,7 +171,7 @@ export class DockerClient {
     const text = result.stdout.toString('utf8')
     // Without a daemon, docker prints JSON with empty fields, and the reason on stderr.
     if (result.code !== 0) throw toolFailed(this.tool, args, result, result.stderr.trim() || text)
-    return readAnswer(this.tool, args, text, engineShape)
+    return parseToolOutput(this.tool, args, text, engineShape)
   }
 
   /** The lab's containers, including other state folders'. Cached until our next change, unless `fresh`. */
@@ -176,7 +184,7 @@ export class DockerClient {
     const ids = uniqueLines(await this.ask('container', 'ls', '--all', '--quiet', '--filter', filter))
     if (ids.length === 0) return []
     const args = ['container', 'inspect', ...ids]
-    return readAnswer(this.tool, args, await this.ask(...args), z.array(containerShape))
+    return parseToolOutput(this.tool, args, await this.ask(...args), z.array(containerShape))
   }
 
   networks(): Promise<readonly NetworkSeen[]> {
@@ -184,7 +192,7 @@ export class DockerClient {
       const names = uniqueLines(await this.ask('network', 'ls', '--quiet'))
       if (names.length === 0) return []
       const args = ['network', 'inspect', ...names]
-      return readAnswer(this.tool, args, await this.ask(...args), z.array(networkShape))
+      return parseToolOutput(this.tool, args, await this.ask(...args), z.array(networkShape))
     })
   }
 
@@ -230,14 +238,14 @@ export class DockerClient {
   async #act(limitSeconds: number, args: readonly string[], stdin?: string): Promise<string> {
     const input = stdin === undefined ? {} : { stdin }
     try {
-      return await askTool(this.tool, { args, limitSeconds, signal: this.#signal, ...input }, this.#call)
+      return await readToolOutput(this.tool, { args, limitSeconds, signal: this.#signal, ...input }, this.#call)
     } finally {
       this.#cachedContainers = undefined
     }
   }
 
   ask(...args: readonly string[]): Promise<string> {
-    return askTool(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal }, this.#call)
+    return readToolOutput(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal }, this.#call)
   }
 
   get #labFilter(): string {

@@ -244,7 +244,7 @@ async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
   if (found.is !== 'running') throw await bootFailure(spec, 'why' in found ? (found.why ?? found.is) : found.is)
   const { address, port, jump } = found.endpoint
   if (jump.length > 0) {
-    const options = { patienceSeconds: bootLimitSeconds, ...(signal ? { signal } : {}) }
+    const options = { retrySeconds: bootLimitSeconds, ...(signal ? { signal } : {}) }
     await (await connectSsh(host, found.endpoint, options)).close()
     return
   }

@@ -35,7 +35,7 @@ export type Way =
  * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on
  * macOS, Windows or with Docker Desktop, which run containers in a VM.
  */
-export async function wayTo(client: DockerClient, platform: string = process.platform): Promise<Way> {
+export async function chooseRoute(client: DockerClient, platform: string = process.platform): Promise<Way> {
   const place = await client.place()
   const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(place) ?? []
   if (scheme === 'ssh') {

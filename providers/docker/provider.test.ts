@@ -11,7 +11,7 @@ import { labHere } from '../testing/lab-here.ts'
 import { DockerClient, docker, podman } from './client.ts'
 import recorded from './fixtures/recorded.json' with { type: 'json' }
 import { hostImage } from './image.ts'
-import { wayTo } from './network.ts'
+import { chooseRoute } from './network.ts'
 import { dockerProvider, type Needs } from './provider.ts'
 import { DockerStandIn } from './testing/stand-in.ts'
 
@@ -182,7 +182,7 @@ it.each([
   ['ssh://me@192.0.2.7:2222', 'linux', { by: 'jump', jump: [{ address: '192.0.2.7', port: 2222, user: 'me' }] }],
 ])('reaches containers at %s from %s', async (place, platform, way) => {
   standIn.place = place
-  expect(await wayTo(client(), platform)).toMatchObject(way)
+  expect(await chooseRoute(client(), platform)).toMatchObject(way)
 })
 
 describe('refuses', () => {

@@ -18,7 +18,7 @@ import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
-import { dockerNetwork, noDockerNetwork, type Way, wayTo } from './network.ts'
+import { chooseRoute, dockerNetwork, noDockerNetwork, type Way } from './network.ts'
 import { findProxyVariables, proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
@@ -52,7 +52,7 @@ export async function dockerProvider(
   const fresh = new Set<string>()
   let resolvedWay: Way | undefined
   const way = once(async () => {
-    resolvedWay = await wayTo(client)
+    resolvedWay = await chooseRoute(client)
     return resolvedWay
   })
   const proxyVariables = () => (client.tool.name === 'docker' ? findProxyVariables(() => client.place()) : process.env)

@@ -1,10 +1,10 @@
 import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
-import type { Bill, BilledDisk, BilledHost, Words } from '../../engine/provider/provider.ts'
+import type { Bill, BilledDisk, BilledHost, Description } from '../../engine/provider/provider.ts'
 import { counted } from '../../engine/report/text.ts'
 import { type Account, placeOf } from './account.ts'
-import { type Ec2Lab, mine } from './lab.ts'
-import { gibibytes, type HostSpec, whatOf } from './launch.ts'
+import { type Ec2Lab, filterOwned } from './lab.ts'
+import { describeInstance, gibibytes, type HostSpec } from './launch.ts'
 import { type Estimate, estimate, hoursOfMonth, mostExpensiveType, pricesDate } from './prices.ts'
 import { idTag, isAlive, isAutoDeleted, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
 
@@ -95,7 +95,7 @@ const overBudget = (cause: string, place: string): AndamioError =>
  * this run starts to pay for. Undefined if none will be created or started.
  */
 export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
-  const existing = mine(lab, await lab.account.instances.now()).filter(isAlive)
+  const existing = filterOwned(lab, await lab.account.instances.now()).filter(isAlive)
   const seen = (spec: HostSpec) => existing.find(({ host }) => host === spec.name)
   const toMake = specs.filter(spec => !seen(spec))
   const toStart = specs.filter(spec => {
@@ -126,10 +126,10 @@ export function billableLeftovers(
   { account, journal, name }: Pick<Ec2Lab, 'account' | 'journal' | 'name'>,
   specs: readonly HostSpec[],
   down: string,
-): Words | undefined {
+): Description | undefined {
   const existing = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
   const awaited = specs.flatMap(({ name }) =>
-    journal.mayAppear(whatOf(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
+    journal.mayAppear(describeInstance(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
   )
   if (existing.length + awaited.length === 0) return undefined
   const stopped = existing.filter(isStopped)

@@ -11,7 +11,7 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { Account } from './account.ts'
-import { type Ec2Lab, make, marks, mine, ours, prefix, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, filterOwned, make, marks, ours, prefix, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { fingerprintTag, type SeenKey, tagged } from './seen.ts'
 import { isService } from './service-error.ts'
@@ -238,7 +238,9 @@ export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => readState(lab, mine(lab, await lab.account.keys.now()), lab.journal.mayAppear(what))),
+    probe: onOperator(async () =>
+      readState(lab, filterOwned(lab, await lab.account.keys.now()), lab.journal.mayAppear(what)),
+    ),
     diff: current =>
       current.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: current.state.fingerprint, after: null }],
     apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),

@@ -1,7 +1,7 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { type Ec2Lab, foreign, mine, ours } from './lab.ts'
-import { type HostSpec, launch, whatOf } from './launch.ts'
+import { type Ec2Lab, filterOwned, foreign, ours } from './lab.ts'
+import { describeInstance, type HostSpec, launch } from './launch.ts'
 import { diskTag, isAlive, type SeenInstance } from './seen.ts'
 import { isService } from './service-error.ts'
 import { dropIneligibleTypes } from './student-accounts.ts'
@@ -10,12 +10,12 @@ import { dropIneligibleTypes } from './student-accounts.ts'
 export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string): readonly SeenInstance[] =>
   ours(lab, seen.filter(isAlive)).filter(one => one.host === host)
 
-/** A host's instances with this lab's id, even terminated ones; see `mine`. */
+/** A host's instances with this lab's id, even terminated ones; see `filterOwned`. */
 export const ownInstancesOf = (
   lab: Pick<Ec2Lab, 'journal'>,
   seen: readonly SeenInstance[],
   host: string,
-): readonly SeenInstance[] => mine(lab, seen).filter(one => one.host === host)
+): readonly SeenInstance[] => filterOwned(lab, seen).filter(one => one.host === host)
 
 /** Probes a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
 export async function probeInstance<S>(
@@ -73,7 +73,7 @@ const isTerminated = (seen: SeenInstance): boolean => seen.state === 'terminated
 /** Terminates a host's instance and any other instance of the lab with its name. The disk is deleted with it. */
 export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, undefined> {
   const { account, journal } = lab
-  const what = whatOf(host)
+  const what = describeInstance(host)
   return {
     kind: 'ec2-instance',
     id: host,
@@ -113,7 +113,11 @@ async function findIdsToTerminate(lab: Ec2Lab, host: string): Promise<readonly s
     const isTerminating = left.length > ids.length
     return ids.length > 0 || isTerminating ? ids : undefined
   }
-  const wait = { who: host, what: 'the instance that was asked for', limitSeconds: journal.secondsLeft(whatOf(host)) }
+  const wait = {
+    who: host,
+    what: 'the instance that was asked for',
+    limitSeconds: journal.secondsLeft(describeInstance(host)),
+  }
   return (await account.poll(account.instances, findIds, wait)) ?? []
 }
 
@@ -143,7 +147,7 @@ export async function inventoryDifferences(
   specs: readonly HostSpec[],
   up: string,
 ): Promise<readonly string[]> {
-  const existing = mine(lab, await lab.account.instances.now()).filter(isAlive)
+  const existing = filterOwned(lab, await lab.account.instances.now()).filter(isAlive)
   const where = `--region ${lab.account.region}`
   return specs.flatMap(spec => {
     const seen = existing.find(({ host }) => host === spec.name)

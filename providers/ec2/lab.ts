@@ -111,7 +111,7 @@ export function ours<T extends Marked>(
 }
 
 /** Resources with this lab's id. Only these are removed; a matching name is not enough. */
-export const mine = <T extends Marked>(
+export const filterOwned = <T extends Marked>(
   { journal: { id } }: Pick<Ec2Lab, 'journal'>,
   resources: readonly T[],
 ): readonly T[] => (id === undefined ? [] : resources.filter(({ lab }) => lab === id))
@@ -162,7 +162,7 @@ export async function findNameConflict(
   const resources = [...instances.filter(isAlive), ...groups, ...keys]
   // Resources without a lab id belong to no lab.
   const conflict = resources.find(one => one.lab !== undefined && one.lab !== journal.id)
-  if (conflict === undefined || mine(lab, resources).length > 0) return undefined
+  if (conflict === undefined || filterOwned(lab, resources).length > 0) return undefined
   const known = journal.id === undefined ? 'knows none of this name' : `knows ${journal.id}, of which nothing is there`
   return {
     code: 'lab-name-taken',

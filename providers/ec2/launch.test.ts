@@ -6,7 +6,7 @@ import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { deliverNewKey } from './host-key.ts'
 import { Journal } from './journal.ts'
-import { notHere, whatOf } from './launch.ts'
+import { describeInstance, notHere } from './launch.ts'
 import { ec2Provider } from './provider.ts'
 import type { Clock } from './retry.ts'
 import { groupTag, idTag, imageTag, labTag, tagList } from './seen.ts'
@@ -102,7 +102,7 @@ test('if the instance of an earlier request has ended, a new one is requested wi
   })
   // A run was killed after its request.
   deliverNewKey('cp', labLayout(state).host('cp'))
-  journal.askNew(whatOf('cp'))
+  journal.askNew(describeInstance('cp'))
   await apply('ec2-instance')
   expect(requestsOf('runInstances')).toHaveLength(2)
   expect(tokens.size).toBe(2)

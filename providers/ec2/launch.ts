@@ -49,7 +49,7 @@ export const userData = ({ host, hostKey, expires }: FirstBoot): string =>
     ...(expires === undefined ? {} : expiryTimerUserData(expires)),
   })}\n`
 
-export const whatOf = (host: string): string => `instance of ${host}`
+export const describeInstance = (host: string): string => `instance of ${host}`
 
 /** Idempotency token: the same for the same host, generation and placement. At most 64 characters. */
 export const tokenOf = (lab: string, host: string, nonce: string, attempt: number): string =>
@@ -62,7 +62,7 @@ export const tokenOf = (lab: string, host: string, nonce: string, attempt: numbe
  */
 export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
   const { journal } = lab
-  const what = whatOf(spec.name)
+  const what = describeInstance(spec.name)
   const layout = lab.layout.host(spec.name)
   // If a request was not listed in time, AWS never ran it: its token is unused.
   const delivered = lab.hostKeys === 'delivered'
@@ -85,7 +85,7 @@ async function tryPlacements(
   from: number,
 ): Promise<SeenInstance | undefined> {
   const { journal, account, network } = lab
-  const what = whatOf(spec.name)
+  const what = describeInstance(spec.name)
   const zones = lab.zonesOf.get(spec.name)
   const candidates = zones ? spreadPlacements(spec, zones) : placements(spec, network)
   // The inventory may have changed and allow fewer placements than last time.

@@ -1,5 +1,5 @@
 import type { Lockout } from '../../engine/connection/connection.ts'
-import { type Ec2Lab, mine } from './lab.ts'
+import { type Ec2Lab, filterOwned } from './lab.ts'
 import { isSubnetOf } from './needs.ts'
 
 /**
@@ -10,7 +10,7 @@ export async function findLockout(lab: Ec2Lab, isSet: boolean, up: string): Prom
   const read = await Promise.all([lab.account.groups.now(), lab.networks()]).catch(() => undefined)
   if (!read) return undefined
   const [groups, { operators }] = read
-  const admitted = mine(lab, groups)
+  const admitted = filterOwned(lab, groups)
     .flatMap(({ permissions }) => permissions)
     .filter(({ IpProtocol, FromPort = 0, ToPort = 0 }) =>
       IpProtocol === 'tcp' ? FromPort <= 22 && ToPort >= 22 : IpProtocol === '-1',

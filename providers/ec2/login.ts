@@ -39,7 +39,7 @@ export async function isReachable(
   if (jump.length === 0)
     return waitForSsh({ address, port, limitSeconds, throwIfHostFailed: async () => undefined, signal })
   try {
-    const options = { patienceSeconds: limitSeconds, ...(signal ? { signal } : {}) }
+    const options = { retrySeconds: limitSeconds, ...(signal ? { signal } : {}) }
     await (await connectSsh(host, endpoint, options)).close()
     return true
   } catch (error) {
@@ -87,7 +87,7 @@ export function endpointTo(
 const sshLimitSeconds = 300
 
 /** Waits until a host's SSH server responds. Throws `ec2-host-silent` with the tail of its console output. */
-export async function firstAnswer(lab: Ec2Lab, { name }: HostSpec, id: string): Promise<void> {
+export async function waitForInstanceSsh(lab: Ec2Lab, { name }: HostSpec, id: string): Promise<void> {
   const seen = (await lab.account.instances.now()).find(instance => instance.id === id)
   const endpoint = seen && endpointTo(lab, name, seen)
   if (endpoint === undefined) return

@@ -11,7 +11,7 @@ import {
 } from '../../engine/resource/resource.ts'
 import { everywhere, type Reading, type SeenPart } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
-import { type Ec2Lab, type Identity, make, marks, mine, ours, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, filterOwned, type Identity, make, marks, ours, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { tagged, zoneTag } from './seen.ts'
 import { isService } from './service-error.ts'
@@ -239,7 +239,7 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
     kind,
     id,
     probe: onOperator(async () => {
-      const seen = mine(lab, await reading.now()).filter(matches)
+      const seen = filterOwned(lab, await reading.now()).filter(matches)
       if (seen.length === 0 && !lab.journal.mayAppear(what)) return absent
       return present({ ids: seen.map(({ id }) => id), attached: true })
     }),
@@ -256,7 +256,7 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
 async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
   const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
-  return lab.account.poll(part.reading(lab), seen => mine(lab, seen).find(part.is ?? Boolean), wait)
+  return lab.account.poll(part.reading(lab), seen => filterOwned(lab, seen).find(part.is ?? Boolean), wait)
 }
 
 function ignoreAlreadyAttached(error: unknown): void {

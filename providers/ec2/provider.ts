@@ -28,7 +28,16 @@ import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
 import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
-import { type Ec2Lab, findNameConflict, groupsOf, labId, listNamed, mine, type Networks, type OpenPort } from './lab.ts'
+import {
+  type Ec2Lab,
+  filterOwned,
+  findNameConflict,
+  groupsOf,
+  labId,
+  listNamed,
+  type Networks,
+  type OpenPort,
+} from './lab.ts'
 import { gibibytes, type HostSpec } from './launch.ts'
 import { findLockout } from './lockout.ts'
 import { findHosts, isReachable as isReachableBySsh, loginOf } from './login.ts'
@@ -83,7 +92,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   /** Limits that EC2's dry runs do not show. */
   const checkLimits = async (): Promise<void> => {
-    const there = mine(lab, await account.instances.now()).filter(isAlive)
+    const there = filterOwned(lab, await account.instances.now()).filter(isAlive)
     const starts = ({ name }: HostSpec) => there.every(one => one.host !== name || isStopped(one))
     if (settings.academy) await checkAcademyLimits(lab, specs.filter(takesPart).filter(starts))
     if (settings.academy === undefined && there.length < specs.length)
@@ -138,12 +147,12 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   /** Hosts that exist in the account, have files on this machine, or may still appear. */
   const everyHost = (): readonly string[] => {
-    const seen = mine(lab, account.instances.last ?? []).flatMap(one => (isAlive(one) ? one.host : []))
+    const seen = filterOwned(lab, account.instances.last ?? []).flatMap(one => (isAlive(one) ? one.host : []))
     const kept = [...foldersIn(layout.hosts), ...seen]
     return [...new Set([...names, ...kept.filter(host => host !== '')])]
   }
   const everyGroup = (): readonly string[] => [
-    ...new Set([...groups, ...mine(lab, account.groups.last ?? []).map(({ group }) => group)]),
+    ...new Set([...groups, ...filterOwned(lab, account.groups.last ?? []).map(({ group }) => group)]),
   ]
 
   return {
@@ -185,7 +194,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       return spending(lab, specs.filter(takesPart))
     },
     place: () => placeOf(lab),
-    isHere: async () => lab.journal.id !== undefined && mine(lab, await listNamed(lab)).length > 0,
+    isHere: async () => lab.journal.id !== undefined && filterOwned(lab, await listNamed(lab)).length > 0,
     async recover() {
       const id = (await listNamed(lab)).find(one => one.lab !== undefined)?.lab
       if (id !== undefined) lab.journal.begin(id)
@@ -205,7 +214,12 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     },
     refresh: () => account.instances.outdated(),
     expiryWarning: () =>
-      warnOfExpiry(mine(lab, account.instances.last ?? []), context.lab, parts.dataOn ?? {}, account.clock.now()),
+      warnOfExpiry(
+        filterOwned(lab, account.instances.last ?? []),
+        context.lab,
+        parts.dataOn ?? {},
+        account.clock.now(),
+      ),
     operatorAddress: () => undefined,
     create: () => ({
       shared: [

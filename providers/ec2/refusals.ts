@@ -1,7 +1,7 @@
 import type { Image } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
 import { imageToTake } from './image.ts'
-import { type Ec2Lab, findNameConflict, foreign, mine, prefix } from './lab.ts'
+import { type Ec2Lab, filterOwned, findNameConflict, foreign, prefix } from './lab.ts'
 import { type HostSpec, instanceRequest, notHere, placed, placements } from './launch.ts'
 import { isFirstSubnet, vpcRequest } from './network.ts'
 import { groupRequest } from './security-group.ts'
@@ -99,9 +99,9 @@ async function dryRunInstance(
     account.keys.now(),
     network.own === undefined ? [] : account.network.subnets.now(),
   ])
-  const ids = mine(lab, groups).flatMap(({ id, group }) => (spec.groups.includes(group) ? id : []))
-  const subnet = network.subnet ?? mine(lab, subnets).find(isFirstSubnet)?.id
-  const keyPair = mine(lab, keys).length > 0 ? prefix(lab) : undefined
+  const ids = filterOwned(lab, groups).flatMap(({ id, group }) => (spec.groups.includes(group) ? id : []))
+  const subnet = network.subnet ?? filterOwned(lab, subnets).find(isFirstSubnet)?.id
+  const keyPair = filterOwned(lab, keys).length > 0 ? prefix(lab) : undefined
   const request = instanceRequest(identityOf(lab), spec, {
     image,
     groups: ids,

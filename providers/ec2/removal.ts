@@ -3,7 +3,7 @@ import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Remains } from '../../engine/provider/provider.ts'
 import type { Reading } from './account.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, mine } from './lab.ts'
+import { type Ec2Lab, filterOwned } from './lab.ts'
 import { idTag, isAlive, isAutoDeleted, isGone, type Marked, ofLab, readTags } from './seen.ts'
 import { isService } from './service-error.ts'
 
@@ -26,7 +26,7 @@ const goneSeconds = 60
 export async function removeAll<T extends Marked>(lab: Ec2Lab, removal: Removal<T>): Promise<void> {
   const { account, journal, name: who } = lab
   const { what, reading, is = () => true, remove } = removal
-  const remaining = (seen: readonly T[]): readonly T[] => mine(lab, seen).filter(is)
+  const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(is)
   const some = (seen: readonly T[]) => (remaining(seen).length > 0 ? remaining(seen) : undefined)
   const none = (seen: readonly T[]) => (remaining(seen).length === 0 ? true : undefined)
   const late = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
@@ -103,7 +103,7 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
     ...describe('subnet', subnets),
     ...describe('internet gateway', gateways),
   ]
-  const ours = mine(lab, remaining)
+  const ours = filterOwned(lab, remaining)
   return {
     ours: [
       ...ours.map(({ description }) => description),

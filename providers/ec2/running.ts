@@ -6,8 +6,8 @@ import { isKnown, pinKeyFromConsole } from './host-key.ts'
 import { alive, probeInstance } from './instance.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
-import { type HostSpec, whatOf } from './launch.ts'
-import { firstAnswer } from './login.ts'
+import { describeInstance, type HostSpec } from './launch.ts'
+import { waitForInstanceSsh } from './login.ts'
 import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
 import { isService, type ServiceError } from './service-error.ts'
 import { setShutdownBehavior } from './stop.ts'
@@ -54,7 +54,7 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
       await correctSecuritySettings(lab, spec, id)
       await correctExpiry(lab, spec, id)
       await pinKeyFromConsole(lab, spec, id)
-      await firstAnswer(lab, spec, id)
+      await waitForInstanceSsh(lab, spec, id)
     },
   }
 }
@@ -79,9 +79,9 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
       wait,
     )
     // The ended instance is listed, so the next run requests a new one.
-    if (settled && isGone(settled)) lab.journal.settled(whatOf(spec.name))
+    if (settled && isGone(settled)) lab.journal.settled(describeInstance(spec.name))
     if (!settled || isGone(settled)) throw notRunningError(lab, spec, id, settled)
-    if (settled.state === 'running') return lab.journal.settled(whatOf(spec.name))
+    if (settled.state === 'running') return lab.journal.settled(describeInstance(spec.name))
     // Its old timer must not terminate it before this run has renewed the timer.
     if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
     await account

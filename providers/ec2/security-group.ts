@@ -2,11 +2,11 @@ import type { CreateSecurityGroupRequest, IpPermission } from '@aws-sdk/client-e
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import {
   type Ec2Lab,
+  filterOwned,
   groupsOf,
   type Identity,
   make,
   marks,
-  mine,
   type Networks,
   type OpenPort,
   ours,
@@ -112,7 +112,7 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
     kind: 'ec2-security-group',
     id: group,
     probe: onOperator(async () =>
-      readState(mine(lab, await lab.account.groups.now()), group, lab.journal.mayAppear(what)),
+      readState(filterOwned(lab, await lab.account.groups.now()), group, lab.journal.mayAppear(what)),
     ),
     diff: current =>
       current.is === 'absent'
@@ -200,17 +200,17 @@ export function noGroupRules(lab: Ec2Lab, group: string): Resource<RulesState, u
   return {
     ...groupRules(lab, group),
     probe: onOperator(async (): Promise<Answer<RulesState>> => {
-      const open = [...listRules(mine(lab, await lab.account.groups.now()), group).keys()]
+      const open = [...listRules(filterOwned(lab, await lab.account.groups.now()), group).keys()]
       return open.length === 0 ? absent : present({ open, desired: [] })
     }),
     async apply() {
-      const groups = mine(lab, await lab.account.groups.now())
+      const groups = filterOwned(lab, await lab.account.groups.now())
       for (const { id } of groups.filter(seen => seen.group === group))
         await revoke(lab, id, [...listRules(groups, group).values()])
       await waitUntilListed(
         lab,
         lab.account.groups,
-        seen => listRules(mine(lab, seen), group).size === 0,
+        seen => listRules(filterOwned(lab, seen), group).size === 0,
         `rules of ${group}`,
       )
     },

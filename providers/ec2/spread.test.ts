@@ -4,7 +4,7 @@ import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { Journal } from './journal.ts'
-import { whatOf } from './launch.ts'
+import { describeInstance } from './launch.ts'
 import { ec2Provider } from './provider.ts'
 import { realClock } from './retry.ts'
 import { refused } from './testing/answers.ts'
@@ -74,6 +74,6 @@ test('a group of one host is not spread', async () => {
 test('a host that a killed run has requested keeps its zone, although EC2 does not list it yet', async () => {
   const journal = new Journal(state, realClock)
   journal.begin()
-  journal.next(whatOf('c'), 0, 'us-east-1c')
+  journal.next(describeInstance('c'), 0, 'us-east-1c')
   expect((await plan(['a', 'b', 'c'])).zones).toEqual(['us-east-1a', 'us-east-1d', 'us-east-1c'])
 })

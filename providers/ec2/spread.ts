@@ -1,7 +1,7 @@
 /** Spreads the hosts of a group over availability zones, so that the loss of one zone takes few of them. */
 import { AndamioError } from '../../engine/errors.ts'
-import { type Ec2Lab, mine } from './lab.ts'
-import { type HostSpec, whatOf } from './launch.ts'
+import { type Ec2Lab, filterOwned } from './lab.ts'
+import { describeInstance, type HostSpec } from './launch.ts'
 import { isFirstSubnet } from './network.ts'
 import { isAlive } from './seen.ts'
 import { isStandardZone, type Offers, offersOf } from './vpc.ts'
@@ -55,10 +55,12 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
  */
 async function findOccupiedZones(lab: Ec2Lab, members: readonly string[]): Promise<Map<string, string>> {
   const { account, journal } = lab
-  const instances = mine(lab, await account.instances.now()).filter(isAlive)
+  const instances = filterOwned(lab, await account.instances.now()).filter(isAlive)
   return new Map(
     members.flatMap(name => {
-      const requested = journal.mayAppear(whatOf(name)) ? journal.pending(whatOf(name))?.zone : undefined
+      const requested = journal.mayAppear(describeInstance(name))
+        ? journal.pending(describeInstance(name))?.zone
+        : undefined
       const zone = instances.find(({ host }) => host === name)?.zone ?? requested
       return zone === undefined ? [] : [[name, zone] as const]
     }),
@@ -85,7 +87,7 @@ async function listZones(lab: Ec2Lab, offers: Offers | undefined): Promise<Zones
     const usable = chooseCandidates(network.zones.length > 0 ? [] : await listDefaultVpcZones(lab))
     return { usable, ready: usable }
   }
-  const subnets = mine(lab, await account.network.subnets.now())
+  const subnets = filterOwned(lab, await account.network.subnets.now())
   const first = subnets.find(isFirstSubnet)?.zone ?? (await lab.zone())
   const others = chooseCandidates([...(offers?.keys() ?? [])]).filter(zone => zone !== first)
   if (first === undefined || (offers === undefined && others.length === 0)) return { usable: [], ready: [] }

@@ -1,6 +1,6 @@
 import type { Subnet } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
-import { type Ec2Lab, mine } from './lab.ts'
+import { type Ec2Lab, filterOwned } from './lab.ts'
 import type { HostSpec } from './launch.ts'
 import { isFirstSubnet, ownVpc } from './network.ts'
 
@@ -116,7 +116,8 @@ export async function zoneOf(lab: Ec2Lab): Promise<string | undefined> {
 export async function refuseUnofferedTypes(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {
   const { account, network } = lab
   if ((network.own ?? network.subnet) === undefined) return
-  const existing = network.own === undefined ? [] : mine(lab, await account.network.subnets.now()).filter(isFirstSubnet)
+  const existing =
+    network.own === undefined ? [] : filterOwned(lab, await account.network.subnets.now()).filter(isFirstSubnet)
   const zone =
     network.own === undefined
       ? (await readNamedSubnet(lab))?.AvailabilityZone
@@ -149,13 +150,13 @@ const describeOffers = (offers: Offers): string =>
  */
 export async function refuseNetworkChange(lab: Ec2Lab): Promise<void> {
   const { account, network } = lab
-  const groups = mine(lab, await account.groups.now())
-  const vpcs = network.own === undefined ? [] : mine(lab, await account.network.vpcs.now())
+  const groups = filterOwned(lab, await account.groups.now())
+  const vpcs = network.own === undefined ? [] : filterOwned(lab, await account.network.vpcs.now())
   const other = vpcs.find(({ cidr }) => cidr !== undefined && cidr !== network.own)
   if (other) throw mismatch(lab, `The lab's network is ${other.cidr}, and the inventory wants ${network.own}`)
   const [wanted] = network.zones
   if (network.own !== undefined && wanted !== undefined) {
-    const zone = mine(lab, await account.network.subnets.now()).find(isFirstSubnet)?.zone
+    const zone = filterOwned(lab, await account.network.subnets.now()).find(isFirstSubnet)?.zone
     if (zone && zone !== wanted)
       throw mismatch(lab, `The lab's subnet is in ${zone}, and the inventory wants ${wanted}`)
   }

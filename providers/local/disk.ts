@@ -54,7 +54,8 @@ export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState
     kind: 'host-disk',
     id: host,
     probe: onOperator(() => readState(layout)),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'bytes', before: is.state.bytes, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'bytes', before: current.state.bytes, after: null }],
     async apply() {
       const script = sh`${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk} ${layout.disk}.new*`

@@ -47,7 +47,8 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
     kind: 'local-host',
     id: spec.host,
     probe: onOperator(() => look(lab, spec.host)),
-    diff: is => (is.is === 'present' && is.state.running ? [] : [{ attribute: 'running', before: false, after: true }]),
+    diff: current =>
+      current.is === 'present' && current.state.running ? [] : [{ attribute: 'running', before: false, after: true }],
     async apply() {
       const kernel = typeof spec.kernel === 'string' ? spec.kernel : await spec.kernel()
       const network = readRecord(lab.network)
@@ -92,7 +93,8 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
     kind: 'local-host',
     id: host,
     probe: onOperator(() => look(lab, host)),
-    diff: is => (is.is === 'present' && is.state.running ? [{ attribute: 'running', before: true, after: false }] : []),
+    diff: current =>
+      current.is === 'present' && current.state.running ? [{ attribute: 'running', before: true, after: false }] : [],
     async apply() {
       if ((await findHost(host, lab)).is === 'unknown') await options.reconnect()
       await shutDown(options, lab).catch((error: Error) => {
@@ -109,7 +111,7 @@ async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Pr
   if (found.is === 'unknown') throw new Error(found.why)
   if (found.is !== 'running') return
   const { connectSsh } = await import('../../engine/connection/ssh.ts')
-  const connection = await connectSsh(host, found.endpoint, { patienceSeconds: 30, ...(signal && { signal }) })
+  const connection = await connectSsh(host, found.endpoint, { retrySeconds: 30, ...(signal && { signal }) })
   // The connection may end before the answer arrives.
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()
@@ -127,7 +129,8 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
     kind: 'local-host',
     id: spec.host,
     probe: onOperator(() => look(lab, spec.host)),
-    diff: is => (is.is === 'absent' ? [] : [{ attribute: 'running', before: is.state.running, after: null }]),
+    diff: current =>
+      current.is === 'absent' ? [] : [{ attribute: 'running', before: current.state.running, after: null }],
     apply: () => cutPower(spec, lab),
   }
 }

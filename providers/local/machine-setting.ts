@@ -174,9 +174,9 @@ export function machineSetting(spec: Spec, wanted: number, setting: MachineSetti
     kind: 'machine-setting',
     id: setting.name,
     probe: onOperator(() => readState(setting)),
-    diff(is) {
-      if (is.is === 'absent') return [{ attribute: 'value', before: null, after: wanted }]
-      const { value, labs, before } = is.state
+    diff(current) {
+      if (current.is === 'absent') return [{ attribute: 'value', before: null, after: wanted }]
+      const { value, labs, before } = current.state
       if (value < wanted) return [{ attribute: 'value', before: value, after: wanted }]
       // If the value was high enough before any lab, nothing has to be recorded.
       if (before === null || before >= wanted || labs.includes(spec.lab)) return []
@@ -192,9 +192,9 @@ export function noMachineSetting(spec: Spec, setting: MachineSetting): Resource<
     kind: 'machine-setting',
     id: setting.name,
     probe: onOperator(() => readState(setting)),
-    diff(is) {
-      if (is.is === 'absent' || !is.state.labs.includes(spec.lab)) return []
-      const { value, labs, before } = is.state
+    diff(current) {
+      if (current.is === 'absent' || !current.state.labs.includes(spec.lab)) return []
+      const { value, labs, before } = current.state
       if (labs.length > 1) return [{ attribute: `kept for ${spec.lab}`, before: true, after: null }]
       return [{ attribute: 'value', before: value, after: before }]
     },

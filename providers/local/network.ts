@@ -83,10 +83,10 @@ export function labNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Res
     kind: 'lab-network',
     id: spec.lab,
     probe: onOperator(wiring.read),
-    diff(is) {
+    diff(current) {
       const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
-      if (is.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
-      const { state } = is
+      if (current.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
+      const { state } = current
       const missing: Change[] = parts
         .filter(part => !state[part])
         .map(attribute => ({ attribute, before: false, after: true }))
@@ -105,7 +105,7 @@ export function labNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Res
         })),
       ]
     },
-    refuse: is => (is.is === 'present' ? findSubnetConflict(is.state.subnet, spec.subnet) : undefined),
+    refuse: current => (current.is === 'present' ? findSubnetConflict(current.state.subnet, spec.subnet) : undefined),
     apply: () =>
       wiring.lock(async () => {
         const subnet = await subnetFor(spec)
@@ -126,10 +126,10 @@ export function noLabNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): R
     id: spec.lab,
     probe: onOperator(wiring.read),
     // Without our record it belongs to another operator's lab of the same name and must stay.
-    diff: is =>
-      is.is === 'absent' || is.state.subnet === ''
+    diff: current =>
+      current.is === 'absent' || current.state.subnet === ''
         ? []
-        : [{ attribute: 'subnet', before: is.state.subnet, after: null }],
+        : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
     apply: () =>
       wiring.lock(async () => {
         await wiring.remove()

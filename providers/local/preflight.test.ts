@@ -7,17 +7,17 @@ import { identify } from '../../engine/process/identity.ts'
 import { formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { cannotBe, lackOfRoom, shortOf, sizeDiffers } from './preflight.ts'
+import { lackOfRoom, shortOf, sizeDiffers, whyUnsupported } from './preflight.ts'
 
 suiteNeeds('linux')
 
 it.each([
   [{ platform: 'darwin', arch: 'arm64' }, 'need Linux, and this is darwin'],
   [{ platform: 'linux', arch: 'arm64' }, 'need an x86-64 CPU, and this one is arm64'],
-])('explains why %o cannot run local hosts', (machine, why) => expect(cannotBe(machine)).toContain(why))
+])('explains why %o cannot run local hosts', (machine, why) => expect(whyUnsupported(machine)).toContain(why))
 
 it('accepts Linux x86-64', () => {
-  expect(cannotBe({ platform: 'linux', arch: 'x64' })).toBeUndefined()
+  expect(whyUnsupported({ platform: 'linux', arch: 'x64' })).toBeUndefined()
 })
 
 const gib = 2 ** 30

@@ -33,14 +33,14 @@ const programsOfUsers = {
 
 /** Checks that this machine can run local hosts. As root, installs the few missing packages, and reports it. */
 export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {
-  const why = cannotBe()
+  const why = whyUnsupported()
   if (why) throw new AndamioError(notHere(why))
   await mkdir(stateFolder, { recursive: true, mode: 0o700 })
   if (isRoot()) await installHere(await missingPackages(), emit)
 }
 
 /** Explains why this machine cannot run local hosts at all; undefined if it can. */
-export function cannotBe({ platform, arch }: { platform: string; arch: string } = process): string | undefined {
+export function whyUnsupported({ platform, arch }: { platform: string; arch: string } = process): string | undefined {
   if (platform !== 'linux') return `they need Linux, and this is ${platform}`
   if (arch !== 'x64') return `they need an x86-64 CPU, and this one is ${arch}`
   return undefined

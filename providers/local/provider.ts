@@ -25,7 +25,7 @@ import {
 } from './machine-setting.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
 import { findNetworkBlocker, labNetwork, machineWiring, noLabNetwork } from './network.ts'
-import { cannotBe, lackOfRoom, missingPackages, notHere, preflight, sizeDiffers } from './preflight.ts'
+import { lackOfRoom, missingPackages, notHere, preflight, sizeDiffers, whyUnsupported } from './preflight.ts'
 import { pristineAnswer, type RecordedImage } from './pristine.ts'
 import { readUserData } from './seed.ts'
 import { describeSetup, findSetup } from './setup.ts'
@@ -99,7 +99,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
   })
 
   async function findOwnSetup(): Promise<Setup | undefined> {
-    if (isRoot() || cannotBe()) return undefined
+    if (isRoot() || whyUnsupported()) return undefined
     const packages = new Set([...(await missingPackages()), ...((await needs.listBuildPackages?.()) ?? [])])
     return findSetup({ packages: [...packages].sort(), mappings: mappingsFor(hosts) })
   }
@@ -116,7 +116,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
     preflight: () => preflight({ stateFolder, emit }),
     findSetup: findOwnSetup,
     async findBlockers() {
-      const why = cannotBe()
+      const why = whyUnsupported()
       const setup = await findOwnSetup()
       const found = await find()
       await Promise.all(hosts.map(({ name, userData }) => readUserData(name, userData, lab.file)))

@@ -37,7 +37,7 @@ function daemonOf(lab: LabLayout, { pid, id }: UserNamespace): Daemon {
     title: "The lab's uplink",
     command: ['env', `--chdir=${lab.uplink}`, 'slirp4netns', ...options, '--api-socket=api', String(pid), 'tap0'],
     settings: [id],
-    answers: () => listPorts(lab).then(Boolean, () => false),
+    isReady: () => listPorts(lab).then(Boolean, () => false),
   }
 }
 

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { askTool, type CallTool, callTool, inFlight, readAnswer, toolFailed } from '../shared/call-tool.ts'
+import { type CallTool, callTool, inFlight, parseToolOutput, readToolOutput, toolFailed } from '../shared/call-tool.ts'
 import { type Instance, readInstances } from './instances.ts'
 import { multipass } from './tool.ts'
 
@@ -63,7 +63,7 @@ export class MultipassClient {
     // The client may print its version and still fail, because the daemon does not respond.
     const known = parseTableVersion(text) ?? (output.code === 0 ? undefined : parseJsonVersion(text))
     if (known !== undefined) return known
-    if (output.code === 0) return readAnswer(multipass, ['version'], text, versionShape).multipass
+    if (output.code === 0) return parseToolOutput(multipass, ['version'], text, versionShape).multipass
     const table = parseTableVersion((await ask()).stdout.toString('utf8'))
     if (table === undefined) throw toolFailed(multipass, ['version'], output)
     return table
@@ -72,7 +72,7 @@ export class MultipassClient {
   /** Details by name. Instances without details are left out. */
   async sizes(names: readonly string[]): Promise<ReadonlyMap<string, Size>> {
     if (names.length === 0) return new Map()
-    const { info } = readAnswer(
+    const { info } = parseToolOutput(
       multipass,
       ['info'],
       await this.#ask(['info', '--format', 'json', ...names], limits.query),
@@ -130,7 +130,7 @@ export class MultipassClient {
 
   #ask(args: readonly string[], limitSeconds: number, stdin?: string): Promise<string> {
     const call = { args, limitSeconds, signal: this.#signal, ...(stdin ? { stdin } : {}) }
-    return askTool(multipass, call, this.#call)
+    return readToolOutput(multipass, call, this.#call)
   }
 }
 

@@ -6,7 +6,7 @@ import type { Found } from '../../engine/provider/provider.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout, LabLayout } from '../../engine/state/layout.ts'
 import { overlaps } from '../../engine/state/subnet.ts'
-import { readAnswer } from '../shared/call-tool.ts'
+import { parseToolOutput } from '../shared/call-tool.ts'
 import { labEndpoint } from '../shared/keys.ts'
 import { multipass } from './tool.ts'
 
@@ -25,7 +25,7 @@ const shape = z.object({
 
 /** Parses `multipass list --format json`, by name. Throws `tool-answer-odd`. */
 export function readInstances(text: string): ReadonlyMap<string, Instance> {
-  const { list } = readAnswer(multipass, ['list'], text, shape)
+  const { list } = parseToolOutput(multipass, ['list'], text, shape)
   return new Map(
     list.map(({ name, state, ipv4 }) => [
       name,

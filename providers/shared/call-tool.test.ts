@@ -3,7 +3,15 @@ import { delimiter, join } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { askTool, callTool, findProgram, isOlder, type Tool, type ToolCall, unexpectedOutput } from './call-tool.ts'
+import {
+  callTool,
+  findProgram,
+  isOlder,
+  readToolOutput,
+  type Tool,
+  type ToolCall,
+  unexpectedOutput,
+} from './call-tool.ts'
 
 const folder = useEmptyFolder()
 beforeEach(() => void vi.stubEnv('PATH', `${folder}${delimiter}${process.env.PATH}`))
@@ -25,7 +33,9 @@ const call = (more: Partial<ToolCall> = {}): ToolCall => ({ args: ['list', '--al
 
 it('passes input and environment, and returns the output', async () => {
   program('echo "$* $SETTING $LC_ALL"; cat')
-  expect(await askTool(tool, call({ stdin: 'given', env: { SETTING: 'set' } }))).toBe('list --all set C.UTF-8\ngiven')
+  expect(await readToolOutput(tool, call({ stdin: 'given', env: { SETTING: 'set' } }))).toBe(
+    'list --all set C.UTF-8\ngiven',
+  )
 })
 
 it('says how to install a missing program', async () => {
@@ -84,7 +94,7 @@ it('kills it if the run is interrupted', async () => {
 
 it('explains its errors, on stdout and stderr', async () => {
   program('echo "list failed: socket access DENIED" >&2; echo "see the manual" >&2; exit 2')
-  await expect(askTool(tool, call())).rejects.toMatchObject({
+  await expect(readToolOutput(tool, call())).rejects.toMatchObject({
     failure: {
       code: 'tool-failed',
       message: 'hypervisor list failed',
@@ -94,9 +104,11 @@ it('explains its errors, on stdout and stderr', async () => {
     },
   })
   program('echo "no space left"; exit 1')
-  await expect(askTool(tool, call())).rejects.toMatchObject({ failure: { cause: 'no space left', next: 'Make room.' } })
+  await expect(readToolOutput(tool, call())).rejects.toMatchObject({
+    failure: { cause: 'no space left', next: 'Make room.' },
+  })
   program('exit 3')
-  await expect(askTool(tool, call())).rejects.toMatchObject({
+  await expect(readToolOutput(tool, call())).rejects.toMatchObject({
     failure: { cause: 'it ended with status 3, without any output' },
   })
 })

@@ -47,7 +47,7 @@ export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> 
 }
 
 /** Returns the tool's output. Also throws `tool-failed` on a bad exit status, with its last lines and advice. */
-export async function askTool(tool: Tool, call: ToolCall, run: CallTool = callTool): Promise<string> {
+export async function readToolOutput(tool: Tool, call: ToolCall, run: CallTool = callTool): Promise<string> {
   const result = await run(tool, call)
   if (result.code === 0) return result.stdout.toString('utf8')
   throw toolFailed(tool, call.args, result)
@@ -88,7 +88,7 @@ export function unexpectedOutput(tool: Tool, args: readonly string[], why: strin
 }
 
 /** Parses JSON of a known shape; further fields are ignored. Throws `tool-answer-odd`, which shows the output. */
-export function readAnswer<T>(tool: Tool, args: readonly string[], text: string, shape: z.ZodType<T>): T {
+export function parseToolOutput<T>(tool: Tool, args: readonly string[], text: string, shape: z.ZodType<T>): T {
   let value: unknown
   try {
     value = JSON.parse(text)

@@ -57,7 +57,7 @@ async function find(config: string, rest: string): Promise<Record<string, SshEnd
 }
 
 async function run(endpoint: SshEndpoint | undefined): Promise<string> {
-  const connection = await connectSsh('w1', endpoint as SshEndpoint, { patienceSeconds: 1 })
+  const connection = await connectSsh('w1', endpoint as SshEndpoint, { retrySeconds: 1 })
   try {
     return (await connection.exec('echo "$SSH_CONNECTION"', { timeoutSeconds: 5 })).stdout.toString().trim()
   } finally {

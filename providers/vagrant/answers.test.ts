@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { toolFailed } from '../shared/call-tool.ts'
-import { complaint, guestScript, readGuest, readSshConfig, readStatus, vagrant } from './client.ts'
+import { extractError, guestScript, readGuest, readSshConfig, readStatus, vagrant } from './client.ts'
 import answers from './fixtures/answers.json' with { type: 'json' }
 import complaints from './fixtures/complaints.json' with { type: 'json' }
 import { guestAt, runInGuest } from './testing/guest.ts'
@@ -65,7 +65,7 @@ it.runIf(needs('root', 'ip'))('reads the keys, cards and default route of a mach
 
 it.each(complaints)('reads errors of Vagrant 2.3.4, and gives advice: $next', ({ stdout, stderr, cause, next }) => {
   const result = { code: 1, stdout: Buffer.from(stdout), stderr }
-  expect(toolFailed(vagrant, ['up'], result, complaint(stdout, stderr)).failure).toMatchObject({
+  expect(toolFailed(vagrant, ['up'], result, extractError(stdout, stderr)).failure).toMatchObject({
     cause: expect.stringContaining(cause),
     next: expect.stringContaining(next),
   })

@@ -151,7 +151,7 @@ export class VagrantClient {
     if (result.code === 0) return text
     // The first error is the one to report.
     await cleanUp?.(text).catch(() => undefined)
-    throw toolFailed(vagrant, args, result, complaint(text, result.stderr))
+    throw toolFailed(vagrant, args, result, extractError(text, result.stderr))
   }
 }
 
@@ -182,7 +182,7 @@ const unescapeField = (text: string): string =>
  * Vagrant's error message, as `Vagrant::Errors::CLASS: message` if the class is known. If Vagrant fails before it has
  * read `--machine-readable`, the error is on stderr, and earlier warnings are often the cause.
  */
-export function complaint(stdout: string, stderr: string): string {
+export function extractError(stdout: string, stderr: string): string {
   const lines = readLines(stdout)
   const [name, message] = lines.find(({ type }) => type === 'error-exit')?.data ?? []
   // For an uncaught exception, Ruby prints the location, the message and a long backtrace.

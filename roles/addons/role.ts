@@ -28,7 +28,8 @@ export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettin
   return {
     ...addon,
     ...objectsRef,
-    diff: (is, will) => (is.is === 'present' && is.state.missing.length > 0 ? addon.diff(is, will) : []),
+    diff: (current, will) =>
+      current.is === 'present' && current.state.missing.length > 0 ? addon.diff(current, will) : [],
   }
 }
 
@@ -36,5 +37,5 @@ export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettin
 export function kubeProxy(apiAddress: Late<string>, settings: AddonSettings): Addon {
   const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
   const becomesReady = [{ attribute: 'ready', before: false, after: true }]
-  return { ...addon, diff: (is, will) => (will.change(objectsRef) ? becomesReady : addon.diff(is, will)) }
+  return { ...addon, diff: (current, will) => (will.change(objectsRef) ? becomesReady : addon.diff(current, will)) }
 }

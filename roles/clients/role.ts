@@ -33,9 +33,9 @@ export const noAccess = (lab: string, { name, access }: AnySystem): readonly Any
 function noAccessTo(lab: string, systems: readonly AnySystem[]): Resource<true, undefined> {
   const parts = systems.flatMap(system => noAccess(lab, system))
   const remaining = async () => {
-    const found = parts.map(async part => ({ part, is: await (part.probe as ApiProbe<Json>).read(undefined) }))
-    return (await Promise.all(found)).flatMap(({ part, is }) =>
-      is.is !== 'unknown' && part.diff(is, { change: () => false }).length > 0 ? [{ part, is }] : [],
+    const found = parts.map(async part => ({ part, current: await (part.probe as ApiProbe<Json>).read(undefined) }))
+    return (await Promise.all(found)).flatMap(({ part, current }) =>
+      current.is !== 'unknown' && part.diff(current, { change: () => false }).length > 0 ? [{ part, current }] : [],
     )
   }
   return {
@@ -44,7 +44,7 @@ function noAccessTo(lab: string, systems: readonly AnySystem[]): Resource<true, 
     probe: onOperator(async () => ((await remaining()).length > 0 ? present(true) : absent)),
     diff: current => (current.is === 'present' ? removal() : []),
     async apply() {
-      for (const { part, is } of await remaining()) await part.apply(undefined, is)
+      for (const { part, current } of await remaining()) await part.apply(undefined, current)
     },
   }
 }

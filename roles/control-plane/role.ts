@@ -9,7 +9,7 @@ import { admitClient } from '../../kube/control-plane/external-etcd.ts'
 import { joinControlPlane, onlyMembers } from '../../kube/control-plane/members.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
-import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
+import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { kubeadmInit } from '../../kube/kubeadm/init.ts'
@@ -46,7 +46,7 @@ function listResources(given: Vars, view: RoleView): ResourceList {
     corednsImage(coredns),
   ])
   const first = [pulled, kubeletOf(view)]
-  if (!foundersOf(survey).includes(host)) return first
+  if (!initialMembersOf(survey).includes(host)) return first
 
   const isMember = members.includes(host)
   const settings = settingsOf(given, view)
@@ -57,8 +57,8 @@ function listResources(given: Vars, view: RoleView): ResourceList {
     takeOver: view.asked.takeOver,
     prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
   })
-  const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'founder', holders })] : []
-  const isLead = managesSettings && host === foundersOf(survey)[0]
+  const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'first', holders })] : []
+  const isLead = managesSettings && host === initialMembersOf(survey)[0]
   const later = [
     nodeReported(host),
     labelsOf(view, init),
@@ -77,8 +77,8 @@ function afterReset(host: string, list: ResourceList): ResourceList {
     if (!['kubeadm-init', 'static-pods'].includes(resource.kind)) return resource
     return {
       ...resource,
-      diff: (is, will) => resource.diff(will.change(reset) ? absent : is, will),
-      refuse: (is, will) => resource.refuse?.(will.change(reset) ? absent : is, will),
+      diff: (current, will) => resource.diff(will.change(reset) ? absent : current, will),
+      refuse: (current, will) => resource.refuse?.(will.change(reset) ? absent : current, will),
     }
   })
   return [{ ...reset, alters }, alters]
@@ -89,7 +89,7 @@ export const controlPlaneJoin = defineRole({
   summary: 'Joins further control planes to the cluster, one at a time.',
   vars: {},
   resources: (_, view) => {
-    const through = foundersOf(surveyOf(view))
+    const through = initialMembersOf(surveyOf(view))
     if (through.includes(view.host)) return []
     const settings = settingsOf(view.varsOf(controlPlane), view)
     const { kubernetes, encryption } = nodePaths()

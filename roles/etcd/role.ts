@@ -1,9 +1,9 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdWritable } from '../../kube/control-plane/alarms.ts'
-import { foundEtcd, joinEtcd, standaloneKubelet } from '../../kube/control-plane/external-etcd.ts'
+import { initEtcd, joinEtcd, standaloneKubelet } from '../../kube/control-plane/external-etcd.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
-import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
+import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import type { WantedSettings } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { desiredVersion } from '../../kube/source.ts'
@@ -18,7 +18,7 @@ export const etcd = defineRole({
   vars: {},
   resources: (_, view) => {
     const { host } = view
-    const { members = [], founder, holders = {} } = surveyOf(view).etcd ?? {}
+    const { members = [], initHost, holders = {} } = surveyOf(view).etcd ?? {}
     const settings = etcdSettingsOf(view)
     const versions = new Set([settings.etcdVersion ?? [], companionsOf(desiredVersion(view)).etcd].flat())
     const pulled = imagesPulled('of the control plane', [images.pause, ...[...versions].map(etcdImage)])
@@ -29,9 +29,9 @@ export const etcd = defineRole({
         staticPods({ settings, is: 'member', holders }),
         host === members[0] && etcdWritable(members),
       ]
-    if (host !== founder) return [pulled]
-    const pods = staticPods({ settings, is: 'founder', holders })
-    return [pulled, { ...foundEtcd(settings), alters: [pods] }, pods]
+    if (host !== initHost) return [pulled]
+    const pods = staticPods({ settings, is: 'first', holders })
+    return [pulled, { ...initEtcd(settings), alters: [pods] }, pods]
   },
 })
 
@@ -41,10 +41,10 @@ export const etcdJoin = defineRole({
   vars: {},
   resources: (_, view) => {
     const survey = surveyOf(view).etcd
-    if (!survey || foundersOf(survey).includes(view.host)) return []
+    if (!survey || initialMembersOf(survey).includes(view.host)) return []
     const settings = etcdSettingsOf(view)
     const pods = staticPods({ settings, is: 'joiner', holders: {} })
-    return [{ ...joinEtcd(settings, foundersOf(survey), survey.holders), alters: [pods] }, pods]
+    return [{ ...joinEtcd(settings, initialMembersOf(survey), survey.holders), alters: [pods] }, pods]
   },
 })
 

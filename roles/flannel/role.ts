@@ -5,7 +5,7 @@ import { apiEndpointOf } from '../../kube/api/cluster.ts'
 import { type AnyObject, type Node, showRef } from '../../kube/api/objects.ts'
 import { readiness } from '../../kube/api/readiness.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
-import { foundersOf, surveyOf } from '../../kube/control-plane/survey.ts'
+import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import { nodesReady } from '../../kube/kubeadm/only-nodes.ts'
 import { Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
@@ -20,7 +20,7 @@ export const flannel = defineRole({
   summary: 'Connects the pods of all nodes with Flannel over VXLAN.',
   vars: {},
   resources: (_, { lab }) => {
-    const controlPlanes = foundersOf(surveyOf({ lab }))
+    const controlPlanes = initialMembersOf(surveyOf({ lab }))
     const api = apiEndpointOf(lab)
     const data = { images: imagesOf(lab.source), podSubnet, apiAddress: api.address, apiPort: api.port }
     return [
@@ -43,9 +43,9 @@ function withRollout(resource: AnyResource): AnyResource {
   const { apply } = resource as Resource<Json, ClusterWriter>
   return {
     ...resource,
-    async apply(on: ClusterWriter, is: Present<Json> | Absent): Promise<void> {
-      await apply(on, is)
-      if (is.is === 'absent') return
+    async apply(on: ClusterWriter, current: Present<Json> | Absent): Promise<void> {
+      await apply(on, current)
+      if (current.is === 'absent') return
       await on.until('the new pods of flannel', 600, async () => {
         const nodes = await on.list<Node>({ apiVersion: 'v1', kind: 'Node' })
         if (!nodes.every(node => readiness(node).ready)) return true

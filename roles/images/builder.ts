@@ -100,7 +100,7 @@ async function writerOn(run: Run, host: string): Promise<HostWriter> {
     emit: run.emit,
     signal: run.signal,
     ...(run.lease && { permission: run.lease }),
-    begins: what => run.underWay?.order(host, what),
+    begins: what => run.inProgress?.order(host, what),
     writerOf: target => Promise.reject(new Error(`a build does not write to ${target.name}`)),
   })
 }

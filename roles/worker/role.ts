@@ -32,7 +32,10 @@ export function joined(view: RoleView, join: AnyResource, others: readonly AnyRe
   const pods = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
   // Until a control plane's node is replaced, the API shows the pods of the machine before it.
   const isReplaced = (will: WillChange): boolean => view.groups.includes(controlPlaneGroup) && will.change(join)
-  const connected: typeof pods = { ...pods, diff: (is, will) => pods.diff(isReplaced(will) ? absent : is, will) }
+  const connected: typeof pods = {
+    ...pods,
+    diff: (current, will) => pods.diff(isReplaced(will) ? absent : current, will),
+  }
   const alters = [...others, nodeReported(host), connected, labelsOf(view, join)]
   return [{ ...join, alters }, ...alters]
 }

@@ -4,7 +4,7 @@ import type { AnyObject } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
-import { ask, readBodyPrefix } from '../../kube/checks/http.ts'
+import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, noneLost, underLoad, underWrites } from '../../kube/checks/load.ts'
 import { kindOf, limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
 import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
@@ -214,14 +214,17 @@ async function withEntry(run: Run, look: (entry: Entry) => Promise<string>): Pro
   const text = `verify ${new Date().toISOString()}`
   const { url, ...way } = await siteOf(run, 'fullstack')
   const options = { ...way, limitMs: 30_000, run }
-  const answer = await ask('POST', `${url}api/entries`, { ...options, body: [Buffer.from(JSON.stringify({ text }))] })
+  const answer = await sendRequest('POST', `${url}api/entries`, {
+    ...options,
+    body: [Buffer.from(JSON.stringify({ text }))],
+  })
   const words = await readBodyPrefix(answer)
   expect(answer.statusCode === 201, `POST ${url}api/entries: ${answer.statusCode} ${words}`)
   const entry = JSON.parse(words) as Entry
   try {
     return await look(entry)
   } finally {
-    await readBodyPrefix(await ask('POST', `${url}entries/${entry.number}/delete`, options))
+    await readBodyPrefix(await sendRequest('POST', `${url}entries/${entry.number}/delete`, options))
   }
 }
 
@@ -229,7 +232,7 @@ async function withEntry(run: Run, look: (entry: Entry) => Promise<string>): Pro
 async function read(run: Run, words: string) {
   const { url, ...way } = await siteOf(run, 'fullstack')
   const query = new URLSearchParams({ q: words })
-  const answer = await ask('GET', `${url}api/entries?${query}`, { ...way, limitMs: 30_000, run })
+  const answer = await sendRequest('GET', `${url}api/entries?${query}`, { ...way, limitMs: 30_000, run })
   let text = ''
   for await (const chunk of answer) text += chunk
   expect(answer.statusCode === 200, `GET ${url}api/entries?${query}: ${answer.statusCode} ${text.slice(0, 200)}`)

@@ -5,7 +5,7 @@ import { systemsFact } from '../../kube/systems/system.ts'
 import { clients } from '../../roles/clients/role.ts'
 import { onNothing, resourcesOf, viewOf } from '../../roles/testing/role-fixture.ts'
 import rollouts from '../rollouts/system.ts'
-import { wayIn } from './browser.ts'
+import { describeAccess } from './browser.ts'
 import ingress from './system.ts'
 
 const lab = {
@@ -25,7 +25,7 @@ test('this machine gets the names of the Ingress objects in all manifests', () =
 })
 
 test('the last lines of a run say what this machine lacks', () => {
-  const text = wayIn(viewOf(lab))
+  const text = describeAccess(viewOf(lab))
   expect(text).toMatch(
     /^https:\/\/releases.demo.test, https:\/\/updates.demo.test, in a browser that trusts .*\/ca.crt/,
   )

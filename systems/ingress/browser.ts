@@ -48,7 +48,7 @@ const namesOf = (pages: readonly { readonly host: string }[]): readonly string[]
   [...new Set(pages.map(({ host }) => host))].sort()
 
 /** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
-export function wayIn(view: RoleView, node?: string): string {
+export function describeAccess(view: RoleView, node?: string): string {
   const all = listPages(view)
   const names = namesOf(all)
   const secure = namesOf(all.filter(({ scheme }) => scheme === 'https'))

@@ -1,6 +1,6 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { ask } from '../../kube/checks/http.ts'
+import { sendRequest } from '../../kube/checks/http.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 import { siteOf } from '../site-address.ts'
@@ -19,9 +19,9 @@ export const checks = (): readonly Check[] => [
         const { url, ...way } = await siteOf(run, 'verify', worker)
         const options = { ...way, limitMs: 20_000, run }
         // No Ingress has this name: the answer is 404, by a connection that had to be valid first.
-        const secure = await ask('GET', url, options)
+        const secure = await sendRequest('GET', url, options)
         secure.destroy()
-        const plain = await ask('GET', url.replace('https:', 'http:'), options)
+        const plain = await sendRequest('GET', url.replace('https:', 'http:'), options)
         plain.destroy()
         const { location } = plain.headers
         expect(

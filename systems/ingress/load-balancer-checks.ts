@@ -5,7 +5,7 @@ import { conditionOf, type Node, type Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
 import { resolveAt } from '../../kube/checks/dns.ts'
 import { needsSpareWorker, settled, startHosts, stopHost } from '../../kube/checks/hosts.ts'
-import { ask, readBodyPrefix, type Way } from '../../kube/checks/http.ts'
+import { readBodyPrefix, sendRequest, type Way } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlOf } from '../../kube/checks/scene.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
@@ -39,7 +39,7 @@ const everyNode: Check = {
       const nodes = nodeAddresses(run)
       for (const [node, address] of nodes)
         await trial.until(`the application on ${node}`, async () => {
-          const get = async (url: string) => (await ask('GET', url, { address, ca, limitMs, run })).destroy()
+          const get = async (url: string) => (await sendRequest('GET', url, { address, ca, limitMs, run })).destroy()
           const { statusCode } = await get(withPort(url, ports.https))
           if (statusCode !== 200) return `port ${ports.https} answers with ${statusCode}`
           const { location } = (await get(withPort(url.replace('https:', 'http:'), ports.http))).headers
@@ -58,7 +58,7 @@ const newApplication: Check = {
   look: run =>
     inTrial(run, 'names', async trial => {
       const { saw, ...way } = await publish(trial)
-      const answer = await ask('GET', way.url, { ...way, limitMs, run })
+      const answer = await sendRequest('GET', way.url, { ...way, limitMs, run })
       return `${saw}, ${way.url} answers with ${answer.statusCode}: ${await readBodyPrefix(answer)}`
     }),
 }
@@ -94,7 +94,7 @@ export async function publishAt(
   await trial.untilReady('app')
   const way = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
   await trial.until(way.url, async () => {
-    const answer = await ask('GET', way.url, { ...way, limitMs, run })
+    const answer = await sendRequest('GET', way.url, { ...way, limitMs, run })
     answer.destroy()
     return answer.statusCode === 200 ? true : `status ${answer.statusCode}`
   })

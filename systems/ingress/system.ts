@@ -5,7 +5,7 @@ import { stringsAt } from '../../kube/manifest/references.ts'
 import { defineSystem, type SystemView, systemsFact, systemsOf, type Use } from '../../kube/systems/system.ts'
 import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
-import { browserAccess, wayIn } from './browser.ts'
+import { browserAccess, describeAccess } from './browser.ts'
 import { checks } from './checks.ts'
 import * as ways from './load-balancer-checks.ts'
 import { nginxClass } from './nginx.ts'
@@ -43,7 +43,7 @@ export default defineSystem({
         disturbs: 'This powers off a worker, and starts it again.',
         shows: 'The demo follows a request from the name server to a pod.',
       }),
-      next: node => wayIn(view, node),
+      next: node => describeAccess(view, node),
     }
   },
   access: browserAccess,

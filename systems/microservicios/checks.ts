@@ -4,7 +4,7 @@ import type { Run } from '../../engine/play/run.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
-import { ask } from '../../kube/checks/http.ts'
+import { sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underWrites } from '../../kube/checks/load.ts'
 import { limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
 import { onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
@@ -213,7 +213,7 @@ const order = (run: Run, item: string): Promise<Order> => shop(run, 'POST', 'ord
 async function shop<T>(run: Run, method: 'GET' | 'POST', path: string, body?: object): Promise<T> {
   const { url, ...way } = await siteOf(run, 'orders')
   const sent = body && { body: [Buffer.from(JSON.stringify(body))] }
-  const answer = await ask(method, `${url}${path}`, { ...way, ...sent, limitMs: 20_000, run })
+  const answer = await sendRequest(method, `${url}${path}`, { ...way, ...sent, limitMs: 20_000, run })
   const value = await json(answer)
   expect((answer.statusCode ?? 0) < 300, `${method} ${url}${path}: ${answer.statusCode} ${JSON.stringify(value)}`)
   return value as T

@@ -3,7 +3,7 @@ import type { Run } from '../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { ask } from '../../kube/checks/http.ts'
+import { sendRequest } from '../../kube/checks/http.ts'
 import { components } from '../../kube/kubeadm/config.ts'
 import { siteOf } from '../site-address.ts'
 import { inTrial } from '../trial.ts'
@@ -141,7 +141,7 @@ async function isFiring(run: Run, namespace: string): Promise<boolean> {
 async function answerOf(run: Run, path: string, token?: string): Promise<Buffer> {
   const { url, ...way } = await siteOf(run, 'monitoring')
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const answer = await ask('GET', url + path, { ...way, headers, limitMs: 20_000, run })
+  const answer = await sendRequest('GET', url + path, { ...way, headers, limitMs: 20_000, run })
   const text = Buffer.concat(await answer.toArray())
   expect(answer.statusCode === 200, `GET ${url}${path}: ${answer.statusCode} ${text.toString().slice(0, 200)}`)
   return text

@@ -2,7 +2,7 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { apiPort, pickControlPlane, serverName } from '../../kube/api/cluster.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { ask, type Way } from '../../kube/checks/http.ts'
+import { sendRequest, type Way } from '../../kube/checks/http.ts'
 import { siteOf } from '../site-address.ts'
 
 /** The ServiceAccount of manifests/monitoring/50-viewer.yaml. */
@@ -46,7 +46,7 @@ const clientOf =
   (run: Run, { url, ...way }: Way & { readonly url: string }) =>
   async (method: 'GET' | 'DELETE', path: string, status: number, token?: string): Promise<string> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-    const response = await ask(method, url + path, { ...way, headers, limitMs: 30_000, run })
+    const response = await sendRequest(method, url + path, { ...way, headers, limitMs: 30_000, run })
     const body = Buffer.concat(await response.toArray()).toString()
     // The body of an unexpected success may hold Secrets.
     const reason = (response.statusCode ?? 0) < 400 ? '' : `: ${body.slice(0, 200)}`

@@ -1,5 +1,5 @@
 import { nodeAddresses } from '../../kube/checks/cluster-reader.ts'
-import { untilAllAnswer } from '../../kube/checks/http.ts'
+import { untilAllRespond } from '../../kube/checks/http.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 
 const port = 30082
@@ -29,7 +29,7 @@ export default defineSystem({
       async look(run) {
         const addresses = nodeAddresses(run)
         const urls = [...addresses.values()].map(address => `http://${address}:${port}/`)
-        await untilAllAnswer(run, urls, 60)
+        await untilAllRespond(run, urls, 60)
         return urls.join(', ')
       },
     },

@@ -2,7 +2,7 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Service } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
-import { settleSeconds, untilAllAnswer } from '../../kube/checks/http.ts'
+import { settleSeconds, untilAllRespond } from '../../kube/checks/http.ts'
 import { probe } from './transfers.ts'
 
 /** As A5: the Service has a NodePort, and every node answers on it. */
@@ -22,7 +22,7 @@ export const nodePorts: Check = {
     expect(service.spec.type === 'NodePort' && port !== undefined, `${service.spec.type} ${port}`)
     const addresses = nodeAddresses(run)
     const urls = [...addresses.values()].map(address => `http://${address}:${port}/healthz`)
-    await untilAllAnswer(run, urls, settleSeconds)
+    await untilAllRespond(run, urls, settleSeconds)
     return `${port} answers on ${[...addresses.keys()].join(', ')}`
   },
 }

@@ -8,7 +8,7 @@ import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { ask } from '../../kube/checks/http.ts'
+import { sendRequest } from '../../kube/checks/http.ts'
 import { viewOf } from '../../roles/testing/role-fixture.ts'
 import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
 
@@ -129,19 +129,19 @@ it('reports the reason of a refusal, also if the server does not read the whole 
   const url = await serve((_, answer) => answer.writeHead(507).end('the disk is full'))
   await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
   const body = new TestBytes(50_000_000).pieces()
-  const answer = await ask('PUT', url, { body, limitMs: 20_000, run })
+  const answer = await sendRequest('PUT', url, { body, limitMs: 20_000, run })
   expect(answer.statusCode).toBe(507)
   answer.destroy()
 })
 
 it('reports why there is no answer: connection refused, timeout, or interrupted', async () => {
   const silent = await serve(() => undefined)
-  await expect(ask('GET', 'http://127.0.0.1:1/', { limitMs: 20_000, run })).rejects.toThrow(
+  await expect(sendRequest('GET', 'http://127.0.0.1:1/', { limitMs: 20_000, run })).rejects.toThrow(
     'GET http://127.0.0.1:1/: connect ECONNREFUSED',
   )
-  await expect(ask('GET', silent, { limitMs: 50, run })).rejects.toThrow(/^GET \S+: .*timeout/)
+  await expect(sendRequest('GET', silent, { limitMs: 50, run })).rejects.toThrow(/^GET \S+: .*timeout/)
   const interrupt = new AbortController()
-  const asking = ask('GET', silent, { limitMs: 20_000, run: { ...run, signal: interrupt.signal } })
+  const asking = sendRequest('GET', silent, { limitMs: 20_000, run: { ...run, signal: interrupt.signal } })
   interrupt.abort(new Error('interrupted'))
   await expect(asking).rejects.toThrow(`GET ${silent}: interrupted`)
 })

@@ -8,7 +8,7 @@ import { cluster } from '../../kube/api/cluster.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
-import { ask, readBodyPrefix, reason } from '../../kube/checks/http.ts'
+import { readBodyPrefix, reason, sendRequest } from '../../kube/checks/http.ts'
 import { storagePathOf } from '../../roles/manifests/role.ts'
 
 const limitMs = 180_000
@@ -102,14 +102,14 @@ async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Pro
     'Content-Type': 'application/octet-stream',
     'Content-Length': bytes.length,
   }
-  const answer = await ask('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
+  const answer = await sendRequest('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
   const words = await readBodyPrefix(answer)
   expect(answer.statusCode === 201, `PUT ${url}: ${answer.statusCode} ${words}`)
 }
 
 /** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
 export async function sameBytes(url: string, sha256: string, run: Run): Promise<void> {
-  const answer = await ask('GET', url, { limitMs, run })
+  const answer = await sendRequest('GET', url, { limitMs, run })
   if (answer.statusCode !== 200) expect(false, `GET ${url}: ${answer.statusCode} ${await readBodyPrefix(answer)}`)
   const hash = createHash('sha256')
   let bytes = 0

@@ -4,7 +4,7 @@ import { pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { ask, readBodyPrefix } from '../../kube/checks/http.ts'
+import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlScript, printed, typed } from '../../kube/checks/scene.ts'
 import { siteOf } from '../site-address.ts'
@@ -33,7 +33,7 @@ export const checks = (): readonly Check[] => [
       }
       const seen = Object.entries(texts).map(async ([service, text]) => {
         const { url, ...way } = await wayTo(run, service as Service)
-        const answer = await readBodyPrefix(await ask('GET', url, { ...way, limitMs: 20_000, run }))
+        const answer = await readBodyPrefix(await sendRequest('GET', url, { ...way, limitMs: 20_000, run }))
         expect(answer.includes(text), `${url} is not routed to ${service}: ${answer}`)
         return `${url} to ${service}`
       })

@@ -4,7 +4,7 @@ import type { Run } from '../../engine/play/run.ts'
 import type { CronJob, Job, Service } from '../../kube/api/objects.ts'
 import { until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
-import { ask } from '../../kube/checks/http.ts'
+import { sendRequest } from '../../kube/checks/http.ts'
 import { noneLost, underWrites } from '../../kube/checks/load.ts'
 import { kindOf, Namespace, withCommand } from '../../kube/checks/namespace.ts'
 import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
@@ -205,7 +205,7 @@ export const inWordPress = (run: Run, code: string): Promise<string> => {
 /** First answer of a name of the lab. */
 async function page(run: Run, name: string, path = '') {
   const { url, ...way } = await siteOf(run, name)
-  const answer = await ask('GET', url + path, { ...way, limitMs: 30_000, run })
+  const answer = await sendRequest('GET', url + path, { ...way, limitMs: 30_000, run })
   answer.destroy()
   const { link, 'x-served-by': pod } = answer.headers
   const madeByWordPress = String(link).includes('wp-json')

@@ -5,7 +5,7 @@ import { pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Ingress, KindRef } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { ask, readBodyPrefix, type Way } from '../../kube/checks/http.ts'
+import { readBodyPrefix, sendRequest, type Way } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlOf, printed, typed } from '../../kube/checks/scene.ts'
 import { imageOf } from '../../roles/images/role.ts'
@@ -40,7 +40,7 @@ export const installed: Check = {
         },
       })
       await trial.untilReady('app')
-      const before = await ask('GET', url, { ...traefik, limitMs, run })
+      const before = await sendRequest('GET', url, { ...traefik, limitMs, run })
       before.destroy()
       expect(before.statusCode === 404, `status ${before.statusCode} without a controller of that class`)
 
@@ -48,7 +48,7 @@ export const installed: Check = {
       const place = { url: `http://${host}:${port}/`, address: traefik.address }
       let answer = ''
       const seconds = await trial.until(place.url, async () => {
-        const after = await ask('GET', place.url, { ...place, limitMs, run })
+        const after = await sendRequest('GET', place.url, { ...place, limitMs, run })
         answer = `${after.statusCode}: ${await readBodyPrefix(after)}`
         return after.statusCode === 200 ? true : `status ${after.statusCode}`
       })
@@ -104,7 +104,7 @@ async function pagesOf(run: Run): Promise<readonly URL[]> {
 async function pageAt(run: Run, url: URL, way: Way, port = 443): Promise<string> {
   const place = new URL(url)
   place.port = String(port)
-  const answer = await ask('GET', place.href, { ...way, limitMs, run })
+  const answer = await sendRequest('GET', place.href, { ...way, limitMs, run })
   const title = /<title>(.*?)<\/title>/.exec(await readBodyPrefix(answer))?.[1]
   return [answer.statusCode, answer.headers['content-type'], title].filter(Boolean).join(' ')
 }
@@ -154,7 +154,7 @@ const swapped = (shown: boolean): Check => ({
     /** Traefik redirects with 301, nginx with 308. */
     const untilRedirected = (by: string, status: number) =>
       until(run, `answers by ${by}`, limitSeconds, async () => {
-        const answer = await ask('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
+        const answer = await sendRequest('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
         answer.destroy()
         return answer.statusCode === status ? true : `status ${answer.statusCode}`
       })

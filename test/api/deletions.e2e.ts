@@ -41,7 +41,9 @@ async function readStatus(lab: Lab) {
   const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
   const held = await Promise.all((await listClaims()).map(one => explainHeldClaim({}, api, one, pods)))
   return {
-    outages: answers.flatMap(([{ findOutage }, is]) => (is.is !== 'unknown' && findOutage(is, 'cluster')) || []),
+    outages: answers.flatMap(
+      ([{ findOutage }, current]) => (current.is !== 'unknown' && findOutage(current, 'cluster')) || [],
+    ),
     heldClaims: held.filter(one => one !== undefined),
   }
 }

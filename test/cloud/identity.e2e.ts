@@ -155,7 +155,7 @@ test('down ends local hosts and mirror servers whose folder was deleted, but not
   startHost(at('linux'), { lab, host: 'cp', memory: '2G', cpus: 1 }, host)
   const server = { name: 'apt', folder: join(stateFolder(lab), 'mirror'), command: ['sleep', '120'], settings: [] }
   await startDaemon(
-    { ...server, title: 'The apt server', answers: () => daemonLives(server) },
+    { ...server, title: 'The apt server', isReady: () => daemonLives(server) },
     new AbortController().signal,
   )
   await expect.poll(() => hostRuns(host)).toBe(true)

@@ -102,7 +102,7 @@ async function perform(work: (run: Run) => Promise<void>, check = false): Promis
     provider: strictProvider({ nfs: { is: 'running', address, endpoint } }),
     stateFolder,
     known: { [registryFact]: identity, [systemsFact]: [] },
-    connect: () => connectSsh('nfs', { ...endpoint, user: 'root' }, { patienceSeconds: 60 }),
+    connect: () => connectSsh('nfs', { ...endpoint, user: 'root' }, { retrySeconds: 60 }),
     emit(event) {
       if (event.type !== 'resource.end') return
       if (event.failure) log.push(JSON.stringify(event.failure))

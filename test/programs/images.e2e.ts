@@ -13,7 +13,7 @@ import { template } from '../../engine/resources/template.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image } from '../../kube/images/image.ts'
-import { askTool, runTool } from '../../kube/images/tool.ts'
+import { runTool, tryTool } from '../../kube/images/tool.ts'
 import { RegistryClient } from '../../kube/registry/client.ts'
 import { labRegistry, openRegistryIdentity, type RegistryIdentity } from '../../kube/registry/identity.ts'
 import { registry } from '../../kube/registry/target.ts'
@@ -147,7 +147,7 @@ async function serve(verb: 'push' | 'pull', port: number): Promise<void> {
 }
 
 const curl = (args: readonly string[]) =>
-  askTool('curl', ['-s', '--cacert', join(folder, 'pki/ca.crt'), ...args], { timeoutSeconds: 20 })
+  tryTool('curl', ['-s', '--cacert', join(folder, 'pki/ca.crt'), ...args], { timeoutSeconds: 20 })
 
 async function get(path: string): Promise<string> {
   const accept = 'Accept: application/vnd.oci.image.manifest.v1+json'

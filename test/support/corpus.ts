@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { askTool } from '../../kube/images/tool.ts'
+import { tryTool } from '../../kube/images/tool.ts'
 import { folderType } from '../../kube/manifest/read/files.ts'
 import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
 import { readApps } from '../../lab/apps/app.ts'
@@ -63,7 +63,7 @@ export async function readWithKubectl(
     ...(folderType(path) === 'kustomization' ? ['--kustomize', path] : ['--recursive', '--filename', path]),
   ]
   const kubectl = (...args: string[]) =>
-    askTool(controlPlane.program('kubectl'), [...args, ...flags], { timeoutSeconds: 300 })
+    tryTool(controlPlane.program('kubectl'), [...args, ...flags], { timeoutSeconds: 300 })
   const read = await kubectl('patch', '--local', '--type=json', '--patch=[]', '--output=json')
   if (read.code === null) throw new Error(read.stderr)
   if (read.code !== 0) return undefined

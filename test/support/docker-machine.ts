@@ -14,7 +14,7 @@ import { hostImages } from '../../mirror/host-image.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { docker, podman } from '../../providers/docker/client.ts'
 import { runHere } from '../../providers/local/command.ts'
-import { askTool } from '../../providers/shared/call-tool.ts'
+import { readToolOutput } from '../../providers/shared/call-tool.ts'
 import { convergePlan } from './converge-plan.ts'
 import { nameOfThisRun } from './lab-name.ts'
 import { type PlaybookResult, project, runPlaybook } from './run-playbook.ts'
@@ -152,7 +152,7 @@ async function startEngine(
     runOn(found, start(found.address), 1200),
   ])
   const args = ['import', root, 'docker.io/library/debian:12']
-  await askTool(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
+  await readToolOutput(tool, { args, env: { [variable]: place }, limitSeconds: 1200 })
   return place
 }
 

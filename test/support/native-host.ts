@@ -146,7 +146,7 @@ Acquire::http::Proxy::${network.gateway} "DIRECT";`,
 }
 
 async function runAsRoot({ name, endpoint }: NativeHost, script: string, timeoutSeconds = 600): Promise<string> {
-  const connection = await connectSsh(name, { ...endpoint, user: 'root' }, { patienceSeconds: 60 })
+  const connection = await connectSsh(name, { ...endpoint, user: 'root' }, { retrySeconds: 60 })
   try {
     const { code, stdout, stderr } = await connection.exec('sh -eus', { stdin: `{ ${script}\n}`, timeoutSeconds })
     if (code !== 0) throw new Error(`${name}: status ${code}: ${stderr}`)

@@ -136,7 +136,7 @@ export function sideBySideRun(began?: number, check = false): readonly Event[] {
 }
 
 /** Only reads. */
-export function lookRun(began?: number): readonly Event[] {
+export function readOnlyRun(began?: number): readonly Event[] {
   const script = new Script(began)
   const start = { playbook: 'status', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts }
   script.tell({ type: 'run.start', ...start })
@@ -174,6 +174,6 @@ export const runs = {
   quiet: quietRun,
   verify: verifyRun,
   sideBySide: sideBySideRun,
-  look: lookRun,
+  look: readOnlyRun,
   left: leftRun,
 }

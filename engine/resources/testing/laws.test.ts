@@ -22,7 +22,7 @@ const lawless: readonly [string, Resource<PathState>, Resource<PathState>?][] = 
     'applying twice is not the same as once',
     {
       ...lawful,
-      diff: is => (is.is === 'absent' ? wished : []),
+      diff: current => (current.is === 'absent' ? wished : []),
       apply: async on => void (await on.run('echo >>/srv/it', { what: 'append' })),
     },
   ],
@@ -33,7 +33,7 @@ const lawless: readonly [string, Resource<PathState>, Resource<PathState>?][] = 
     lawful,
     {
       ...fileAbsent('/srv/it'),
-      diff: is => (is.is === 'present' && is.state.mode === '0644' ? wished : []),
+      diff: current => (current.is === 'present' && current.state.mode === '0644' ? wished : []),
       apply: async on => void (await on.run('chmod 0600 /srv/it', { what: 'keep it' })),
     },
   ],

@@ -9,7 +9,7 @@ import { httpStream } from '../../../engine/connection/http-get.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Failure } from '../../../engine/report/events.ts'
-import { askTool } from '../../images/tool.ts'
+import { tryTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
 import { limits, type Reading } from './reading.ts'
 
@@ -103,7 +103,7 @@ export function installRelease({ name, url, sha256, member }: Release, progress?
         cause: `${actual} instead of ${sha256}`,
         next: `A proxy or a login page may have replaced it. Try another network, or install ${name} yourself.`,
       })
-    const { code, stderr } = await askTool('tar', ['-xzf', archive, '-C', scratch], { timeoutSeconds })
+    const { code, stderr } = await tryTool('tar', ['-xzf', archive, '-C', scratch], { timeoutSeconds })
     if (code !== 0) throw unavailable(name, stderr.trim())
     return join(scratch, member)
   })
@@ -116,7 +116,7 @@ async function download(url: string, file: string): Promise<void> {
 }
 
 async function hasVersion(program: string, args: readonly string[], major: RegExp, minimum: number): Promise<boolean> {
-  const { stdout } = await askTool(program, args, { timeoutSeconds: 30 })
+  const { stdout } = await tryTool(program, args, { timeoutSeconds: 30 })
   return Number(major.exec(stdout)?.[1]) >= minimum
 }
 
@@ -139,7 +139,7 @@ export async function runRenderer(
   place: string,
   env: Record<string, string> = {},
 ): Promise<string> {
-  const { code, stdout, stderr } = await askTool(program, args, { timeoutSeconds, env })
+  const { code, stdout, stderr } = await tryTool(program, args, { timeoutSeconds, env })
   if (code === 0 && stdout.length <= limits.fileBytes) return stdout
   const command = `${program.replace(/^.*\/|-\w+$/g, '')} ${args[0]}`
   throw usageError({

@@ -6,7 +6,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { askTool } from '../../../kube/images/tool.ts'
+import { tryTool } from '../../../kube/images/tool.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
 import { readDocuments, readHint } from '../declared-builds.ts'
@@ -151,7 +151,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   const envFile = join(cwd, '.env')
   const [program = '', ...command] = await findCompose(file)
   const config = (paths: readonly string[], flags: readonly string[], env: ByName<string> = {}) =>
-    askTool(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
+    tryTool(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
       timeoutSeconds: 60,
       cwd,
       env: { ...env, PWD: cwd },
@@ -288,7 +288,7 @@ const installGuide = 'https://docs.docker.com/compose/install/'
 /** `config` needs no Docker daemon. */
 async function findCompose(file: string): Promise<readonly string[]> {
   for (const [program = '', ...args] of [['docker-compose'], ['docker', 'compose']]) {
-    const { stdout } = await askTool(program, [...args, 'config', '--help'], { timeoutSeconds: 30 })
+    const { stdout } = await tryTool(program, [...args, 'config', '--help'], { timeoutSeconds: 30 })
     if (stdout.includes('--no-env-resolution')) return [program, ...args]
   }
   throw usageError({

@@ -56,7 +56,7 @@ export interface RestoreSteps {
 
 export function restore(options: RestoreOptions): RestoreSteps {
   let plan: Restore
-  let founder: string
+  let initHost: string
   let encryption: Encryption | undefined
   const step = (plays: readonly string[], perform: Step['perform']): Step => {
     return defineStep({ title: plays.join(' | '), plays, perform })
@@ -80,14 +80,14 @@ export function restore(options: RestoreOptions): RestoreSteps {
       }
       const member = await chooseMember(run)
       const controlPlanes = run.hostsIn(controlPlaneGroup)
-      founder = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
+      initHost = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
-      await replaceCluster(run, plan, founder, member)
-      if (encryption) await restoreEncryption(run, encryption, encryption.isOwn ? controlPlanes : [founder])
+      await replaceCluster(run, plan, initHost, member)
+      if (encryption) await restoreEncryption(run, encryption, encryption.isOwn ? controlPlanes : [initHost])
       await restoreVolumes(run, plan)
     }),
     afterControlPlane: step([titles.adapt], async run => {
-      await adaptCluster(run, plan, founder)
+      await adaptCluster(run, plan, initHost)
       if (run.options.check) return run.emit({ type: 'notice', level: 'info', text: notInPlan })
       await rm(restoreMarker(run))
       if (plan.volumes.length === 0) await remindOfMismatches(run)
@@ -167,10 +167,10 @@ async function stage(run: Run, { backup, snapshot, time }: Restore, member: stri
 }
 
 /**
- * Every node is reset and joins again, so a restore in place is the same as one onto new hosts. The `founder` of the
+ * Every node is reset and joins again, so a restore in place is the same as one onto new hosts. The `initHost` of the
  * control plane gets the keys and the `member` of etcd the data; with stacked etcd they are one host.
  */
-async function replaceCluster(run: Run, { backup, time }: Restore, founder: string, member: string): Promise<void> {
+async function replaceCluster(run: Run, { backup, time }: Restore, initHost: string, member: string): Promise<void> {
   const taskOn = (target: string, id: string, change: Change, work: (on: HostShell) => Promise<void>): Task => ({
     target,
     kind: 'restore',
@@ -189,9 +189,9 @@ async function replaceCluster(run: Run, { backup, time }: Restore, founder: stri
   const stacked = [taskOn(member, 'etcd', restored('objects and keys'), installEtcd)]
   const external = [
     taskOn(member, 'etcd', restored('objects'), on => installExternalEtcd(on, run.lab.name)),
-    taskOn(founder, 'keys', restored('keys'), on => installKeys(on, backup)),
+    taskOn(initHost, 'keys', restored('keys'), on => installKeys(on, backup)),
   ]
-  await playTasks(run, titles.etcd, founder === member ? stacked : external)
+  await playTasks(run, titles.etcd, initHost === member ? stacked : external)
   await run.closeApi(cluster)
 }
 
@@ -220,7 +220,7 @@ function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
   return playTasks(run, titles.volumes, tasks)
 }
 
-function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<void> {
+function adaptCluster(run: Run, { backup }: Restore, initHost: string): Promise<void> {
   const api = () => run.apiWriter(cluster, cluster.name)
   const webhooks: Task = {
     target: cluster.name,
@@ -240,7 +240,7 @@ function adaptCluster(run: Run, { backup }: Restore, founder: string): Promise<v
     kind: 'restore',
     id: 'nodes',
     changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
-    perform: async () => releaseNodes(await api(), founder),
+    perform: async () => releaseNodes(await api(), initHost),
   }
   const [before, after] = [backup.storageAddress, addressOf(run, exportOf(run))]
   if (!before || !after || before === after) return playTasks(run, titles.adapt, [webhooks, nodes])

@@ -1,5 +1,5 @@
 import { type AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
-import { type Check, lookAt } from '../../../engine/play/checks.ts'
+import { type Check, runChecks } from '../../../engine/play/checks.ts'
 import { agrees } from '../../../engine/play/confirm.ts'
 import { ask } from '../../../engine/play/prompt.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -66,7 +66,7 @@ export async function present(run: Run, scenes: readonly Check[], pause: boolean
   let failed = 0
   for (const [number, scene] of scenes.filter(({ skip }) => skip === undefined).entries()) {
     if (pause && number > 0) await ask('Press Enter for the next scene ', run.signal)
-    failed += await withPlay(run, scene.title, [], () => lookAt(run, [scene]))
+    failed += await withPlay(run, scene.title, [], () => runChecks(run, [scene]))
   }
   if (failed > 0) throw new RunStopped(exitCode.failed)
 }

@@ -1,13 +1,13 @@
 import { LockedOut } from '../../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
-import { askHosts, type Check, lookAt } from '../../../engine/play/checks.ts'
+import { type Check, connectHosts, runChecks } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { isUnreachable, RunStopped } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { proxyChecks } from '../../steps/host-proxy.ts'
 import { hostChecks, notAsked } from './hosts.ts'
-import { answering, machineChecks } from './machine.ts'
+import { machineChecks, reachableHosts } from './machine.ts'
 import { networkChecks, portsCheck } from './network.ts'
 
 /**
@@ -20,7 +20,7 @@ export function doctor(plays: readonly Step[]): Step {
     roles: plays.flatMap(({ roles }) => roles),
     groups: plays.flatMap(({ groups }) => groups),
     async perform(run: Run): Promise<void> {
-      let failed = await lookAt(run, machineChecks)
+      let failed = await runChecks(run, machineChecks)
       const lockout = await findLockout(run)
       if (lockout) {
         const text = `The hosts were not checked: ${lockout.cause}.\n${lockout.next}`
@@ -29,14 +29,14 @@ export function doctor(plays: readonly Step[]): Step {
         return
       }
       for (const step of plays)
-        failed += await lookAt(
+        failed += await runChecks(
           run,
           (await stops(run, step)).map(error => asCheck(step, error)),
         )
-      await askHosts(run)
-      if (failed === 0 && !hasFailed(run)) await lookAt(run, [nothingRefused])
-      if (answering(run).length > 0)
-        failed += await lookAt(run, [...hostChecks, portsCheck, ...networkChecks, ...proxyChecks(run)])
+      await connectHosts(run)
+      if (failed === 0 && !hasFailed(run)) await runChecks(run, [nothingRefused])
+      if (reachableHosts(run).length > 0)
+        failed += await runChecks(run, [...hostChecks, portsCheck, ...networkChecks, ...proxyChecks(run)])
       const left = notAsked(run)
       if (left) run.emit({ type: 'notice', level: 'info', ...left })
       // A problem that a play found on a host was reported as that host's failure.
@@ -72,7 +72,7 @@ async function stops(run: Run, step: Step): Promise<readonly AndamioError[]> {
  */
 async function isHostFailure(run: Run, { exit }: AndamioError): Promise<boolean> {
   if (!isUnreachable(exit)) return false
-  await askHosts(run)
+  await connectHosts(run)
   return [...run.failures.values()].some(isUnreachable)
 }
 

@@ -10,7 +10,7 @@ import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { newestPatch, upstreamVersion } from '../../../kube/package-lists.ts'
 import { architectureOf, type Offer, offerFact, type Platform } from '../../../kube/upstream.ts'
 import { minorOf } from '../../../kube/versions.ts'
-import { answering } from './machine.ts'
+import { reachableHosts } from './machine.ts'
 
 /** Minimum that kubeadm requires of a control plane. */
 const controlPlaneNeeds = { cpus: 2, memoryBytes: 1700 * 2 ** 20 }
@@ -29,7 +29,7 @@ export function twins(shown: readonly (readonly [host: string, value: string])[]
 const factsOfHost = async (run: Run, host: string): Promise<HostFacts> => (await run.session(host)).facts
 
 async function factsOf(run: Run): Promise<readonly (readonly [string, HostFacts])[]> {
-  return Promise.all(answering(run).map(async host => [host, await factsOfHost(run, host)] as const))
+  return Promise.all(reachableHosts(run).map(async host => [host, await factsOfHost(run, host)] as const))
 }
 
 /** Checks of the hosts that answer, beyond what roles refuse by themselves (clocks, disks, systems). */
@@ -73,7 +73,7 @@ export const hostChecks: readonly Check[] = [
     id: 'keys',
     title: 'Keys and certificates on the hosts are valid',
     async look(run) {
-      const hosts = answering(run)
+      const hosts = reachableHosts(run)
       if (hosts.length === 0) return noneRunning
       const found = (await Promise.all(hosts.map(host => readExpiries(run, host)))).flat()
       const [soonest] = [...found].sort((one, other) => one.days - other.days)
@@ -91,7 +91,7 @@ export const hostChecks: readonly Check[] = [
     title: 'Newer patches of the installed packages',
     async look(run) {
       if (run.lab.source === 'mirror') return 'none: the mirror has one version of each package'
-      const hosts = answering(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
+      const hosts = reachableHosts(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
       if (hosts.length === 0) return 'no node is running'
       const newer = (await Promise.all(hosts.map(host => newerFor(run, host)))).flat()
       // A newer patch does not stop `up`, which leaves installed packages as they are.
@@ -180,8 +180,8 @@ interface NotAsked {
 export function notAsked(run: Pick<Run, 'lab' | 'found' | 'failures'>): NotAsked | undefined {
   const stand = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
   const left = stand.filter(({ found }) => found.is !== 'running')
-  const data = { notAsked: (answering(run).length === 0 ? stand : left).map(({ name }) => name) }
-  if (answering(run).length === 0) {
+  const data = { notAsked: (reachableHosts(run).length === 0 ? stand : left).map(({ name }) => name) }
+  if (reachableHosts(run).length === 0) {
     const none = left.length < stand.length ? 'Cannot log in to any running host' : 'No host is running'
     return { text: `${none}: nothing was checked on the hosts or between them.`, data }
   }

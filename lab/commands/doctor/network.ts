@@ -5,7 +5,7 @@ import { shortened } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { labPorts } from '../../inventory/lab-ports.ts'
-import { answering } from './machine.ts'
+import { reachableHosts } from './machine.ts'
 
 const seconds = 5
 
@@ -69,7 +69,7 @@ const check = (protocol: 'tcp' | 'udp', title: string, probe: (run: Run, way: Li
   id: protocol,
   title,
   async look(run) {
-    const ways = requiredLinks(run, answering(run), protocol)
+    const ways = requiredLinks(run, reachableHosts(run), protocol)
     if (ways.length === 0) return 'no connections to check'
     const seen = await Promise.all(ways.map(async way => ({ way, is: await probe(run, way) })))
     const closed = seen.filter(({ is }) => is === 'closed')
@@ -130,7 +130,7 @@ export const portsCheck: Check = {
   id: 'ports',
   title: 'The ports that Kubernetes needs are free',
   async look(run) {
-    const nodes = answering(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
+    const nodes = reachableHosts(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
     if (nodes.length === 0) return 'no node is running'
     const found = (await Promise.all(nodes.map(host => taken(run, host)))).flat()
     const next = 'Find the program that listens there (ss -lntp) and stop it; kubeadm refuses ports in use.'

@@ -1,7 +1,7 @@
 // The steps of a drill that the command and the acceptance check share.
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { askHosts, CheckFailed } from '../../../engine/play/checks.ts'
+import { CheckFailed, connectHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import { until } from '../../../kube/checks/cluster-reader.ts'
@@ -16,7 +16,7 @@ import type { Drill } from './catalog.ts'
 export async function needHealthyLab(run: Run): Promise<Seen> {
   refuseDuringDrill(run, 'One drill runs at a time.')
   refuseDuringRestore(run)
-  const [state] = await Promise.all([readState(run), askHosts(run)])
+  const [state] = await Promise.all([readState(run), connectHosts(run)])
   stopIfFailed(run)
   const { notThere, unready } = troublesOf(run, state)
   if ('nodes' in state.seen && notThere.length + unready.length === 0) return state.seen

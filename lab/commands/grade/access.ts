@@ -13,7 +13,7 @@ const subresources = new Set(
 )
 
 /** Returns what it saw; throws `CheckFailed`. */
-export async function judgeAccess(check: CheckOf<'as'>, cluster: ClusterObjects): Promise<string> {
+export async function checkAccess(check: CheckOf<'as'>, cluster: ClusterObjects): Promise<string> {
   const namespace = check.namespace ?? cluster.namespace
   const [reader, subject] = await Promise.all([cluster.reader(), findSubject(check.as, namespace, cluster)])
   async function review(action: string, isWanted: boolean) {

@@ -4,7 +4,7 @@ import { shortened } from '../../../engine/report/text.ts'
 import { addUp } from './marks.ts'
 import { findStudent, type Roster, type Student } from './roster.ts'
 import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
-import { cleanText, type HandedIn, readSubmissions, type Submission } from './submissions.ts'
+import { cleanText, readSubmissions, type Submission, type SubmittedResult } from './submissions.ts'
 
 export interface CollectOptions {
   readonly roster?: Roster | undefined
@@ -29,7 +29,7 @@ type Cell = string | number
 
 /** What must be equal for two results to be compared. */
 interface Edition {
-  readonly rubric: HandedIn['rubric'] & Pick<Rubric, 'replaces'>
+  readonly rubric: SubmittedResult['rubric'] & Pick<Rubric, 'replaces'>
   readonly checks: readonly { readonly id: string; readonly points: number }[]
 }
 
@@ -38,7 +38,7 @@ interface Row {
   readonly submission: Submission
   readonly student: string
   readonly file: string
-  readonly result?: HandedIn
+  readonly result?: SubmittedResult
   /** Whether it is a result of the rubric. */
   readonly counts: boolean
   readonly notes: readonly string[]
@@ -121,7 +121,7 @@ function belongsTo(result: Edition, edition: Edition): boolean {
 }
 
 /** A shipped rubric also stands for its earlier versions. */
-async function findMostCommon(results: readonly HandedIn[]): Promise<Edition | undefined> {
+async function findMostCommon(results: readonly SubmittedResult[]): Promise<Edition | undefined> {
   const names = listShippedRubrics().filter(name => results.some(({ rubric }) => rubric.name === name))
   const shipped = (await Promise.all(names.map(loadRubric))).map(rubric => ({ rubric, checks: rubric.checks }))
   const distinct = new Map(results.map(result => [JSON.stringify(result.rubric) + keyOf(result), result]))
@@ -130,7 +130,7 @@ async function findMostCommon(results: readonly HandedIn[]): Promise<Edition | u
     .sort((a, b) => b.count - a.count)[0]?.edition
 }
 
-function describeEdit({ total, checks }: HandedIn): string {
+function describeEdit({ total, checks }: SubmittedResult): string {
   const { earned } = addUp(checks)
   return total && total.earned !== earned ? `edited: its total is ${total.earned}, but its checks give ${earned}` : ''
 }
@@ -138,7 +138,7 @@ function describeEdit({ total, checks }: HandedIn): string {
 /** The results by student, then the submissions without one. */
 function listRows(submissions: readonly Submission[], edition: Edition): readonly Row[] {
   const names = submissions.flatMap(({ results }) => results.map(({ student }) => student.toLowerCase()))
-  function describeVersion(result: HandedIn): string {
+  function describeVersion(result: SubmittedResult): string {
     const { name } = result.rubric
     if (belongsTo(result, edition)) return isReplaced(result, edition) ? 'an earlier version of the rubric' : ''
     return name === edition.rubric.name ? `another version of the rubric ${name}` : `another rubric: ${name}`

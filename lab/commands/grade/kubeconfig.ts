@@ -7,7 +7,7 @@ import { usageError } from '../../../engine/errors.ts'
 import { ApiClient } from '../../../kube/api/client.ts'
 import { ClusterReader } from '../../../kube/api/reader.ts'
 import { type Endpoint, Wire } from '../../../kube/api/wire.ts'
-import { judgeAccess } from './access.ts'
+import { checkAccess } from './access.ts'
 import { type Graded, markChecks, NotGraded } from './marks.ts'
 import { ClusterObjects } from './objects.ts'
 import type { Rubric } from './rubric.ts'
@@ -32,7 +32,7 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
       if (!('get' in check || 'as' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
       if (namespace !== 'default' && !(check.namespace ?? rubric.namespace))
         warn(`grade looks in the namespace default, not in that of the context; add --namespace ${namespace}`)
-      return 'get' in check ? objects.judge(check, warn) : judgeAccess(check, objects)
+      return 'get' in check ? objects.judge(check, warn) : checkAccess(check, objects)
     },
   }).finally(() => client.close())
   return { target: `context ${name}`, marks }

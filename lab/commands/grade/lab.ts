@@ -16,11 +16,11 @@ import { chosenSystems } from '../../inventory/lab-systems.ts'
 import { isUsersTurn } from '../../steps/manual-cluster.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
-import { judgeAccess } from './access.ts'
+import { checkAccess } from './access.ts'
 import { compare } from './expectations.ts'
 import { type Graded, type Mark, markChecks, NotGraded, needsDisturb, type Target, type Warn } from './marks.ts'
 import { ClusterObjects, requireReady } from './objects.ts'
-import { judgeRequest } from './requests.ts'
+import { checkRequest } from './requests.ts'
 import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
 
 interface Permissions {
@@ -125,11 +125,11 @@ class GradedLab implements Target {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded(needsDisturb)
     if ('get' in check) return this.#objects.judge(check, warn)
-    if ('as' in check) return judgeAccess(check, this.#objects)
+    if ('as' in check) return checkAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)
     try {
       if ('verify' in check) return await this.#verify(idsOf(check))
-      return await judgeRequest(this.#run, check, await this.#objects.select({ ...check, get: check.http }))
+      return await checkRequest(this.#run, check, await this.#objects.select({ ...check, get: check.http }))
     } catch (error) {
       // These forms also fail because a host is down, which must not cost points.
       if (error instanceof CheckFailed && !this.#run.signal.aborted) await this.#requireLab()

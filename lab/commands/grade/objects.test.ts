@@ -3,7 +3,7 @@ import { parse } from 'yaml'
 import { CheckFailed } from '../../../engine/play/checks.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { compare } from './expectations.ts'
-import { judgeObjects } from './objects.ts'
+import { checkObjects } from './objects.ts'
 import { type CheckOf, parseRubric } from './rubric.ts'
 
 const pod = parse(`
@@ -53,7 +53,7 @@ function judge(keys: string, objects: readonly object[], kind = 'Pod'): string {
   const selection = { kind, objects: typed as AnyObject[], asked: 'some', claims: ['data'] }
   let warnings = ''
   try {
-    const saw = judgeObjects(check, selection, warning => {
+    const saw = checkObjects(check, selection, warning => {
       warnings += `\nwarning: ${warning}`
     })
     return `passed: ${saw}${warnings}`

@@ -14,7 +14,7 @@ import { findUnknownFields, type OpenApi } from './field-names.ts'
 import { type Field, isPresent, itemSelector, joinPaths, readFields, rootField, withoutItems } from './fields.ts'
 import { NotGraded, type Warn } from './marks.ts'
 import type { CheckOf } from './rubric.ts'
-import { judgeMount, judgeRollout } from './workloads.ts'
+import { checkMount, checkRollout } from './workloads.ts'
 
 /** Shorter than the retries of a request, so that a silent API is reported soon. */
 const readySeconds = 20
@@ -57,7 +57,7 @@ export class ClusterObjects {
     const selection = await this.select(check)
     for (const warning of await this.#checkFieldNames(check, await this.requireKind(word), selection)) warn(warning)
     const claims = check.mounts && (await this.select({ get: 'persistentvolumeclaims', namespace: check.namespace }))
-    return judgeObjects(check, { ...selection, claims: claims?.objects.map(({ metadata }) => metadata.name) }, warn)
+    return checkObjects(check, { ...selection, claims: claims?.objects.map(({ metadata }) => metadata.name) }, warn)
   }
 
   /** Returns the objects that are not being deleted, and words for what was asked. */
@@ -143,7 +143,7 @@ const permitsNone = (count: Expected | undefined): boolean =>
   count === 0 || (Object(count).anyOf as readonly Expected[] | undefined)?.includes(0) === true
 
 /** Returns what it saw; throws `CheckFailed`. */
-export function judgeObjects(check: CheckOf<'get'>, selection: Selection, warn: Warn): string {
+export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: Warn): string {
   const { kind, objects: all, asked } = selection
   const { where = {}, count, distinct = {} } = check
   const objects = all
@@ -177,8 +177,8 @@ function judgeObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = 
   const rewrites = object.metadata.labels?.[ownerLabel] ? wrong.flatMap(describeRewrite) : []
   for (const warning of passed ? warnings : rewrites) warn(warning)
   expect(passed, saw)
-  const mounts = Object.entries(check.mounts ?? {}).map(([path, wanted]) => judgeMount(object, path, wanted, claims))
-  return [saw, ...mounts, check.rollout && judgeRollout(object)].filter(Boolean).join('; ')
+  const mounts = Object.entries(check.mounts ?? {}).map(([path, wanted]) => checkMount(object, path, wanted, claims))
+  return [saw, ...mounts, check.rollout && checkRollout(object)].filter(Boolean).join('; ')
 }
 
 /** What `up` writes into an app's objects in place of the submitted values; see lab/apps/platform.ts. */

@@ -4,8 +4,8 @@ import { CheckFailed, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import type { AnyObject, Ingress, Service } from '../../../kube/api/objects.ts'
-import { NoAnswer } from '../../../kube/checks/cluster-reader.ts'
-import { ask, reason } from '../../../kube/checks/http.ts'
+import { NoResponse } from '../../../kube/checks/cluster-reader.ts'
+import { reason, sendRequest } from '../../../kube/checks/http.ts'
 import { compare } from './expectations.ts'
 import { NotGraded } from './marks.ts'
 import type { Selection } from './objects.ts'
@@ -17,7 +17,7 @@ const limitMs = 15_000
 const maxBodyBytes = 10e6
 
 /** One node is enough: a Service with `externalTrafficPolicy: Local` answers only where its pods run. */
-export async function judgeRequest(
+export async function checkRequest(
   run: Run,
   check: HttpCheck,
   { objects: [object], asked }: Selection,
@@ -28,7 +28,7 @@ export async function judgeRequest(
   if (addresses.length === 0) throw new NotGraded('no node is running')
   const attempts = addresses.map(address => request(run, check, `${originOn(address)}${check.path}`, address))
   return Promise.any(attempts).catch(({ errors }: AggregateError) => {
-    throw errors.find(error => !(error instanceof NoAnswer)) ?? errors[0]
+    throw errors.find(error => !(error instanceof NoResponse)) ?? errors[0]
   })
 }
 
@@ -51,7 +51,7 @@ function findHost(ingress: AnyObject, { host }: HttpCheck, asked: string): Origi
 
 async function request(run: Run, check: HttpCheck, url: string, address: string): Promise<string> {
   // The certificate is not graded: a student's own is self-signed.
-  const response = await ask('GET', url, { run, address, limitMs, insecure: true })
+  const response = await sendRequest('GET', url, { run, address, limitMs, insecure: true })
   const secure = new URL(url).href.replace(/^http:/, 'https:')
   if (url.startsWith('http:') && response.headers.location === secure && check.expect.status !== response.statusCode) {
     response.destroy()

@@ -24,7 +24,7 @@ const resultShape = z.object({
   checks: z.array(z.object({ id: z.string(), points: z.number().min(0), outcome: z.enum(outcomes) })).min(1),
 })
 
-export type HandedIn = z.infer<typeof resultShape> & { readonly file: string }
+export type SubmittedResult = z.infer<typeof resultShape> & { readonly file: string }
 
 /** Who handed something in, as the platform has named the file or folder. */
 export interface Sender {
@@ -40,7 +40,7 @@ export interface Submission {
   /** The sender's, or else that of the folder or file. */
   readonly name: string
   readonly sender: Sender | undefined
-  readonly results: readonly HandedIn[]
+  readonly results: readonly SubmittedResult[]
   /** At least one if there is no result. */
   readonly problems: readonly { readonly file: string; readonly why: string }[]
 }

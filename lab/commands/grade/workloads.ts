@@ -10,7 +10,7 @@ import { normalizePath } from './fields.ts'
 import { NotGraded } from './marks.ts'
 
 /** As `kubectl rollout status`, but a workload without pods has shown nothing. Returns what it saw. */
-export function judgeRollout(object: AnyObject): string {
+export function checkRollout(object: AnyObject): string {
   if (!['Deployment', 'StatefulSet', 'DaemonSet'].includes(object.kind))
     throw new NotGraded(`a ${object.kind} has no rollout; name a Deployment, StatefulSet or DaemonSet`)
   // `up` does not wait for a paused rollout, and calls it ready.
@@ -22,7 +22,7 @@ export function judgeRollout(object: AnyObject): string {
 }
 
 /** `claims` are the names of those that exist in the workload's namespace. Returns what it saw. */
-export function judgeMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
+export function checkMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
   const all = listMounts(object, listPaths(wanted).includes('container'))
   const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))
   const elsewhere = [...new Set(all.map(({ mountPath }) => mountPath))].join(', ')

@@ -65,7 +65,9 @@ async function probeHealth(
     const answers = await ask(probes, { session: api => run.api(api), ...(session && { host: session.connection }) })
     const unknown = [...answers.values()].find(answer => answer.is === 'unknown')
     return [
-      ...[...answers].flatMap(([{ findOutage }, is]) => (is.is !== 'unknown' && findOutage(is, target)) || []),
+      ...[...answers].flatMap(
+        ([{ findOutage }, current]) => (current.is !== 'unknown' && findOutage(current, target)) || [],
+      ),
       ...mistakes,
       ...(unknown ? [notChecked(`A part of ${target}`, unknown.why)] : []),
     ]

@@ -103,7 +103,7 @@ export function troublesOf(
   run: Run,
   { seen, findings, firewalls, causes }: LabState,
 ): Record<'notThere' | 'unready', readonly string[]> {
-  const notThere = [...hostsNotThere(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
+  const notThere = [...unavailableHosts(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
   const symptoms = [
     ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...addonTroubles(seen)] : []),
     ...firewalls.map(({ message }) => message),
@@ -118,7 +118,7 @@ export function troublesOf(
 export const addonTroubles = (seen: Seen): readonly string[] =>
   seen.addons.flatMap(addon => addonTrouble(addon.name, addon) ?? [])
 
-export const hostsNotThere = ({ lab, found }: Run): readonly string[] =>
+export const unavailableHosts = ({ lab, found }: Run): readonly string[] =>
   lab.hosts.flatMap(({ name }) => {
     const { is } = found.get(name) ?? { is: 'absent' }
     return is === 'running' ? [] : [`${name} is ${is}`]

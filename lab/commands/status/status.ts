@@ -1,5 +1,5 @@
 import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
-import { askHosts } from '../../../engine/play/checks.ts'
+import { connectHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { byUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
@@ -13,7 +13,7 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 import { adviseOnCluster } from '../../steps/manual-cluster.ts'
 import type { Cause } from './causes.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
-import { addonTroubles, hostsNotThere, type LabState, readState, troublesOf } from './state.ts'
+import { addonTroubles, type LabState, readState, troublesOf, unavailableHosts } from './state.ts'
 import { findUnfinishedRun } from './unfinished.ts'
 
 /**
@@ -28,16 +28,16 @@ export function status(playsOfUp?: PlaysOfUp): Step {
       const say = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
       const outages = playsOfUp && findOutages(run, playsOfUp)
       if (!hasCluster(run.lab)) {
-        await askHosts(run)
+        await connectHosts(run)
         const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
         for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) say(line)
         stopIfFailed(run)
-        const notThere = hostsNotThere(run)
+        const notThere = unavailableHosts(run)
         const unready = causes.filter(isError).map(({ message }) => message)
         if (notThere.length + unready.length > 0) throw notReady(run, { notThere, unready }, causes)
         return
       }
-      const [state] = await Promise.all([readState(run, outages), askHosts(run)])
+      const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
       for (const line of stateLines(run, state)) say(line)
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)

@@ -3,7 +3,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { apiPort, controlPlaneGroup, pickControlPlane, serverName } from '../../../kube/api/cluster.ts'
 import { ApiRefusal } from '../../../kube/api/errors.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
-import { ask, askText } from '../../../kube/checks/http.ts'
+import { requestText, sendRequest } from '../../../kube/checks/http.ts'
 import { kindOf } from '../../../kube/checks/namespace.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
@@ -13,8 +13,13 @@ import type { Trial } from '../../trial.ts'
 /** Of the accounts in manifests/cluster. */
 const namespace = 'rbac'
 
-/** Arguments of `ask` for a request with a token, or with no credentials. */
-async function requestTo(run: Run, path: string, token?: string, body?: object): Promise<Parameters<typeof ask>> {
+/** Arguments of `sendRequest` for a request with a token, or with no credentials. */
+async function requestTo(
+  run: Run,
+  path: string,
+  token?: string,
+  body?: object,
+): Promise<Parameters<typeof sendRequest>> {
   const headers = { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) }
   const way = { address: pickControlPlane(run), ca: (await clusterOf(run)).ca }
   const content = body && { body: [Buffer.from(JSON.stringify(body))] }
@@ -22,7 +27,7 @@ async function requestTo(run: Run, path: string, token?: string, body?: object):
   return [body ? 'POST' : 'GET', url, { ...way, ...content, headers, limitMs: 120_000, run }]
 }
 
-const askApi = async (...request: Parameters<typeof requestTo>) => askText(...(await requestTo(...request)))
+const askApi = async (...request: Parameters<typeof requestTo>) => requestText(...(await requestTo(...request)))
 
 async function tokenOf(run: Run, name: string): Promise<string> {
   const [reader, account] = [await clusterOf(run), { ...kindOf('ServiceAccount'), namespace, name }]
@@ -94,7 +99,7 @@ export const watch: Lesson = {
       version = JSON.parse(text).metadata.resourceVersion
       return true
     })
-    const stream = await ask(...(await requestTo(run, `${path}&watch=true&resourceVersion=${version}`, token)))
+    const stream = await sendRequest(...(await requestTo(run, `${path}&watch=true&resourceVersion=${version}`, token)))
     let text = ''
     try {
       expect(stream.statusCode === 200, `the watch is answered with ${stream.statusCode}`)
@@ -132,7 +137,7 @@ const designed: Readonly<Record<string, readonly (keyof typeof actions)[]>> = {
 }
 
 /** `allowed` has what each account may do, in the order of `actions`. */
-export function judgeRights(allowed: Readonly<Record<string, readonly string[]>>): string {
+export function checkRights(allowed: Readonly<Record<string, readonly string[]>>): string {
   const wrong = Object.entries(designed).flatMap(([account, wanted]) => {
     const has = allowed[account] ?? []
     return [
@@ -165,6 +170,6 @@ export const rbac: Check = {
       })
       allowed[account] = (await Promise.all(answers)).flat()
     }
-    return judgeRights(allowed)
+    return checkRights(allowed)
   },
 }

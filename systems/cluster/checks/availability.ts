@@ -6,13 +6,13 @@ import { controlPlaneGroup, pickControlPlane, proxyPort } from '../../../kube/ap
 import { conditionOf, type Lease, type Node } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { settled } from '../../../kube/checks/hosts.ts'
-import { askText, untilAllAnswer } from '../../../kube/checks/http.ts'
+import { requestText, untilAllRespond } from '../../../kube/checks/http.ts'
 import { limitSeconds } from '../../../kube/checks/namespace.ts'
 import { kubectlOf, outputOf } from '../../../kube/checks/scene.ts'
 import { describeHealth } from '../../../kube/control-plane/etcd.ts'
 import { type Part, untilHealthy, whileStopped, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
-import { kinds, shortly } from '../../lessons/checks/lesson.ts'
+import { formatSeconds, kinds } from '../../lessons/checks/lesson.ts'
 import { inTrial, type Trial } from '../../trial.ts'
 import { etcdctl, etcdHosts, healthyMembers, membersOf, quorumOf, seeStatus } from './etcd.ts'
 import { deployWeb, nameOf, readyEndpoints, replicas } from './web.ts'
@@ -131,9 +131,9 @@ export const leases = (run: Run): Check =>
  * `last` is the Lease as its dead holder left it. Candidates look every 2 to 4.4 s, both for that renewal and for its
  * expiry, so a takeover needs up to 9 s more than the Lease lasts.
  */
-export function judgeTakeover(name: string, last: LeaseSpec, next: LeaseSpec): string {
+export function checkTakeover(name: string, last: LeaseSpec, next: LeaseSpec): string {
   const seconds = (Date.parse(next.acquireTime ?? '') - Date.parse(last.renewTime ?? '')) / 1000
-  const saw = `${name}: ${holderOf(last)} -> ${holderOf(next)} ${shortly(seconds)} after the last renewal`
+  const saw = `${name}: ${holderOf(last)} -> ${holderOf(next)} ${formatSeconds(seconds)} after the last renewal`
   const isInTime = seconds <= 2 * (last.leaseDurationSeconds ?? 0)
   expect(holderOf(next) !== holderOf(last) && isInTime, `${saw}, with a Lease of ${last.leaseDurationSeconds} s`)
   return saw
@@ -149,7 +149,7 @@ async function killLeader(run: Run, name: (typeof elected)[number]): Promise<str
       if (holderOf(next) === host) last = next
       return ['', host].includes(holderOf(next)) ? `${host} still has the Lease` : true
     })
-    return judgeTakeover(name, last, next)
+    return checkTakeover(name, last, next)
   })
 }
 
@@ -180,7 +180,7 @@ export const stoppedKubelet: Check = {
         message = condition?.message
         return condition?.status === 'True' ? 'it is Ready' : true
       })
-      return `${host} after ${shortly(seconds)}: ${message} Ready again with its kubelet`
+      return `${host} after ${formatSeconds(seconds)}: ${message} Ready again with its kubelet`
     })
     return thenSettle(run, experiment)
   },
@@ -215,7 +215,7 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
   expect(host !== undefined, `no pod runs on ${spare.join(' or ')}`)
   const lost = pods.filter(({ spec }) => spec.nodeName === host).map(nameOf)
   const url = `http://${pickControlPlane(run)}:${nodePort}/`
-  await untilAllAnswer(run, [url], limitSeconds)
+  await untilAllRespond(run, [url], limitSeconds)
   return whileStopped(run, [{ host, name: 'kubelet' }], async () => {
     await (await run.hostWriter(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
     let fewest = replicas
@@ -226,8 +226,8 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
       return ready.length === replicas ? true : `${ready.length} of ${replicas} are ready`
     })
     expect((await readyCondition(run, host))?.status !== 'True', `${host} is still Ready`)
-    await untilAllAnswer(run, Array(10).fill(url), limitSeconds)
-    return `${host} NotReady, and ${replicas} pods ready elsewhere after ${shortly(seconds)}; never fewer than ${fewest} endpoints; the Service answers`
+    await untilAllRespond(run, Array(10).fill(url), limitSeconds)
+    return `${host} NotReady, and ${replicas} pods ready elsewhere after ${formatSeconds(seconds)}; never fewer than ${fewest} endpoints; the Service answers`
   })
 }
 
@@ -249,7 +249,7 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
   const needed = quorumOf(parts.length)
   const [spare, decisive] = [parts.slice(needed), parts.slice(needed - 1, needed)]
   const url = `http://${pickControlPlane(run)}:${(await deployWeb(trial, 1)).nodePort}/`
-  await untilAllAnswer(run, [url], limitSeconds)
+  await untilAllRespond(run, [url], limitSeconds)
   const written: string[] = []
   const write = (name: string) =>
     trial.until(`the write of ${name}`, async () => {
@@ -277,7 +277,7 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
       const words = ['-n', trial.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
       const [refusal, created] = await Promise.all([whyEtcdRefuses(), kubectlOf(run, words).catch(() => undefined)])
       expect(refusal !== undefined && created === undefined, `${needed - 1} of ${parts.length} members took a write`)
-      const { status } = await askText('GET', url, { limitMs: 30_000, run })
+      const { status } = await requestText('GET', url, { limitMs: 30_000, run })
       expect(status === 200, `without a quorum, a running pod answers with ${status}`)
       await show()
       return `${needed} of ${parts.length} members: writes work; ${needed - 1}: refused (${refusal}), and a pod still answers`

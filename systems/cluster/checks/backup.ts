@@ -27,7 +27,7 @@ import { inTrial } from '../../trial.ts'
 import { etcdctl, etcdHosts, firstEtcdHost, keysIn } from './etcd.ts'
 
 /** `output` ends with that of `etcdutl snapshot status`; etcd had `revision` before the snapshot. */
-export function judgeSnapshot(output: string, revision: number): string {
+export function checkSnapshot(output: string, revision: number): string {
   const [, hash, saved, keys, size] = /^([0-9a-f]+), (\d+), (\d+), ([\d.]+ \w+)/m.exec(output) ?? []
   expect(hash !== undefined, `the snapshot has no status: ${output.slice(-200)}`)
   const saw = `hash ${hash}, revision ${saved}, ${keys} keys, ${size}`
@@ -49,7 +49,7 @@ save_snapshot "$folder/etcd.db"`
     const on = await run.hostWriter(firstEtcdHost(run))
     const lines: string[] = []
     await on.run(script, { what: 'etcdctl snapshot save', timeoutSeconds: 600, onStderrLine: line => lines.push(line) })
-    return judgeSnapshot(lines.join('\n'), Number(revision))
+    return checkSnapshot(lines.join('\n'), Number(revision))
   },
 }
 

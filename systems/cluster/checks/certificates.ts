@@ -32,7 +32,7 @@ function issuerOf(file: string): string {
 }
 
 /** All hosts must have the same CAs, and the cluster's must be `ca`. */
-export function judgeCertificates(hosts: ReadonlyMap<string, Certificates>, ca: string, now = new Date()): string {
+export function checkCertificates(hosts: ReadonlyMap<string, Certificates>, ca: string, now = new Date()): string {
   const all = [...hosts].flatMap(([host, files]) =>
     [...files].map(([file, certificate]) => ({ host, file, certificate })),
   )
@@ -64,6 +64,6 @@ export const certificates: Check = {
   async look(run) {
     const hosts = [...new Set([...(run.lab.groups.get('cluster') ?? []), ...etcdHosts(run)])]
     const found = hosts.map(async host => [host, parseCertificates(await outputOf(run, host, listScript()))] as const)
-    return judgeCertificates(new Map(await Promise.all(found)), (await clusterOf(run)).ca)
+    return checkCertificates(new Map(await Promise.all(found)), (await clusterOf(run)).ca)
   },
 }

@@ -6,8 +6,8 @@ import { counted } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
-import { clusterOf, NoAnswer, until } from '../../../kube/checks/cluster-reader.ts'
-import { askText } from '../../../kube/checks/http.ts'
+import { clusterOf, NoResponse, until } from '../../../kube/checks/cluster-reader.ts'
+import { requestText } from '../../../kube/checks/http.ts'
 import { kindOf } from '../../../kube/checks/namespace.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
 import {
@@ -41,7 +41,7 @@ export const etcdctl = (run: Run, words: string): Promise<string> =>
 /** A wait goes on if there is no answer, because a busy member can be too slow even for the list. */
 export async function membersOf(run: Run): Promise<readonly EtcdMember[]> {
   const answer = await readMembers(readerOf(run.reach()), [firstEtcdHost(run)])
-  if (answer.is === 'unknown') throw new NoAnswer(`the members of etcd cannot be read: ${answer.why}`, seeStatus)
+  if (answer.is === 'unknown') throw new NoResponse(`the members of etcd cannot be read: ${answer.why}`, seeStatus)
   return expectPresent(answer, 'The members of etcd')
 }
 
@@ -58,7 +58,7 @@ export async function healthyMembers(run: Run, limitSeconds = 30): Promise<reado
 export const quorumOf = (members: number): number => Math.floor(members / 2) + 1
 
 /** `status` is the output of `etcdctl endpoint status --cluster --write-out fields`. */
-export function judgeMembers(hosts: readonly string[], members: readonly EtcdMember[], status: string): string {
+export function checkMembers(hosts: readonly string[], members: readonly EtcdMember[], status: string): string {
   const names = members.map(({ name }) => name).sort()
   expect(String(names) === String(hosts.toSorted()), `the members are ${names}, their hosts ${hosts}`, 'Run up.')
   const votes = [...status.matchAll(/^"Leader" : (\d+)$/gm)].map(([, id = '']) => BigInt(id).toString(16))
@@ -80,7 +80,7 @@ export const store: Lesson = {
     const { run } = trial
     const members = await healthyMembers(run)
     const status = await etcdctl(run, 'endpoint status --cluster --write-out fields')
-    const health = judgeMembers(etcdHosts(run), members, status)
+    const health = checkMembers(etcdHosts(run), members, status)
     const key = `/registry/pods/${trial.namespace}/stored`
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
@@ -101,7 +101,7 @@ export interface EtcdClient {
   readonly peers: readonly string[]
 }
 
-export function judgeTopology(
+export function checkTopology(
   isExternal: boolean,
   members: readonly EtcdMember[],
   clients: readonly EtcdClient[],
@@ -143,12 +143,12 @@ export const topology: Check = {
       peers: (await outputOf(run, host, script)).split('\n'),
     }))
     const [members, ...found] = await Promise.all([membersOf(run), ...clients])
-    return judgeTopology(hasExternalEtcd(lab), members, found)
+    return checkTopology(hasExternalEtcd(lab), members, found)
   },
 }
 
 /** Both are outputs of `etcdctl get --write-out fields`, for objects that contain `text`. */
-export function judgeEncryption(text: string, secret: string, configMap: string): string {
+export function checkEncryption(text: string, secret: string, configMap: string): string {
   expect(configMap.includes(text), 'the text of a ConfigMap is not found in etcd, so its absence would prove nothing')
   const advice = 'Set vars: { control-plane: { encryptSecrets: true } }, then run up.'
   expect(!secret.includes(text), 'etcd has a new Secret in plain text', advice)
@@ -168,7 +168,7 @@ export const encryption = (run: Run): Lesson => ({
     await trial.create(kindOf('Secret'), 'at-rest', { stringData: { text } })
     await trial.create(kinds.configMap, 'at-rest', { data: { text } })
     const read = (kind: string) => etcdctl(run, `get /registry/${kind}/${trial.namespace}/at-rest --write-out fields`)
-    return judgeEncryption(text, await read('secrets'), await read('configmaps'))
+    return checkEncryption(text, await read('secrets'), await read('configmaps'))
   },
 })
 
@@ -180,7 +180,7 @@ export const clientCertificate: Check = {
     const members = await healthyMembers(run)
     const ca = await outputOf(run, firstEtcdHost(run), sh`cat ${pki}/etcd/ca.crt`)
     for (const { name, address } of members) {
-      const answer = await askText('GET', `https://${address}:${clientPort}/version`, {
+      const answer = await requestText('GET', `https://${address}:${clientPort}/version`, {
         ca,
         limitMs: 60_000,
         run,

@@ -11,14 +11,14 @@ import type { Event, Node, Pod } from '../../../kube/api/objects.ts'
 import { parseMembers } from '../../../kube/control-plane/etcd.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
-import { judgeRights } from './api.ts'
-import { judgeTakeover } from './availability.ts'
-import { judgeSnapshot } from './backup.ts'
-import { judgeCertificates, listScript, parseCertificates } from './certificates.ts'
-import { type EtcdClient, healthyMembers, judgeEncryption, judgeMembers, judgeTopology, quorumOf } from './etcd.ts'
-import { judgeSubnets, wrongLookups } from './network.ts'
-import { compareKubelet, judgeNamespaces, parseContainers } from './nodes.ts'
-import { judgeLimits, missingSteps } from './workloads.ts'
+import { checkRights } from './api.ts'
+import { checkTakeover } from './availability.ts'
+import { checkSnapshot } from './backup.ts'
+import { checkCertificates, listScript, parseCertificates } from './certificates.ts'
+import { checkEncryption, checkMembers, checkTopology, type EtcdClient, healthyMembers, quorumOf } from './etcd.ts'
+import { checkSubnets, wrongLookups } from './network.ts'
+import { checkNamespaces, compareKubelet, parseContainers } from './nodes.ts'
+import { checkLimits, missingSteps } from './workloads.ts'
 
 suiteNeeds('openssl')
 
@@ -31,7 +31,7 @@ describe('the members of etcd', () => {
   const [cp, cp2] = ['b71f75320dc06a6c', '23284278a2d8a0e6']
 
   test('agree on a leader, whose id is too large for a number', () => {
-    expect(judgeMembers(hosts, healthy, votes(cp, cp, cp))).toBe(
+    expect(checkMembers(hosts, healthy, votes(cp, cp, cp))).toBe(
       '3 of 3 members are healthy, the quorum is 2, cp leads',
     )
   })
@@ -42,7 +42,7 @@ describe('the members of etcd', () => {
     ['a silent member', hosts, healthy, votes(cp, cp), '2 members name'],
     ['a host that is no member', [...hosts, 'cp4'], healthy, votes(cp, cp, cp), 'their hosts cp,cp2,cp3,cp4'],
   ])('fail with %s', (_, hosts, members, status, saw) => {
-    expect(() => judgeMembers(hosts, members, status)).toThrow(saw)
+    expect(() => checkMembers(hosts, members, status)).toThrow(saw)
   })
 
   test('are asked again if their list times out', async () => {
@@ -79,8 +79,8 @@ describe("etcd's topology", () => {
 
   test('passes for stacked and for external members', () => {
     const stacked = clientOf('cp', ['127.0.0.1'], { hasEtcdPod: true })
-    expect(judgeTopology(false, members, [stacked])).toMatch(/^stacked on cp, cp2, cp3;/)
-    expect(judgeTopology(true, members, [clientOf('api', addresses)])).toMatch(/^external .* no pod of etcd on api;/)
+    expect(checkTopology(false, members, [stacked])).toMatch(/^stacked on cp, cp2, cp3;/)
+    expect(checkTopology(true, members, [clientOf('api', addresses)])).toMatch(/^external .* no pod of etcd on api;/)
   })
 
   test.each([
@@ -91,32 +91,32 @@ describe("etcd's topology", () => {
     [true, clientOf('api', addresses, { command: clientOf('api', addresses).command.slice(1) }), 'no certificate'],
     [false, clientOf('cp', ['127.0.0.1']), 'cp has no pod of etcd'],
   ])('fails (external: %s, case %#)', (isExternal, client, saw) => {
-    expect(() => judgeTopology(isExternal, members, [client])).toThrow(saw)
+    expect(() => checkTopology(isExternal, members, [client])).toThrow(saw)
   })
 })
 
 test('a Secret counts as encrypted only with the prefix, without its text, and beside a readable ConfigMap', () => {
   const [plain, sealed] = ['"Value" : "k8s\\x00 sesame"', '"Value" : "k8s:enc:secretbox:v1:key1:\\x9a:x"']
-  expect(judgeEncryption('sesame', sealed, plain)).toContain('k8s:enc:secretbox:v1:key1:...')
-  expect(() => judgeEncryption('sesame', plain, plain)).toThrow('in plain text')
-  expect(() => judgeEncryption('sesame', '"Count" : 0', plain)).toThrow('no encrypted value')
-  expect(() => judgeEncryption('sesame', sealed, '"Count" : 0')).toThrow('would prove nothing')
+  expect(checkEncryption('sesame', sealed, plain)).toContain('k8s:enc:secretbox:v1:key1:...')
+  expect(() => checkEncryption('sesame', plain, plain)).toThrow('in plain text')
+  expect(() => checkEncryption('sesame', '"Count" : 0', plain)).toThrow('no encrypted value')
+  expect(() => checkEncryption('sesame', sealed, '"Count" : 0')).toThrow('would prove nothing')
 })
 
 test('a snapshot must have a status, keys, and the revision that etcd had', () => {
   const output = 'Snapshot saved at etcd.db\nServer version 3.6.0\n5c1e0a2f, 812, 340, 2.9 MB, 3.6.0'
-  expect(judgeSnapshot(output, 812)).toBe('hash 5c1e0a2f, revision 812, 340 keys, 2.9 MB')
-  expect(() => judgeSnapshot(output, 813)).toThrow('etcd was at revision 813')
-  expect(() => judgeSnapshot(output, Number.NaN)).toThrow('etcd was at revision')
-  expect(() => judgeSnapshot(output.replace('340', '0'), 1)).toThrow('0 keys')
-  expect(() => judgeSnapshot('Snapshot saved', 1)).toThrow('no status')
+  expect(checkSnapshot(output, 812)).toBe('hash 5c1e0a2f, revision 812, 340 keys, 2.9 MB')
+  expect(() => checkSnapshot(output, 813)).toThrow('etcd was at revision 813')
+  expect(() => checkSnapshot(output, Number.NaN)).toThrow('etcd was at revision')
+  expect(() => checkSnapshot(output.replace('340', '0'), 1)).toThrow('0 keys')
+  expect(() => checkSnapshot('Snapshot saved', 1)).toThrow('no status')
 })
 
 test('rights that are missing and rights that are too many both fail', () => {
   const editor = ['list pods', 'read Secrets', 'create Deployments']
   const rights = { nobody: [], viewer: ['list pods'], editor, admin: [...editor, 'bind roles'] }
-  expect(judgeRights(rights)).toMatch(/^nobody: nothing; viewer: list pods;/)
-  expect(() => judgeRights({ ...rights, viewer: ['read Secrets'] })).toThrow(
+  expect(checkRights(rights)).toMatch(/^nobody: nothing; viewer: list pods;/)
+  expect(() => checkRights({ ...rights, viewer: ['read Secrets'] })).toThrow(
     'viewer cannot list pods; viewer can read Secrets',
   )
 })
@@ -125,7 +125,7 @@ test('a takeover needs another host, within two terms of the Lease', () => {
   const at = (second: number) => new Date(second * 1000).toISOString()
   const lease = (holderIdentity: string, second: number) =>
     ({ holderIdentity, leaseDurationSeconds: 15, acquireTime: at(second), renewTime: at(second + 2) }) as const
-  const takeover = (holder: string, second: number) => judgeTakeover('it', lease('cp1_a', 0), lease(holder, second))
+  const takeover = (holder: string, second: number) => checkTakeover('it', lease('cp1_a', 0), lease(holder, second))
   expect(takeover('cp2_b', 19)).toBe('it: cp1 -> cp2 17 s after the last renewal')
   expect(() => takeover('cp2_b', 33)).toThrow('31 s after')
   expect(() => takeover('cp1_b', 19)).toThrow('cp1 -> cp1')
@@ -155,7 +155,7 @@ test("a pod's containers share network and IPC with each other, and nothing with
     const [host, pause, client, server] = parseContainers(
       spaces.map(each => `id,it,overlay,max,max 1,${each}`).join('\n'),
     )
-    return judgeNamespaces({ host, pause, client, server } as Parameters<typeof judgeNamespaces>[0])
+    return checkNamespaces({ host, pause, client, server } as Parameters<typeof checkNamespaces>[0])
   }
   expect(judge('0 0 0 0', '1 1 1 1', '1 1 2 2', '1 1 3 3')).toContain('share net and ipc with pause')
   expect(() => judge('0 0 0 0', '1 1 1 1', '1 1 1 2', '1 1 1 3')).toThrow('share net and ipc and pid')
@@ -179,10 +179,10 @@ test('limits are wanted of every container, a probe of every pod that runs on', 
   const limited = { resources: { limits: { memory: '1Mi' } } }
   const good = [pod('a', [{ ...limited, readinessProbe: {} }, limited]), pod('job', [limited], 'Never')]
   const exempt = [pod('kube-system', [{}], 'Always', { tier: 'control-plane' }), pod('verify-x', [{}])]
-  expect(judgeLimits([...good, ...exempt])).toMatch(/^2 pods; not judged: 1 of/)
-  expect(() => judgeLimits([...good, pod('b', [limited, {}])])).toThrow(/^b\/it has no memory limit and no probe$/)
-  expect(() => judgeLimits([pod('b', [{}], 'Always', { tier: 'control-plane' })])).toThrow('b/it has no')
-  expect(() => judgeLimits(exempt)).toThrow('no pod to judge')
+  expect(checkLimits([...good, ...exempt])).toMatch(/^2 pods; not judged: 1 of/)
+  expect(() => checkLimits([...good, pod('b', [limited, {}])])).toThrow(/^b\/it has no memory limit and no probe$/)
+  expect(() => checkLimits([pod('b', [{}], 'Always', { tier: 'control-plane' })])).toThrow('b/it has no')
+  expect(() => checkLimits(exempt)).toThrow('no pod to judge')
 })
 
 test('a lookup is right only with its own result', () => {
@@ -201,12 +201,12 @@ test("a pod's address is in its node's subnet and in no other", () => {
     [node('a', '10.244.0.0/24'), node('b', '10.244.1.0/24')],
     [pod('a'), pod('b')],
   ]
-  expect(judgeSubnets(nodes, flannel, [pod('b', '10.244.1.2')])).toContain('a 10.244.0.0/24, b 10.244.1.0/24')
-  expect(() => judgeSubnets(nodes, flannel, [pod('a', '10.244.1.2')])).toThrow('outside 10.244.0.0/24')
-  expect(() => judgeSubnets([node('a', '10.244.0.0/16')], flannel, [pod('b', '10.244.1.2')])).toThrow(
+  expect(checkSubnets(nodes, flannel, [pod('b', '10.244.1.2')])).toContain('a 10.244.0.0/24, b 10.244.1.0/24')
+  expect(() => checkSubnets(nodes, flannel, [pod('a', '10.244.1.2')])).toThrow('outside 10.244.0.0/24')
+  expect(() => checkSubnets([node('a', '10.244.0.0/16')], flannel, [pod('b', '10.244.1.2')])).toThrow(
     'is in 10.244.0.0/16',
   )
-  expect(() => judgeSubnets(nodes, flannel.slice(1), [])).toThrow('a: Flannel is not ready')
+  expect(() => checkSubnets(nodes, flannel.slice(1), [])).toThrow('a: Flannel is not ready')
 })
 
 test("a host's certificates are read without their keys, and judged by signature and date", () => {
@@ -236,11 +236,11 @@ test("a host's certificates are read without their keys, and judged by signature
   ).not.toContain('PRIVATE')
   const cp = parseCertificates(output)
   const hosts = new Map([['cp', cp]])
-  expect(judgeCertificates(hosts, ca)).toMatch(/^5 certificates on cp; until .*kubelet-client-current.pem, admin.conf$/)
-  expect(() => judgeCertificates(hosts, etcdCa)).toThrow('admin.conf of cp is not signed by pki/ca.crt')
-  expect(() => judgeCertificates(hosts, ca, new Date(Date.now() + 3 * 86_400_000))).toThrow('of cp expired on')
-  expect(() => judgeCertificates(hosts, ca, new Date(0))).toThrow('valid only from')
+  expect(checkCertificates(hosts, ca)).toMatch(/^5 certificates on cp; until .*kubelet-client-current.pem, admin.conf$/)
+  expect(() => checkCertificates(hosts, etcdCa)).toThrow('admin.conf of cp is not signed by pki/ca.crt')
+  expect(() => checkCertificates(hosts, ca, new Date(Date.now() + 3 * 86_400_000))).toThrow('of cp expired on')
+  expect(() => checkCertificates(hosts, ca, new Date(0))).toThrow('valid only from')
   const foreign = new Map([['pki/etcd/ca.crt', new X509Certificate(issue('other'))]])
-  expect(() => judgeCertificates(new Map([...hosts, ['cp2', foreign]]), ca)).toThrow('pki/etcd/ca.crt of cp2 is not')
-  expect(() => judgeCertificates(new Map([['cp', new Map()]]), ca)).toThrow('cp has no certificate')
+  expect(() => checkCertificates(new Map([...hosts, ['cp2', foreign]]), ca)).toThrow('pki/etcd/ca.crt of cp2 is not')
+  expect(() => checkCertificates(new Map([['cp', new Map()]]), ca)).toThrow('cp has no certificate')
 })

@@ -10,7 +10,7 @@ import { flannelPods } from '../../../kube/nodes/pod-network.ts'
 import { dnsServiceAddress } from '../../../kube/nodes/service-subnet.ts'
 import { addons } from '../../../roles/addons/role.ts'
 import { untilRules } from '../../ingress/load-balancer-checks.ts'
-import { kinds, type Lesson, nodesOf, shortly } from '../../lessons/checks/lesson.ts'
+import { formatSeconds, kinds, type Lesson, nodesOf } from '../../lessons/checks/lesson.ts'
 import { inTrial, type Trial } from '../../trial.ts'
 import { seeStatus } from './etcd.ts'
 import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
@@ -143,12 +143,12 @@ export const lostDnsReplica: Check = {
         expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
         return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
       })
-      return `${nameOf(pods[0])} was replaced in ${shortly(seconds)}; ${counted(lookups, 'lookup')} meanwhile, none failed`
+      return `${nameOf(pods[0])} was replaced in ${formatSeconds(seconds)}; ${counted(lookups, 'lookup')} meanwhile, none failed`
     }),
 }
 
 /** Each node needs a ready pod of Flannel, and a subnet that holds the addresses of its pods and of no others. */
-export function judgeSubnets(nodes: readonly Node[], flannel: readonly Pod[], pods: readonly Pod[]): string {
+export function checkSubnets(nodes: readonly Node[], flannel: readonly Pod[], pods: readonly Pod[]): string {
   for (const node of nodes) {
     const name = nameOf(node)
     const hasFlannel = flannel.some(pod => pod.spec.nodeName === name && podReadiness(pod).ready)
@@ -173,7 +173,7 @@ export const cni: Lesson = {
     const [{ pods }, from] = await Promise.all([web(trial), client(trial)])
     const where = { namespace: flannelPods.namespace, labelSelector: flannelPods.selector }
     const [nodes, flannel] = [await trial.writer.list<Node>(kinds.node), await trial.writer.list<Pod>(kinds.pod, where)]
-    const subnets = judgeSubnets(nodes, flannel, [from, ...pods])
+    const subnets = checkSubnets(nodes, flannel, [from, ...pods])
     const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
     await trial.until('answers of all pods', async () => {
       const answers = await getFromClient(trial, urls)

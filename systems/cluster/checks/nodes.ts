@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
-import { askText } from '../../../kube/checks/http.ts'
+import { requestText } from '../../../kube/checks/http.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
 import { criSocket, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
@@ -46,7 +46,7 @@ export const kubelets: Check = {
       // A kubelet signs its own certificate, unless it asks the cluster for one.
       const own = await outputOf(run, node, sh`cat ${nodePaths().kubelet}/pki/kubelet.crt 2>/dev/null || :`)
       const way = { ca: `${own}\n${reader.ca}`, limitMs: 60_000, run }
-      const { status } = await askText('GET', `https://${node}:${kubeletPort}/configz`, way)
+      const { status } = await requestText('GET', `https://${node}:${kubeletPort}/configz`, way)
       expect(status === 401, `${node} answers a request without credentials with ${status}`)
     })
     await Promise.all(checked)
@@ -127,7 +127,7 @@ export const runtime: Lesson = {
   },
 }
 
-export function judgeNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client' | 'server', Container>>): string {
+export function checkNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client' | 'server', Container>>): string {
   const { host, pause, client, server } = pod
   const kindsWith = (count: number, containers: readonly Container[]) =>
     namespaceKinds.filter((_, at) => new Set(containers.map(({ namespaces }) => namespaces[at])).size === count)
@@ -143,7 +143,7 @@ export const namespaces: Lesson = {
   id: 'S4-34',
   title: 'The containers of a pod share their network, and not their processes',
   async look(trial) {
-    const saw = judgeNamespaces(await pair(trial))
+    const saw = checkNamespaces(await pair(trial))
     // Commands run in the first container.
     const answer = await readInPod(trial, 'pair', 'get', `http://localhost:${port}`)
     expect(answer === 'pair', `localhost answers ${answer}`)

@@ -3,7 +3,7 @@
 import { expect } from '../../../engine/play/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import type { EndpointSlice, KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
-import { NoAnswer } from '../../../kube/checks/cluster-reader.ts'
+import { NoResponse } from '../../../kube/checks/cluster-reader.ts'
 import { kinds, shared, untilPods } from '../../lessons/checks/lesson.ts'
 import type { Trial } from '../../trial.ts'
 
@@ -60,7 +60,7 @@ export async function getFromClient(trial: Trial, urls: readonly string[]): Prom
   await client(trial)
   const output = await trial.inPod('client', 'get', ...urls).catch((error: Error) => {
     // Without the command, which has every URL.
-    throw new NoAnswer(error.message.replace(/^kubectl .*?: /, ''))
+    throw new NoResponse(error.message.replace(/^kubectl .*?: /, ''))
   })
   return output.split('\n')
 }

@@ -5,7 +5,7 @@ import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { kindOf } from '../../../kube/checks/namespace.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { flannelPods } from '../../../kube/nodes/pod-network.ts'
-import { kinds, type Lesson, nodesOf, shortly, untilPods } from '../../lessons/checks/lesson.ts'
+import { formatSeconds, kinds, type Lesson, nodesOf, untilPods } from '../../lessons/checks/lesson.ts'
 import { podFor, untilOn, untilRefused } from '../../lessons/checks/placement.ts'
 import { type Trial, trialNamespace } from '../../trial.ts'
 import { nameOf, port, readyEndpoints, replicas, startPod, web } from './web.ts'
@@ -53,7 +53,7 @@ export const objectFlow: Lesson = {
       return length === replicas ? true : `${length} endpoints`
     })
     const events = ['ScalingReplicaSet', 'SuccessfulCreate', ...podSteps].join(', ')
-    return `${nameOf(set)} had ${replicas} pods on ${nodesOf(pods).join(', ')} after ${shortly(seconds)}; events ${events}; ${replicas} endpoints`
+    return `${nameOf(set)} had ${replicas} pods on ${nodesOf(pods).join(', ')} after ${formatSeconds(seconds)}; events ${events}; ${replicas} endpoints`
   },
 }
 
@@ -73,7 +73,7 @@ export const reconciliation: Lesson = {
     const replaced = performance.now()
     await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: 5 } })
     await untilPods(trial, 'web', 5)
-    const [first, second] = [replaced - began, performance.now() - replaced].map(time => shortly(time / 1000))
+    const [first, second] = [replaced - began, performance.now() - replaced].map(time => formatSeconds(time / 1000))
     return `${successor} replaced ${nameOf(victim)} in ${first}; ${replicas} -> 5 pods in ${second}`
   },
 }
@@ -133,7 +133,7 @@ export const liveness: Lesson = {
     const seconds = await trial.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
     const message = await untilEvent(trial, 'hangs', 'Killing')
     expect(message.includes('failed liveness probe'), message)
-    return `0 -> 1 restarts ${shortly(seconds)} after its port closed; event: ${message}`
+    return `0 -> 1 restarts ${formatSeconds(seconds)} after its port closed; event: ${message}`
   },
 }
 
@@ -144,7 +144,7 @@ const isPartOfNode = ({ metadata }: Pod): boolean =>
     (metadata.labels?.tier === 'control-plane' || metadata.labels?.['k8s-app'] === 'kube-proxy'))
 
 /** Every container needs a memory limit, and every pod that is meant to run on needs a probe. */
-export function judgeLimits(all: readonly Pod[]): string {
+export function checkLimits(all: readonly Pod[]): string {
   const ofLab = all.filter(({ metadata }) => !metadata.namespace?.startsWith(trialNamespace('')))
   const pods = ofLab.filter(pod => !isPartOfNode(pod))
   const problems = pods.flatMap(pod => {
@@ -165,5 +165,5 @@ export function judgeLimits(all: readonly Pod[]): string {
 export const limits: Check = {
   id: 'S4-28',
   title: 'Every pod has memory limits and a probe',
-  look: async run => judgeLimits(await (await clusterOf(run)).list<Pod>(kinds.pod)),
+  look: async run => checkLimits(await (await clusterOf(run)).list<Pod>(kinds.pod)),
 }

@@ -77,7 +77,7 @@ async function addressArguments({ run: { ports } }: Visit, node: string): Promis
 }
 
 /** The same, but the check fails unless all commands succeeded. */
-export async function clientDoes(
+export async function expectClientSuccess(
   visit: Visit,
   node: string,
   commands: readonly string[],
@@ -114,7 +114,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
       async look() {
         const summary: string[] = []
         for (const address of visit.nodes)
-          summary.push(`${address} -> ${(await clientDoes(visit, address, [])).server}`)
+          summary.push(`${address} -> ${(await expectClientSuccess(visit, address, [])).server}`)
         return summary.join(', ')
       },
     },
@@ -122,7 +122,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
       id: 'S1-A11',
       title: 'ls lists the files of this machine',
       async look() {
-        const { events } = await clientDoes(visit, visit.node, ['ls'])
+        const { events } = await expectClientSuccess(visit, visit.node, ['ls'])
         const here = events.flatMap(({ type, where, name }) => (type === 'file' && where === 'here' ? [name] : []))
         expect(sameNames(here, [first, ...others]), here.join(', ') || 'nothing is listed')
         return here.join(', ')
@@ -132,7 +132,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
       id: 'S1-A12',
       title: 'lls lists the files of the server',
       async look() {
-        const there = listed(await clientDoes(visit, visit.node, ['lls']))
+        const there = listed(await expectClientSuccess(visit, visit.node, ['lls']))
         return there.length === 0 ? 'none yet' : some(there)
       },
     },
@@ -151,7 +151,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
 
 /** Uploads some files, then expects all files of the visit up to these in the list. */
 async function uploads(visit: Visit, names: readonly string[]): Promise<string> {
-  const ended = await clientDoes(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
+  const ended = await expectClientSuccess(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
   const done = ended.events.filter(({ type, outcome }) => type === 'transfer.end' && outcome === 'done')
   expect(
     sameNames(

@@ -7,13 +7,13 @@ import type { Run } from '../../../engine/play/run.ts'
 import type { CheckedLab } from '../../../kube/systems/system.ts'
 import { variantOf } from '../variants.ts'
 import { brokerLog } from './broker-log.ts'
-import { clientChecks, clientDoes, listed } from './client.ts'
+import { clientChecks, expectClientSuccess, listed } from './client.ts'
 import { balanced } from './connections.ts'
 import { demoScenes } from './demo.ts'
-import { allRestarted, downloaded, onStorageHost, seenAgain, workerLost } from './lost.ts'
+import { allRestarted, downloaded, onStorageHost, seenBySecondClient, workerLost } from './lost.ts'
 import { mounted, replacement, volume } from './replaced.ts'
 import { scaled } from './scaled.ts'
-import { deployments, imagesThere, placement, services } from './services.ts'
+import { deployments, imagesAvailable, placement, services } from './services.ts'
 import { sharedPlace } from './stored.ts'
 import { type TestFile, testFiles, Visit, withOutcome } from './visit.ts'
 
@@ -40,7 +40,7 @@ export async function checks(lab: Lab): Promise<readonly Check[]> {
   lab.atEnd(() => visit.close())
   const onlyShared = (...list: readonly Check[]): readonly Check[] => (visit.variant.shared ? list : [])
   const list = [
-    imagesThere(visit),
+    imagesAvailable(visit),
     deployments(visit),
     placement(visit),
     services(visit),
@@ -49,7 +49,7 @@ export async function checks(lab: Lab): Promise<readonly Check[]> {
     ...onlyShared(mounted(visit)),
     ...clientChecks(visit),
     ...onlyShared(onStorageHost(visit)),
-    seenAgain(visit),
+    seenBySecondClient(visit),
     downloaded(visit),
     balanced(visit),
   ]
@@ -78,10 +78,10 @@ export async function demo(lab: Lab): Promise<readonly Check[]> {
 /** Names of the demo's files that the file manager has with other contents. */
 async function othersFiles(visit: Visit): Promise<readonly string[]> {
   const { node, files } = visit
-  const there = new Set(listed(await clientDoes(visit, node, ['lls'])))
+  const there = new Set(listed(await expectClientSuccess(visit, node, ['lls'])))
   const taken = files.filter(({ name }) => there.has(name))
   if (taken.length > 0)
-    await clientDoes(
+    await expectClientSuccess(
       visit,
       node,
       taken.map(({ name }) => `download ${name}`),

@@ -5,7 +5,7 @@ import { type Check, expect } from '../../../engine/play/checks.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { canStart, rebootHosts, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
-import { clientDoes, listed } from './client.ts'
+import { expectClientSuccess, listed } from './client.ts'
 import { nodeOf, podRef, podsOf, readyPods, shown } from './pods.ts'
 import { sharedPlace } from './stored.ts'
 import type { Visit } from './visit.ts'
@@ -58,7 +58,7 @@ export const allRestarted = (visit: Visit): Check => ({
   async look() {
     const { run, variant } = visit
     const writer = await writerOf(run)
-    const before = listed(await clientDoes(visit, visit.node, ['lls'], 'before'))
+    const before = listed(await expectClientSuccess(visit, visit.node, ['lls'], 'before'))
     const pods = await podsOf(writer, 'server')
     for (const { metadata } of pods) await writer.delete(podRef(metadata.name), metadata.uid)
     const workers = run.lab.groups.get('workers') ?? []
@@ -68,7 +68,7 @@ export const allRestarted = (visit: Visit): Check => ({
       const ready = await readyPods(writer, 'server')
       return ready.length === variant.replicas ? true : `${ready.length} servers are ready`
     })
-    const after = listed(await clientDoes(visit, visit.node, ['lls'], 'after'))
+    const after = listed(await expectClientSuccess(visit, visit.node, ['lls'], 'after'))
     const missing = before.filter(name => !after.includes(name))
     expect(missing.length === 0, `these are gone: ${missing.join(', ')}`)
     const server = await downloadsAll(visit, visit.node, 'restarted')
@@ -95,12 +95,12 @@ export const onStorageHost = ({ run, files }: Visit): Check => ({
 })
 
 /** A16: a second client sees the same files, whichever server it gets. */
-export const seenAgain = (visit: Visit): Check => ({
+export const seenBySecondClient = (visit: Visit): Check => ({
   id: 'S1-A16',
   title: 'A second client sees the same files',
   async look() {
     const names = visit.files.map(({ name }) => name)
-    const ended = await clientDoes(visit, visit.nodes.at(-1) ?? '', ['lls', 'exit'], 'second')
+    const ended = await expectClientSuccess(visit, visit.nodes.at(-1) ?? '', ['lls', 'exit'], 'second')
     const there = listed(ended)
     const missing = names.filter(name => !there.includes(name))
     expect(missing.length === 0, `${ended.server} does not list ${missing.join(', ')}`)
@@ -122,7 +122,7 @@ export const downloaded = (visit: Visit): Check => ({
 /** Downloads every file of the visit through `node` into its own folder. The check fails if one differs. */
 async function downloadsAll(visit: Visit, node: string, place: string): Promise<string> {
   const { files } = visit
-  const ended = await clientDoes(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
+  const ended = await expectClientSuccess(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
   const folder = await visit.place(place)
   for (const { name, content } of files) {
     const got = await readFile(join(folder, name), 'utf8').catch((error: Error) => error.message)

@@ -99,7 +99,7 @@ export const placement = ({ run, variant }: Visit): Check => ({
 const pullSeconds = 180
 
 /** A2: every worker has the images of both programs, or can pull them; pulled ones are removed again. */
-export const imagesThere = ({ run }: Visit): Check => ({
+export const imagesAvailable = ({ run }: Visit): Check => ({
   id: 'S1-A2',
   title: 'Every worker has both images, or can pull them',
   async look() {

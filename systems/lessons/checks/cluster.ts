@@ -7,7 +7,7 @@ import { controlPlaneGroup, pickControlPlane } from '../../../kube/api/cluster.t
 import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
 import { podReadiness, readiness } from '../../../kube/api/readiness.ts'
 import { nodeAddresses, until } from '../../../kube/checks/cluster-reader.ts'
-import { ask, untilAllAnswer } from '../../../kube/checks/http.ts'
+import { sendRequest, untilAllRespond } from '../../../kube/checks/http.ts'
 import { kubectlOf, kubectlScript } from '../../../kube/checks/scene.ts'
 import { hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
@@ -84,12 +84,12 @@ export const cluster: readonly Lesson[] = [
       await untilPods(trial, 'page', 1)
       const port = (await writer.get<Service>(door))?.spec.ports?.[0]?.nodePort
       const urls = [...nodeAddresses(run).values()].map(address => `http://${address}:${port}/`)
-      await untilAllAnswer(run, urls, limitSeconds)
+      await untilAllRespond(run, urls, limitSeconds)
       const readAddress = async () => (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip
       if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
         await trial.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
       const address = await readAddress()
-      if (address !== undefined) await untilAllAnswer(run, [`http://${address}/`], limitSeconds)
+      if (address !== undefined) await untilAllRespond(run, [`http://${address}/`], limitSeconds)
 
       await writer.patch(door, { spec: { type: 'ClusterIP' } })
       await trial.until('the nodes to close the port', async () => {
@@ -135,7 +135,7 @@ export const cluster: readonly Lesson[] = [
 /** Whether there is any answer within three seconds. */
 async function answers(run: Run, url: string): Promise<boolean> {
   try {
-    const answer = await ask('GET', url, { limitMs: 3000, run })
+    const answer = await sendRequest('GET', url, { limitMs: 3000, run })
     answer.destroy()
     return true
   } catch {

@@ -3,7 +3,7 @@ import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../kube/a
 import { podStanding } from '../../../kube/api/readiness.ts'
 import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
 import type { Trial } from '../../trial.ts'
-import { kinds, type Lesson, namespace, podLike, shared, shortly } from './lesson.ts'
+import { formatSeconds, kinds, type Lesson, namespace, podLike, shared } from './lesson.ts'
 
 /** File that makes a `patient` well, in terms of its probes. */
 const well = '/state/well'
@@ -35,7 +35,7 @@ const notReady = shared(async trial => {
   const back = await untilServing(trial, true)
   const { restartCount: after } = await patientIn(trial)
   expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
-  return `not ready: out of its Service after ${shortly(out)}, back after ${shortly(back)}, not restarted`
+  return `not ready: out of its Service after ${formatSeconds(out)}, back after ${formatSeconds(back)}, not restarted`
 })
 
 const hanging = shared(async trial => {
@@ -44,7 +44,7 @@ const hanging = shared(async trial => {
   await trial.writer.askPod(trial.namespace, 'patient', 8080, '/hang')
   const hung = await untilRestarted(trial, restartCount)
   await untilServing(trial, true)
-  return `hung: restarted after ${shortly(hung)}`
+  return `hung: restarted after ${formatSeconds(hung)}`
 })
 
 export const health: readonly Lesson[] = [

@@ -103,4 +103,4 @@ export async function untilPods(trial: Trial, app: string, wanted: number): Prom
 export const nodesOf = (pods: readonly Pod[]): readonly string[] =>
   [...new Set(pods.map(({ spec }) => spec.nodeName ?? '?'))].sort()
 
-export const shortly = (seconds: number): string => `${seconds.toFixed(0)} s`
+export const formatSeconds = (seconds: number): string => `${seconds.toFixed(0)} s`

@@ -1,7 +1,7 @@
 import { expect } from '../../../engine/play/checks.ts'
 import { type Pod, refOf } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
-import { kinds, type Lesson, namespace, nodesOf, shared, shortly, specOf, untilPods } from './lesson.ts'
+import { formatSeconds, kinds, type Lesson, namespace, nodesOf, shared, specOf, untilPods } from './lesson.ts'
 
 const most = 4
 
@@ -24,7 +24,7 @@ const healed = shared(async trial => {
   })
   // Leaves its room to the checks that still wait for pods.
   await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
-  return `1 -> ${most} pods; ${successor?.metadata.name} was ready ${shortly(seconds)} after ${victim} was deleted`
+  return `1 -> ${most} pods; ${successor?.metadata.name} was ready ${formatSeconds(seconds)} after ${victim} was deleted`
 })
 
 export const workloads: readonly Lesson[] = [
@@ -82,7 +82,7 @@ export const workloads: readonly Lesson[] = [
       })
       const variables = (await trial.inPod('page', 'read', '/proc/self/environ')).split('\0')
       expect(variables.includes(`GREETING=${before}`), variables.join(' '))
-      return `the file says "${after}" ${shortly(seconds)} after the change, the variable still "${before}"`
+      return `the file says "${after}" ${formatSeconds(seconds)} after the change, the variable still "${before}"`
     },
   },
   {

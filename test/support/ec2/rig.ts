@@ -10,7 +10,7 @@ import { playList } from '../../../engine/play/play-roles.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { RunStopped, stopIfFailed } from '../../../engine/play/stop.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
-import type { Words } from '../../../engine/provider/provider.ts'
+import type { Description } from '../../../engine/provider/provider.ts'
 import type { Event } from '../../../engine/report/events.ts'
 import type { OpenPort } from '../../../providers/ec2/lab.ts'
 import { ec2Provider } from '../../../providers/ec2/provider.ts'
@@ -30,7 +30,7 @@ export interface Ran {
   /** Messages at the end of the run. */
   readonly reminders: readonly string[]
   /** Further messages at the end of an incomplete run. */
-  readonly unlessDone: readonly Words[]
+  readonly unlessDone: readonly Description[]
 }
 
 export const noError = ({ error }: Ran, what: string): void =>

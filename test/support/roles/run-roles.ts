@@ -38,7 +38,7 @@ const connectTo = (host: string, endpoint: SshEndpoint): Promise<Connection> =>
   connectSsh(host, endpoint, {
     keys: new KeyRing(async () => undefined),
     acceptNewHostKeys: false,
-    patienceSeconds: 30,
+    retrySeconds: 30,
     onRetry: () => undefined,
   })
 
