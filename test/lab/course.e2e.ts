@@ -3,33 +3,21 @@
  * judge: it is asked at once, through every node, and without a retry. Each case leaves a working lab.
  */
 
-import { join } from 'node:path'
 import { expect } from 'vitest'
-import { runTool } from '../../kube/images/tool.ts'
 import { images } from '../../kube/versions.ts'
-import { addressOf, causesIn } from '../support/day/student.ts'
+import { expectServed, keepPodTrafficInLab } from '../support/course/clients.ts'
+import { causesIn } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
-import { changedIds, project } from '../support/run-playbook.ts'
+import { changedIds } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'course', from: 'local' })
-const nodes = ['cp', 'worker1', 'worker2', 'worker3']
-
-async function expectServed(): Promise<void> {
-  const client = join(project, 'images/file-manager/client/clienteFileManager.mjs')
-  const list = async (node: string) =>
-    runTool(process.execPath, [client, '--lab', lab.name, await addressOf(lab, node), 'lls'], {
-      env: lab.env,
-      timeoutSeconds: 60,
-    })
-  await Promise.all(nodes.map(list))
-}
 
 /** Returns its changes. */
 async function up(): Promise<readonly string[]> {
   const result = await lab.succeed('up', '--yes')
-  await expectServed()
+  await expectServed(lab)
   say(`up: ${Math.round(result.seconds)} s, ${changedIds(result).join(', ') || 'no change'}`)
   return changedIds(result)
 }
@@ -50,12 +38,6 @@ async function expectRepair(): Promise<void> {
 }
 
 const create = (object: object) => lab.kubectl(`create -f - <<'end'\n${JSON.stringify(object)}\nend`)
-
-/** Without its routes, a node would send packets for pods out of the lab. The storage host drops them. */
-async function keepPodTrafficInLab(): Promise<void> {
-  const storage = await addressOf(lab, 'nfs')
-  await Promise.all(nodes.map(node => lab.on(node, `ip route replace 10.244.0.0/16 via ${storage}`)))
-}
 
 step(
   'the lab is built',
@@ -96,7 +78,7 @@ step('clocks that were set forward, as after a sleep, stop nothing', async () =>
 })
 
 step("a node's routes and rules come back", async () => {
-  await keepPodTrafficInLab()
+  await keepPodTrafficInLab(lab)
   await lab.on('worker2', 'ip link set flannel.1 down')
   expect(await status(70)).toMatch(/^worker2 has no route to the pods of .* > .*up/)
   await expectRepair()
@@ -172,7 +154,7 @@ step('a paused rollout is named', async () => {
 })
 
 step("the control plane's deleted Node comes back with a working network", async () => {
-  await keepPodTrafficInLab()
+  await keepPodTrafficInLab(lab)
   await lab.kubectl('delete node cp')
   expect(await status(70)).toMatch(/^Node cp does not exist > .*up/m)
   await expectRepair()
@@ -180,7 +162,7 @@ step("the control plane's deleted Node comes back with a working network", async
 })
 
 step('under --limit, a broken node outside it fails nothing', async () => {
-  await keepPodTrafficInLab()
+  await keepPodTrafficInLab(lab)
   await lab.on('worker3', 'ip link set flannel.1 down')
   expect(changedIds(await lab.succeed('up', '--limit', 'cp,worker1,nfs')), 'changes').toEqual([])
   await up()
