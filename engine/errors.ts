@@ -45,7 +45,7 @@ export interface Problem extends Omit<Failure, 'code'> {
 export const isError = ({ severity }: Problem): boolean => severity !== 'warning'
 export const errorIf = (condition: boolean): Severity => (condition ? 'error' : 'warning')
 
-/** Advice that also works with a Node of nvm, which sudo's own PATH lacks. */
+/** This advice also works if Node was installed with nvm, and so is not on sudo's PATH. */
 export const sudoAdvice = 'the same command with sudo. Put this before it: sudo env "PATH=$PATH"'
 
 /** Bad usage or a bad inventory: no host has been contacted yet. */
@@ -53,7 +53,7 @@ export function usageError(failure: Omit<Failure, 'code'> & { code?: string }): 
   return new AndamioError({ code: 'usage', ...failure }, exitCode.usage)
 }
 
-/** A file that an option names and that cannot be created. */
+/** The error for an output file, named by an option, that cannot be created. */
 export const fileUnwritable = (path: string, error: unknown): AndamioError =>
   usageError({
     code: 'file-unwritable',

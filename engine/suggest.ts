@@ -9,25 +9,25 @@ export function closest(
   maxTypos = Number.POSITIVE_INFINITY,
 ): string | undefined {
   let best: string | undefined
-  let least = Number.POSITIVE_INFINITY
+  let bestScore = Number.POSITIVE_INFINITY
   const digits = digitsOf(word)
   for (const candidate of candidates) {
     // Use the longer of the two, so that a missing letter does not lower the limit.
-    const most = Math.min(maxTypos, Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3)))
-    if (candidate === word || Math.abs(candidate.length - word.length) > most) continue
-    const slips = distance(word.toLowerCase(), candidate.toLowerCase())
-    const farness = slips + (digitsOf(candidate) === digits ? 0 : 0.5)
-    if (slips <= most && farness < least) [best, least] = [candidate, farness]
+    const limit = Math.min(maxTypos, Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3)))
+    if (candidate === word || Math.abs(candidate.length - word.length) > limit) continue
+    const typos = distance(word.toLowerCase(), candidate.toLowerCase())
+    const score = typos + (digitsOf(candidate) === digits ? 0 : 0.5)
+    if (typos <= limit && score < bestScore) [best, bestScore] = [candidate, score]
   }
   return best
 }
 
 /** `did you mean workers?`, or else the list of choices. */
-export function didYouMean(word: string, candidates: Iterable<string>, whatThereIs: string): string {
+export function didYouMean(word: string, candidates: Iterable<string>, listLabel: string): string {
   const known = [...candidates]
   const meant = closest(word, known)
   if (meant !== undefined) return `did you mean ${meant}?`
-  return known.length === 0 ? `there is none: ${whatThereIs}` : `${whatThereIs}: ${known.join(', ')}`
+  return known.length === 0 ? `there is none: ${listLabel}` : `${listLabel}: ${known.join(', ')}`
 }
 
 const digitsOf = (word: string): string => word.replaceAll(/\D/g, '')
@@ -41,9 +41,9 @@ function distance(a: string, b: string): number {
     rows.push(row)
     for (let j = 1; j <= b.length; j++) {
       const differs = a[i - 1] === b[j - 1] ? 0 : 1
-      let slips = Math.min(at(i - 1, j) + 1, at(i, j - 1) + 1, at(i - 1, j - 1) + differs)
-      if (a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]) slips = Math.min(slips, at(i - 2, j - 2) + 1)
-      row[j] = slips
+      let typos = Math.min(at(i - 1, j) + 1, at(i, j - 1) + 1, at(i - 1, j - 1) + differs)
+      if (a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]) typos = Math.min(typos, at(i - 2, j - 2) + 1)
+      row[j] = typos
     }
   }
   return at(a.length, b.length)

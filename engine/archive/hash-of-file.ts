@@ -8,7 +8,7 @@ export async function hashOfFile(
   encoding: 'hex' | 'base64',
 ): Promise<string> {
   const hash = createHash(algorithm)
-  for await (const piece of piecesOfFile(file)) hash.update(piece)
+  for await (const chunk of piecesOfFile(file)) hash.update(chunk)
   return hash.digest(encoding)
 }
 
@@ -17,13 +17,13 @@ export async function hashOfFile(
  * memory that `up` may use, and so would separate chunks awaiting garbage collection. Throws ENOENT.
  */
 export async function* piecesOfFile(file: string): AsyncGenerator<Buffer> {
-  const memory = Buffer.allocUnsafe(256 * 1024)
+  const buffer = Buffer.allocUnsafe(256 * 1024)
   const handle = await open(file)
   try {
     for (;;) {
-      const { bytesRead } = await handle.read(memory)
+      const { bytesRead } = await handle.read(buffer)
       if (bytesRead === 0) return
-      yield memory.subarray(0, bytesRead)
+      yield buffer.subarray(0, bytesRead)
     }
   } finally {
     await handle.close()

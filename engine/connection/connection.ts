@@ -5,7 +5,7 @@ export interface ExecOptions {
   readonly reads?: true
   /** Sent completely, then closed. Without it, the command reads end-of-file. */
   readonly stdin?: string | Uint8Array | Readable
-  /** Receives the output in place of the result, and slows the command down to its own pace. It is not ended. */
+  /** Receives the output instead of the result, with backpressure. The stream is left open. */
   readonly stdout?: Writable
   /** Files that the command writes from stdin; for logs only. */
   readonly files?: readonly UploadFile[]
@@ -29,8 +29,8 @@ export interface ExecResult {
 }
 
 /**
- * An open connection to a host. Commands run as root (through sudo for another login user). Rejects only without
- * an answer (`unreachable`, `command-timeout`): a non-zero status is an answer.
+ * An open connection to a host. Commands run as root (through sudo for another login user). Rejects only if there is no
+ * response (`unreachable`, `command-timeout`), not on a non-zero exit status.
  */
 export interface Connection {
   readonly host: string
@@ -71,7 +71,7 @@ export interface SshEndpoint {
   readonly revokedHostKeys?: readonly string[]
   /** Name of the host in known_hosts, if not `[address]:port`: a lab's host keeps it when its address changes. */
   readonly hostKeyAlias?: string
-  /** Called if the host does not answer at once. A result ends the attempts to connect. */
+  /** Called if the host does not respond at once. If it finds a lockout, the connection is not retried. */
   readonly findLockout?: () => Promise<Lockout | undefined>
   /** Where the password for sudo comes from: `ask`, or a file. */
   readonly sudoPassword?: string

@@ -121,20 +121,20 @@ class LoggedConnection implements Connection {
 }
 
 /** Larger files have no secrets: archives, programs, images. */
-const secretBytes = 1024 * 1024
-const pieceBytes = 4 * 1024 * 1024
+const maxSecretBytes = 1024 * 1024
+const chunkBytes = 4 * 1024 * 1024
 
 async function describeFile({ path, mode, owner, content }: UploadFile): Promise<LoggedFile> {
   const bytes = bytesOf(content)
   const file = { path, mode, owner, bytes: bytes.length }
-  if (bytes.length <= secretBytes) {
+  if (bytes.length <= maxSecretBytes) {
     const text = Buffer.from(bytes).toString('utf8')
     if (redact(text) !== text) return file
   }
-  const sum = createHash('sha256')
-  for (let at = 0; at < bytes.length; at += pieceBytes) {
-    sum.update(bytes.subarray(at, at + pieceBytes))
-    await setImmediate() // let answers of other hosts through
+  const hash = createHash('sha256')
+  for (let at = 0; at < bytes.length; at += chunkBytes) {
+    hash.update(bytes.subarray(at, at + chunkBytes))
+    await setImmediate() // do not block the responses of other hosts
   }
-  return { ...file, sha256: sum.digest('hex') }
+  return { ...file, sha256: hash.digest('hex') }
 }

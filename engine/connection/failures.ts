@@ -122,10 +122,10 @@ export async function unlessAborted<T>(
 
 /** Rejects if no stream is opened in time. One that is opened too late is closed. */
 export async function within(seconds: number, opening: Promise<Duplex>): Promise<Duplex> {
-  const late = new AbortController()
-  const timer = setTimeout(() => late.abort(new Error(`no connection to it within ${seconds} s`)), seconds * 1000)
+  const deadline = new AbortController()
+  const timer = setTimeout(() => deadline.abort(new Error(`no connection to it within ${seconds} s`)), seconds * 1000)
   try {
-    return await unlessAborted(late.signal, opening, stream => stream.destroy())
+    return await unlessAborted(deadline.signal, opening, stream => stream.destroy())
   } finally {
     clearTimeout(timer)
   }

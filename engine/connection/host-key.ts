@@ -70,7 +70,7 @@ export class HostKeyCheck {
   static async read(host: string, endpoint: SshEndpoint, acceptNew = false): Promise<HostKeyCheck> {
     const { address, port, hostKeyAlias, knownHostsFile, otherKnownHosts = [] } = endpoint
     const name = hostKeyAlias ?? knownName(address, port)
-    const bare = hostKeyAlias ?? knownName(address, 22)
+    const nameWithoutPort = hostKeyAlias ?? knownName(address, 22)
     const files = await Promise.all(
       [knownHostsFile, ...otherKnownHosts].map(async file => ({ file, known: await readKnownHosts(file) })),
     )
@@ -78,7 +78,8 @@ export class HostKeyCheck {
       const { entries, malformed } = known
       return { file, malformed, isEmpty: entries.length + malformed.length === 0, ...keysOf(known, name) }
     })
-    const withoutPort = bare === name ? [] : files.flatMap(({ known }) => keysOf(known, bare).trusted)
+    const withoutPort =
+      nameWithoutPort === name ? [] : files.flatMap(({ known }) => keysOf(known, nameWithoutPort).trusted)
     return new HostKeyCheck(host, endpoint, name, sources, withoutPort, acceptNew)
   }
 
@@ -113,32 +114,33 @@ export class HostKeyCheck {
   }
 
   #refusal(why: 'unknown' | 'changed' | 'revoked', key?: Buffer, revoked = ''): AndamioError {
-    const shown = key ? `it shows ${keyType(key)} ${fingerprint(key)}` : 'it has no key of a known type'
+    const presented = key ? `it shows ${keyType(key)} ${fingerprint(key)}` : 'it has no key of a known type'
     const known = this.#trusted.map(entry => `${entry.type} ${fingerprint(entry.key)}`).join(', ')
-    const holding = this.#sources.filter(({ trusted }) => trusted.length > 0)
+    const sourcesWithKey = this.#sources.filter(({ trusted }) => trusted.length > 0)
     const searched = this.#sources.filter(({ isEmpty }, i) => i === 0 || !isEmpty)
     const bad = searched.flatMap(({ file, malformed }, i) =>
       malformed.map(line => (i === 0 ? String(line) : `${file}:${line}`)),
     )
     const unread = bad.length > 0 ? `; unreadable lines: ${bad.join(', ')}` : ''
-    const under = (sources: readonly Source[]) => `${sources.map(({ file }) => file).join(', ')} under ${this.#name}`
-    const drop = holding.map(({ file }) => `ssh-keygen -R '${this.#name}' -f ${file}`).join('; ')
+    const describeSources = (sources: readonly Source[]) =>
+      `${sources.map(({ file }) => file).join(', ')} under ${this.#name}`
+    const removeCommand = sourcesWithKey.map(({ file }) => `ssh-keygen -R '${this.#name}' -f ${file}`).join('; ')
     const texts = {
       unknown: {
         message: `The host key of ${this.#host} is not known`,
-        cause: `${shown}; there is no key in ${under(searched)}${unread}`,
+        cause: `${presented}; there is no key in ${describeSources(searched)}${unread}`,
         next: this.#sources.some(({ authorities }) => authorities.length > 0)
           ? `Certificates of host keys are not supported here. Let ssh fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
           : 'Compare the fingerprint on the host (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then run again with --accept-new-host-keys.',
       },
       changed: {
         message: `The host key of ${this.#host} has changed: another machine may be answering`,
-        cause: `${shown}; known is ${known} in ${under(holding)}${unread}`,
-        next: `If the host was created again, remove its old key with: ${drop}`,
+        cause: `${presented}; the known key is ${known} in ${describeSources(sourcesWithKey)}${unread}`,
+        next: `If the host was created again, remove its old key with: ${removeCommand}`,
       },
       revoked: {
         message: `The host key of ${this.#host} is revoked`,
-        cause: `${shown}; ${revoked}`,
+        cause: `${presented}; ${revoked}`,
         next: 'Give the host a new key; a revoked key must never be trusted again.',
       },
     }[why]
@@ -154,9 +156,9 @@ async function whyRevoked(key: Buffer, file: string): Promise<string | undefined
   if (!content.subarray(0, 6).equals(Buffer.from('SSHKRL')))
     return content.toString().includes(key.toString('base64')) ? revoked : undefined
   // ssh-keygen opens its input by path, which fails for Node's pipes, because they are sockets.
-  const ask = 'cat | ssh-keygen -Q -f "$1" /dev/stdin'
+  const script = 'cat | ssh-keygen -Q -f "$1" /dev/stdin'
   const stdin = knownHostLine('', key).trimStart()
-  const { code, startError } = await runProgram('sh', ['-c', ask, 'sh', file], { stdin })
+  const { code, startError } = await runProgram('sh', ['-c', script, 'sh', file], { stdin })
   const status = startError?.message ?? code
   return status === 0 ? undefined : status === 1 ? revoked : `${file} cannot be read by ssh-keygen (status ${status})`
 }

@@ -1,4 +1,4 @@
-// Requests of this machine to servers outside the lab. All have the same retries and time limits.
+// HTTP requests from this machine to servers outside the lab, all with the same retries and timeouts.
 import { promises as dns, type LookupAddress } from 'node:dns'
 import { readFile } from 'node:fs/promises'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
@@ -9,12 +9,12 @@ import { unlessAborted } from './failures.ts'
 import { createProxyAgent, findProxy, ProxyRefused } from './proxy.ts'
 
 const maxRedirects = 10
-/** An attempt ends when nothing has arrived for this long, so a slow line gets the time that it needs. */
-const silenceSeconds = 20
-/** For a server that never stops sending. */
+/** Idle timeout: an attempt fails when no data has arrived for this long, so slow downloads can finish. */
+const idleSeconds = 20
+/** Total timeout of an attempt, in case a server never stops sending. */
 const attemptSeconds = 600
 const retries = 4
-/** No retry starts later, so a silent server gets two attempts. */
+/** No retry starts after this time, so an unresponsive server gets two attempts. */
 const retrySeconds = 30
 
 export interface HttpOptions {
@@ -39,59 +39,60 @@ export interface HttpResponse {
 
 /** Downloads a small file. If a server error outlasts the retries, it is returned like any other status. */
 export const httpGet = (url: string, signal: AbortSignal, options: HttpOptions = {}): Promise<HttpResponse> =>
-  request(url, signal, options, async (response, heard) => {
+  request(url, signal, options, async (response, onProgress) => {
     const chunks: Buffer[] = []
     for await (const chunk of response) {
-      heard()
+      onProgress()
       chunks.push(chunk)
     }
     const { statusCode: status = 0, headers } = response
     return { status, ok: status < 300, headers, body: Buffer.concat(chunks) }
   })
 
-/** Like `httpGet`, up to the headers. The body is the caller's to read, and ends only with `signal`. */
+/** Like `httpGet`, but returns after the headers. The caller reads the body, which only `signal` can abort. */
 export const httpStream = (url: string, signal: AbortSignal, options: HttpOptions = {}): Promise<IncomingMessage> =>
   request(url, signal, options, async response => response)
 
-type Read<T> = (response: IncomingMessage, heard: () => void) => Promise<T>
+type Read<T> = (response: IncomingMessage, onProgress: () => void) => Promise<T>
 
 async function request<T>(url: string, signal: AbortSignal, options: HttpOptions, read: Read<T>): Promise<T> {
-  const ends = performance.now() + retrySeconds * 1000
+  const deadline = performance.now() + retrySeconds * 1000
   const attempt = async (number: number): Promise<T> => {
-    const { stalled, heard, stop } = watchProgress()
+    const { stalled, onProgress, stop } = watchProgress()
     try {
-      const response = await send(url, anyOf(signal, stalled), options, heard)
-      const isLast = number > retries || performance.now() >= ends
-      if (!isBusy(response.statusCode) || isLast) return await read(response, heard)
+      const response = await send(url, anyOf(signal, stalled), options, onProgress)
+      const isLast = number > retries || performance.now() >= deadline
+      if (!isRetryableStatus(response.statusCode) || isLast) return await read(response, onProgress)
       response.destroy()
-      throw new Transient(`HTTP status ${response.statusCode}`)
+      throw new TransientError(`HTTP status ${response.statusCode}`)
     } catch (error) {
       throw stalled.aborted ? stalled.reason : error
     } finally {
       stop()
     }
   }
-  const shouldRetry = ({ error }: { error: Error }) => isTransient(error) && performance.now() < ends && !signal.aborted
+  const shouldRetry = ({ error }: { error: Error }) =>
+    isTransient(error) && performance.now() < deadline && !signal.aborted
   return pRetry(attempt, { retries, minTimeout: 200, signal, shouldRetry })
 }
 
-class Transient extends Error {}
+class TransientError extends Error {}
 
-const isBusy = (status = 0): boolean => status === 408 || status >= 500
+const isRetryableStatus = (status = 0): boolean => status === 408 || status >= 500
 
-/** A wrong certificate, name or login stays wrong. */
+/** Certificate, unknown-host and authentication errors are permanent, so they are not retried. */
 const isTransient = (error: unknown): boolean =>
   error instanceof ProxyRefused
-    ? isBusy(error.status)
-    : error instanceof Transient ||
+    ? isRetryableStatus(error.status)
+    : error instanceof TransientError ||
       /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)UNREACH)$/.test((error as NodeJS.ErrnoException).code ?? '')
 
-function watchProgress(): { readonly stalled: AbortSignal; heard(): void; stop(): void } {
+function watchProgress(): { readonly stalled: AbortSignal; onProgress(): void; stop(): void } {
   const stalled = new AbortController()
   const after = (seconds: number, why: string) =>
-    setTimeout(() => stalled.abort(new Transient(`${why} ${seconds} s`)), seconds * 1000)
-  const [silence, limit] = [after(silenceSeconds, 'no response for'), after(attemptSeconds, 'timed out after')]
-  return { stalled: stalled.signal, heard: () => silence.refresh(), stop: () => [silence, limit].forEach(clearTimeout) }
+    setTimeout(() => stalled.abort(new TransientError(`${why} ${seconds} s`)), seconds * 1000)
+  const [idle, limit] = [after(idleSeconds, 'no response for'), after(attemptSeconds, 'timed out after')]
+  return { stalled: stalled.signal, onProgress: () => idle.refresh(), stop: () => [idle, limit].forEach(clearTimeout) }
 }
 
 /** Keeps its sources alive: `AbortSignal.any` refers to them weakly, and Node 20 would collect a caller's timeout. */
@@ -120,11 +121,11 @@ async function send(
   url: string,
   signal: AbortSignal,
   options: HttpOptions,
-  heard: () => void,
+  onProgress: () => void,
 ): Promise<IncomingMessage> {
   const { method = 'GET', accept = '*/*', authorization, direct, range } = options
   const agent = direct ? undefined : await createProxyAgent()
-  const tls = options.ca ? await trust(options.ca) : {}
+  const tls = options.ca ? await tlsOptionsFor(options.ca) : {}
   let target = new URL(url)
   const { origin } = target
   for (let redirects = 0; redirects <= maxRedirects; redirects++) {
@@ -136,7 +137,7 @@ async function send(
     })
     // A request that still waits for its tunnel does not react to the signal.
     const response = await unlessAborted(signal, sending, late => late.destroy())
-    heard()
+    onProgress()
     const { statusCode: status = 0 } = response
     const proxy = status === 407 && (await findProxy(target))
     const location = status >= 300 && status < 400 ? response.headers.location : undefined
@@ -148,14 +149,14 @@ async function send(
   throw new Error(`${url} redirects more than ${maxRedirects} times`)
 }
 
-/** By CA. Parsing all root certificates again for each request would take longer than the request. */
+/** TLS contexts, cached by CA: parsing all root certificates again would take longer than the request. */
 const contexts = new Map<string, SecureContext>()
 
-async function trust(ca: string): Promise<Pick<ConnectionOptions, 'ca' | 'secureContext'>> {
+async function tlsOptionsFor(ca: string): Promise<Pick<ConnectionOptions, 'ca' | 'secureContext'>> {
   const { createSecureContext, rootCertificates } = await import('node:tls')
   const extra = await readFile(process.env.NODE_EXTRA_CA_CERTS ?? '', 'utf8').catch(() => '')
   const secureContext = contexts.get(ca) ?? createSecureContext({ ca: [...rootCertificates, extra, ca] })
   contexts.set(ca, secureContext)
-  // An agent keeps its connections apart by `ca`.
+  // The HTTP agent pools its connections by `ca`.
   return { ca, secureContext }
 }

@@ -43,10 +43,10 @@ function parseKnownHosts(text: string): KnownHosts {
     if (entry) entries.push(entry)
     else malformed.push(index + 1)
   })
-  return { entries, malformed, ...indexed(entries) }
+  return { entries, malformed, ...indexEntries(entries) }
 }
 
-function indexed(entries: readonly KnownHost[]): Pick<KnownHosts, 'byName' | 'others'> {
+function indexEntries(entries: readonly KnownHost[]): Pick<KnownHosts, 'byName' | 'others'> {
   const byName = new Map<string, KnownHost[]>()
   const others: KnownHost[] = []
   for (const entry of entries) {
@@ -57,10 +57,10 @@ function indexed(entries: readonly KnownHost[]): Pick<KnownHosts, 'byName' | 'ot
 }
 
 function parseLine(line: string): KnownHost | undefined {
-  const words = line.split(/[ \t]+/)
-  const marker = words[0]?.startsWith('@') ? words.shift() : undefined
+  const fields = line.split(/[ \t]+/)
+  const marker = fields[0]?.startsWith('@') ? fields.shift() : undefined
   if (marker !== undefined && marker !== '@revoked' && marker !== '@cert-authority') return undefined
-  const [names, type, base64] = words
+  const [names, type, base64] = fields
   if (names === undefined || type === undefined || base64 === undefined) return undefined
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return undefined
   const key = Buffer.from(base64, 'base64')
@@ -80,11 +80,11 @@ export function keyType(key: Buffer): string | undefined {
  */
 export function keysOf({ byName, others }: KnownHosts, name: string): HostKeys {
   const wanted = name.toLowerCase()
-  const mine = [...(byName.get(wanted) ?? []), ...others.filter(({ names }) => matches(names, wanted))]
+  const matching = [...(byName.get(wanted) ?? []), ...others.filter(({ names }) => matches(names, wanted))]
   return {
-    trusted: mine.filter(({ marker }) => marker === undefined),
-    revoked: mine.filter(({ marker }) => marker === '@revoked'),
-    authorities: mine.filter(({ marker }) => marker === '@cert-authority'),
+    trusted: matching.filter(({ marker }) => marker === undefined),
+    revoked: matching.filter(({ marker }) => marker === '@revoked'),
+    authorities: matching.filter(({ marker }) => marker === '@cert-authority'),
   }
 }
 
@@ -108,25 +108,25 @@ export function knownName(address: string, port: number): string {
 export const knownHostLine = (name: string, key: Buffer): string =>
   `${name} ${keyType(key)} ${key.toString('base64')}\n`
 
-interface Read {
+interface CacheEntry {
   readonly state: string
   readonly known: KnownHosts
 }
 
-const read = new Map<string, Read>()
-/** File times have a limited resolution: a file that was written this recently may change again without a new time. */
-const lateMilliseconds = 100n
+const cache = new Map<string, CacheEntry>()
+/** Timestamps have a limited resolution: a file written this recently may change again and keep its ctime. */
+const recentMilliseconds = 100n
 
 /** Reads a known_hosts file; a missing one is empty. An unchanged file is not read again for every host. */
 export async function readKnownHosts(file: string): Promise<KnownHosts> {
   const found = await stat(file, { bigint: true }).catch(() => undefined)
-  const settled = found !== undefined && BigInt(Date.now()) - found.ctimeMs > lateMilliseconds
+  const settled = found !== undefined && BigInt(Date.now()) - found.ctimeMs > recentMilliseconds
   const state = settled ? [found.dev, found.ino, found.size, found.ctimeNs].join(' ') : undefined
-  const before = read.get(file)
+  const before = cache.get(file)
   if (before && before.state === state) return before.known
   const known = parseKnownHosts(await readOrEmpty(file))
-  if (state === undefined) read.delete(file)
-  else read.set(file, { state, known })
+  if (state === undefined) cache.delete(file)
+  else cache.set(file, { state, known })
   return known
 }
 
@@ -136,7 +136,7 @@ export async function readKnownHosts(file: string): Promise<KnownHosts> {
  */
 export async function addKnownHost(file: string, name: string, key: Buffer): Promise<void> {
   await mkdir(dirname(file), { recursive: true, mode: 0o700 })
-  await inTurn(file, async () => {
+  await enqueueWrite(file, async () => {
     const text = await readOrEmpty(file)
     if (keysOf(parseKnownHosts(text), name).trusted.some(known => known.key.equals(key))) return
     const handle = await open(file, 'a', 0o600)
@@ -159,14 +159,14 @@ async function readOrEmpty(file: string): Promise<string> {
   }
 }
 
-const turns = new Map<string, Promise<unknown>>()
+const writeQueues = new Map<string, Promise<unknown>>()
 
 /** Serializes this process's writes to a file, because hosts connect in parallel. */
-function inTurn(file: string, work: () => Promise<void>): Promise<void> {
-  const mine = (turns.get(file) ?? Promise.resolve()).then(work, work)
-  turns.set(
+function enqueueWrite(file: string, work: () => Promise<void>): Promise<void> {
+  const result = (writeQueues.get(file) ?? Promise.resolve()).then(work, work)
+  writeQueues.set(
     file,
-    mine.catch(() => undefined),
+    result.catch(() => undefined),
   )
-  return mine
+  return result
 }

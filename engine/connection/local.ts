@@ -83,7 +83,7 @@ export function startHere(host: string, program: string, args: readonly string[]
   }
 }
 
-/** How a program of this machine has ended, in the notation of SSH. */
+/** The exit status of a local program, with the signal named as in SSH: `TERM`. */
 export const exitOf = ({
   code,
   signal,

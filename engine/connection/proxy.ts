@@ -9,7 +9,7 @@ import { getProxyForUrl } from 'proxy-from-env'
 import { Secret } from '../shell/secret.ts'
 import { withTimeout } from './failures.ts'
 
-// Node gives up each address of a server but the last after 250 ms, which is less than a round trip on a slow line.
+// By default Node tries a server's next address after 250 ms, which is less than a round trip on a slow network.
 setDefaultAutoSelectFamilyAttemptTimeout(2000)
 
 const connectMs = 5000
@@ -25,7 +25,7 @@ export function reportProxiesTo(receiver: (text: string) => void): void {
   for (const text of configured()) maskPassword(text)
 }
 
-/** A revealed secret is masked in all output. Other programs quote a proxy's URL, also one that we cannot parse. */
+/** Revealing a secret masks it in all output. Other programs print the proxy URL, even one we cannot parse. */
 export function maskPassword(url: string): void {
   const [, password] = /:(.+)@/.exec(url.replace(/^\w+:\/\//, '')) ?? []
   if (password) for (const form of [password, decode(password)]) new Secret(form).reveal()
@@ -67,7 +67,7 @@ export async function findProxy(url: URL): Promise<URL | undefined> {
   return proxies.get(text)
 }
 
-/** A laptop keeps its variables when it leaves the campus, so an unusable proxy is only a warning. */
+/** An unusable proxy is only a warning: a laptop keeps its proxy variables when it moves to another network. */
 async function probeProxy(text: string): Promise<URL | undefined> {
   if (!/^https?:/i.test(text) || /\/\/.*[/?#].*@/.test(text) || !URL.canParse(text)) {
     warn(
@@ -91,7 +91,7 @@ async function probeProxy(text: string): Promise<URL | undefined> {
   }
 }
 
-/** Throws a refusal of the proxy, which the library would pass on as the server's response. */
+/** Throws if the proxy refuses the tunnel; the library would return that as the server's response. */
 async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConnectOpts): Promise<Socket> {
   const [{ HttpsProxyAgent }, tls] = await Promise.all([import('https-proxy-agent'), import('node:tls')])
   const { host = '' } = target

@@ -15,7 +15,7 @@ class ReconnectingConnection implements Connection {
   readonly host: string
   readonly #connect: () => Promise<Connection>
   #current: Connection
-  /** Shared by all commands that one break has cut off. */
+  /** The reconnection in progress, shared by all commands that the disconnect interrupted. */
   #renewal: Promise<Connection> | undefined
   #broken = false
   #closed = false
@@ -47,7 +47,7 @@ class ReconnectingConnection implements Connection {
   }
 
   /** Uses a working connection, and a new one if it breaks meanwhile. */
-  async #withConnection<T>(use: (connection: Connection) => Promise<T>, again: () => boolean): Promise<T> {
+  async #withConnection<T>(use: (connection: Connection) => Promise<T>, canRetry: () => boolean): Promise<T> {
     const connection = this.#broken && !this.#closed ? await this.#renew() : this.#current
     try {
       return await use(connection)
@@ -55,7 +55,7 @@ class ReconnectingConnection implements Connection {
       if (!isUnreachable(error)) throw error
       if (connection === this.#current) this.#broken = true
       // After `close`, a new connection would never be closed.
-      if (this.#closed || !again()) throw error
+      if (this.#closed || !canRetry()) throw error
       return use(await this.#renew())
     }
   }

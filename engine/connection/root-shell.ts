@@ -33,22 +33,22 @@ export const rootShellCommand = `sh -c ${quote(loop)}`
  * and writes three lines to the journal, and a login shell is started for it. This does it once.
  */
 export class RootShell {
-  readonly #way: Running
+  readonly #session: Running
   readonly #broken: (cause: string) => Error
   readonly #mark = randomBytes(16).toString('hex')
-  #current: { readonly stdout: Marked; readonly stderr: Marked } | undefined
+  #current: { readonly stdout: DelimitedOutput; readonly stderr: DelimitedOutput } | undefined
   #ended = false
 
-  /** `way` runs `rootShellCommand`; `broken` creates the error of a command that got no answer. */
-  constructor(way: Running, broken: (cause: string) => Error) {
-    this.#way = way
+  /** `session` runs `rootShellCommand`; `broken` creates the error for a command that got no response. */
+  constructor(session: Running, broken: (cause: string) => Error) {
+    this.#session = session
     this.#broken = broken
-    way.stdout.on('data', (chunk: Buffer) => this.#current?.stdout.push(chunk))
-    way.stderr.on('data', (chunk: Buffer) => this.#current?.stderr.push(chunk))
-    way.stdin.on('error', () => undefined) // reported by its end
+    session.stdout.on('data', (chunk: Buffer) => this.#current?.stdout.push(chunk))
+    session.stderr.on('data', (chunk: Buffer) => this.#current?.stderr.push(chunk))
+    session.stdin.on('error', () => undefined) // reported through `ended`
     const end = (): void => this.#end()
-    way.ended.then(end, end)
-    way.stdin.write(`${this.#mark}\n`)
+    session.ended.then(end, end)
+    session.stdin.write(`${this.#mark}\n`)
   }
 
   /** Whether it can take a command. */
@@ -63,26 +63,26 @@ export class RootShell {
   /** Runs a command with `input` on stdin; without it, end-of-file. */
   start(simpleCommand: string, input: Uint8Array = new Uint8Array()): Running {
     if (!this.isFree) throw new Error('a shell runs one command at a time')
-    const [stdout, stderr] = [new Marked(this.#mark), new Marked(this.#mark)]
+    const [stdout, stderr] = [new DelimitedOutput(this.#mark), new DelimitedOutput(this.#mark)]
     this.#current = { stdout, stderr }
     const line = `${simpleCommand} # ${this.#mark}`
     const head = isShort(line) ? `0 ${input.length} ${line}\n` : `${Buffer.byteLength(line)} ${input.length}\n${line}`
-    this.#way.stdin.write(Buffer.concat([Buffer.from(head), input]))
+    this.#session.stdin.write(Buffer.concat([Buffer.from(head), input]))
     return {
       stdin: nullStream(),
       stdout: stdout.content,
       stderr: stderr.content,
-      ended: this.#answer(stdout, stderr),
-      terminate: () => this.#way.terminate(),
+      ended: this.#waitForExit(stdout, stderr),
+      terminate: () => this.#session.terminate(),
       abandon: () => this.close(),
     }
   }
 
-  async #answer(stdout: Marked, stderr: Marked): ReturnType<() => Running['ended']> {
+  async #waitForExit(stdout: DelimitedOutput, stderr: DelimitedOutput): ReturnType<() => Running['ended']> {
     const [status] = await Promise.all([stdout.end, stderr.end])
     this.#current = undefined
     if (status !== undefined) return { code: Number(status) }
-    const { code, signal } = await this.#way.ended
+    const { code, signal } = await this.#session.ended
     // Exit status of a refusing sudo, or of a login shell without sudo. Other statuses do not say what happened to the
     // command.
     if (code === 1 || code === 127) return { code }
@@ -91,7 +91,7 @@ export class RootShell {
 
   close(): void {
     this.#end()
-    this.#way.abandon()
+    this.#session.abandon()
   }
 
   #end(): void {
@@ -101,18 +101,18 @@ export class RootShell {
   }
 }
 
-/** Shells read such a line byte by byte. */
+/** Shells read a line byte by byte, which is fast enough only for short ones. */
 const isShort = (line: string): boolean => line.length < 200 && !/[\n\0]/.test(line)
 
 const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
 
 /** One command's part of an output stream, up to a line that begins with the marker. */
-class Marked {
+class DelimitedOutput {
   readonly content = new PassThrough()
   /** The rest of the marker's line, once all content was read; undefined if the stream ended before it. */
   readonly end: Promise<string | undefined>
   readonly #mark: string
-  #held = Buffer.alloc(0)
+  #buffered = Buffer.alloc(0)
   #found: string | undefined
 
   constructor(mark: string) {
@@ -122,21 +122,21 @@ class Marked {
 
   push(chunk: Buffer): void {
     if (this.content.writableEnded) return
-    const bytes = Buffer.concat([this.#held, chunk])
+    const bytes = Buffer.concat([this.#buffered, chunk])
     const at = bytes.indexOf(this.#mark)
     // Hold back the last bytes of an incomplete line, which may be the beginning of a marker.
-    const sure = at >= 0 ? at : Math.max(bytes.lastIndexOf('\n') + 1, bytes.length - this.#mark.length + 1)
-    this.content.write(bytes.subarray(0, sure))
-    this.#held = bytes.subarray(sure)
-    const lineEnd = at < 0 ? -1 : this.#held.indexOf('\n')
+    const contentEnd = at >= 0 ? at : Math.max(bytes.lastIndexOf('\n') + 1, bytes.length - this.#mark.length + 1)
+    this.content.write(bytes.subarray(0, contentEnd))
+    this.#buffered = bytes.subarray(contentEnd)
+    const lineEnd = at < 0 ? -1 : this.#buffered.indexOf('\n')
     if (lineEnd < 0) return
-    this.#found = this.#held.toString('latin1', this.#mark.length, lineEnd).trim()
+    this.#found = this.#buffered.toString('latin1', this.#mark.length, lineEnd).trim()
     this.content.end()
   }
 
   /** The stream has ended. */
   cutOff(): void {
-    if (!this.content.writableEnded) this.content.end(this.#held)
+    if (!this.content.writableEnded) this.content.end(this.#buffered)
   }
 }
 

@@ -20,7 +20,7 @@ export interface Running {
 /** Time between TERM and giving up. */
 const graceMilliseconds = 1000
 
-/** Feeds a command, reads its output up to the limit, and ends it on a timeout or an interrupt. */
+/** Writes a command's stdin, reads its output up to the limit, and ends it on a timeout or an interrupt. */
 export async function superviseCommand(
   running: Running,
   options: ExecOptions,
@@ -35,7 +35,7 @@ export async function superviseCommand(
     stderr.push(chunk)
     lines?.push(chunk)
   })
-  feed(running.stdin, options.stdin)
+  writeInput(running.stdin, options.stdin)
   const end = await withinLimits(running, options, () => ({ ...place, stderr: stderr.read().toString('utf8') }))
   lines?.end()
   return {
@@ -46,7 +46,7 @@ export async function superviseCommand(
   }
 }
 
-function feed(stdin: NodeJS.WritableStream, input: ExecOptions['stdin']): void {
+function writeInput(stdin: NodeJS.WritableStream, input: ExecOptions['stdin']): void {
   // Ignore EPIPE: a command may end without reading all of its input, and its status tells the result.
   stdin.on('error', () => undefined)
   if (input instanceof Readable) {
@@ -69,14 +69,14 @@ async function withinLimits(
   const interrupt = (): void => stop(signal?.reason)
   signal?.addEventListener('abort', interrupt, { once: true })
   if (signal?.aborted) interrupt()
-  let answered = false
+  let hasEnded = false
   const ended = running.ended.finally(() => {
-    answered = true
+    hasEnded = true
   })
   try {
     return await Promise.race([ended, stopped])
   } catch (error) {
-    if (!answered) await giveUp(running, ended)
+    if (!hasEnded) await terminateAndAbandon(running, ended)
     throw error
   } finally {
     clearTimeout(timer)
@@ -84,7 +84,7 @@ async function withinLimits(
   }
 }
 
-async function giveUp(running: Running, ended: Promise<unknown>): Promise<void> {
+async function terminateAndAbandon(running: Running, ended: Promise<unknown>): Promise<void> {
   running.terminate()
   let timer: NodeJS.Timeout | undefined
   const grace = new Promise(resolve => {

@@ -4,7 +4,7 @@ import type { Client, ClientChannel } from 'ssh2'
 import { unreachable } from './failures.ts'
 import type { Running } from './running-command.ts'
 
-/** No session was opened in time. The caller compares errors with this one, to check its own time limit. */
+/** Sentinel error: no session was opened in time. The caller then checks its own deadline. */
 const noSession = new Error('no session within the time left')
 
 /** Separates the command's output from what the login has printed, such as an `echo` in .bashrc. */
@@ -28,7 +28,7 @@ export async function startOn(link: SshLink, command: string, milliseconds: numb
   }
 }
 
-/** Words of sh that fish and csh read alike: between single quotes, they differ in `\`, `!` and line breaks. */
+/** Whether fish and csh parse it as sh does: within single quotes, they differ in `\`, `!` and line breaks. */
 const isPortable = (command: string): boolean => !/[\\!\n]/.test(command)
 
 /** Runs its arguments, joined by line breaks. A new sh sets IFS to a space, a tab and a line break. */
@@ -50,7 +50,7 @@ export const isRefusedSession = (error: unknown): boolean =>
 function runningOn(channel: ClientChannel, link: SshLink): Running {
   channel.on('error', ignore)
   const stdout = channel.pipe(withoutLoginText())
-  const ended = Promise.all([endOf(channel, link), finished(stdout)]).then(([end]) => end)
+  const ended = Promise.all([waitForExit(channel, link), finished(stdout)]).then(([end]) => end)
   ended.catch(ignore) // a session that was opened too late is not used
   return {
     stdin: channel,
@@ -64,20 +64,20 @@ function runningOn(channel: ClientChannel, link: SshLink): Running {
 
 /** Drops everything up to the line `loginEnd`. Without that line, as after a forced command, it drops nothing. */
 function withoutLoginText(): Transform {
-  let held: Buffer | undefined = Buffer.alloc(0)
+  let buffered: Buffer | undefined = Buffer.alloc(0)
   return new Transform({
     transform(chunk: Buffer, _, done) {
-      if (!held) return done(null, chunk)
-      const text = Buffer.concat([held, chunk])
+      if (!buffered) return done(null, chunk)
+      const text = Buffer.concat([buffered, chunk])
       const at = text.indexOf(`${loginEnd}\n`)
-      held = at < 0 && text.length < longestLoginText ? text : undefined
-      done(null, held ? undefined : text.subarray(at < 0 ? 0 : at + loginEnd.length + 1))
+      buffered = at < 0 && text.length < longestLoginText ? text : undefined
+      done(null, buffered ? undefined : text.subarray(at < 0 ? 0 : at + loginEnd.length + 1))
     },
-    flush: done => done(null, held),
+    flush: done => done(null, buffered),
   })
 }
 
-function endOf(channel: ClientChannel, link: SshLink): Running['ended'] {
+function waitForExit(channel: ClientChannel, link: SshLink): Running['ended'] {
   return link.untilLost((resolve, reject) => {
     let end: Awaited<Running['ended']> | undefined
     channel.on('exit', (code: number | null, signal?: string) => {
@@ -103,8 +103,8 @@ export class SshLink {
     this.host = host
     this.#client = client
     this.#socket = socket
-    client.on('error', error => this.#lose(error.message))
-    client.on('close', () => this.#lose('the connection broke'))
+    client.on('error', error => this.#markLost(error.message))
+    client.on('close', () => this.#markLost('the connection broke'))
   }
 
   /** Returns the error of a lost connection, or of a command that has to be treated like one. */
@@ -112,24 +112,24 @@ export class SshLink {
     return this.#lost ?? unreachable(this.host, cause)
   }
 
-  #lose(cause: string): void {
+  #markLost(cause: string): void {
     if (this.#lost) return
     this.#lost = unreachable(this.host, /keepalive/i.test(cause) ? 'it has stopped answering' : cause)
-    for (const tell of this.#onLost) tell(this.#lost)
+    for (const notify of this.#onLost) notify(this.#lost)
     this.#onLost.clear()
     this.#client.destroy()
   }
 
   /** Settles as `make` does, but rejects if the connection is lost first. */
   untilLost<T>(make: (resolve: (value: T) => void, reject: (error: Error) => void) => void): Promise<T> {
-    let forget = (): unknown => undefined
+    let unsubscribe = (): unknown => undefined
     const settled = new Promise<T>((resolve, reject) => {
       if (this.#lost) return reject(this.#lost)
       this.#onLost.add(reject)
-      forget = () => this.#onLost.delete(reject)
+      unsubscribe = () => this.#onLost.delete(reject)
       make(resolve, error => reject(this.#lost ?? error))
     })
-    return settled.finally(() => forget())
+    return settled.finally(() => unsubscribe())
   }
 
   /** `attach` receives the session before any of its events, because status and output may come in the same packet. */
@@ -151,18 +151,18 @@ export class SshLink {
   /** Sends the disconnect message and waits until it is sent, but not for the host's reaction. */
   async close(): Promise<void> {
     if (this.#lost) return
-    const said = new Promise<unknown>(resolve => this.#socket.once('finish', resolve).once('close', resolve))
+    const flushed = new Promise<unknown>(resolve => this.#socket.once('finish', resolve).once('close', resolve))
     this.#lost = unreachable(this.host, 'its connection was closed')
-    for (const tell of this.#onLost) tell(this.#lost)
+    for (const notify of this.#onLost) notify(this.#lost)
     this.#client.end()
     const timer = setTimeout(() => this.#socket.destroy(), 1000)
-    await said
+    await flushed
     clearTimeout(timer)
     this.#socket.destroy()
   }
 }
 
-/** A destroyed channel of ssh2 emits nothing until the host agrees, so timeouts of HTTP and TLS would never fire. */
+/** A destroyed ssh2 channel emits nothing until the host confirms, so HTTP and TLS timeouts would never fire. */
 function asSocket(channel: ClientChannel): Duplex {
   const socket = new Duplex({
     allowHalfOpen: false,

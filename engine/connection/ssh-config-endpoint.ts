@@ -18,13 +18,13 @@ export interface AskedLogin {
   readonly jump?: readonly JumpHost[] | undefined
 }
 
-interface Way {
+interface ResolveContext {
   readonly config: SshConfig | undefined
   /** Login user if none is set. */
   readonly user: string
-  /** Keys that the inventory sets for the host behind: tried on a jump host after its own keys. */
+  /** The inventory's keys for the target host: tried on a jump host after its own keys. */
   readonly keys: readonly string[]
-  /** Hosts behind this one, by `nameOf`. */
+  /** Hosts that are reached through this one, as `nameOf` identifies them. */
   readonly beyond: readonly string[]
 }
 
@@ -37,53 +37,53 @@ const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2
  * a config only from the first and the last. `user` is the default login user of the host; on jump hosts it is the
  * local user. StrictHostKeyChecking is ignored: host keys are always verified. Throws `ssh-config-invalid` (exit 64).
  */
-export const endpointOf = (asked: AskedLogin, config: SshConfig | undefined, user: string): SshEndpoint =>
-  resolve(asked, { config, user, keys: [], beyond: [] })
+export const endpointOf = (explicit: AskedLogin, config: SshConfig | undefined, user: string): SshEndpoint =>
+  resolve(explicit, { config, user, keys: [], beyond: [] })
 
-function resolve(asked: AskedLogin, way: Way): SshEndpoint {
-  const values = way.config?.valuesFor(asked.host, { ...asked, fallback: way.user }) ?? new Map()
-  const said = new Said(values)
-  const address = addressOf(asked.host, said.first('hostname'))
-  const port = asked.port ?? portOf(said.first('port')) ?? 22
-  const alias = word('a name', said.first('hostkeyalias'))?.toLowerCase()
+function resolve(explicit: AskedLogin, context: ResolveContext): SshEndpoint {
+  const values = context.config?.valuesFor(explicit.host, { ...explicit, fallback: context.user }) ?? new Map()
+  const settings = new Settings(values)
+  const address = addressOf(explicit.host, settings.first('hostname'))
+  const port = explicit.port ?? portOf(settings.first('port')) ?? 22
+  const alias = validatedWord('a name', settings.first('hostkeyalias'))?.toLowerCase()
   const ofHost = {
     h: address.toLowerCase(),
-    n: asked.host,
+    n: explicit.host,
     p: String(port),
-    k: alias ?? asked.host,
+    k: alias ?? explicit.host,
     j: lastJump(values),
   }
-  const user = asked.user ?? userOf(said.first('user'), ofHost) ?? way.user
+  const user = explicit.user ?? userOf(settings.first('user'), ofHost) ?? context.user
   const tokens: Tokens = { ...ofHost, r: user }
-  const jump = asked.jump?.map(hop => ({ hop, place: asked.host })) ?? jumpOf(said, tokens)
+  const jump = explicit.jump?.map(hop => ({ hop, place: explicit.host })) ?? jumpOf(settings, tokens)
   return {
     address,
     port,
     user,
-    ...keysOf(asked, keyFilesOf(said, tokens), way.keys),
-    ...agentOf(asked.agent, said, tokens),
-    ...(isYes(said.first('identitiesonly')) ? { identitiesOnly: true } : {}),
-    ...knownHostsOf(said, tokens),
-    ...revokedIn(said, tokens),
+    ...keysOf(explicit, keyFilesOf(settings, tokens), context.keys),
+    ...agentOf(explicit.agent, settings, tokens),
+    ...(isYes(settings.first('identitiesonly')) ? { identitiesOnly: true } : {}),
+    ...knownHostsOf(settings, tokens),
+    ...revokedIn(settings, tokens),
     ...(alias ? { hostKeyAlias: alias } : {}),
     jump: jump.map(({ hop, place }, i) => {
-      const beyond = [...way.beyond, nameOf(asked.host, asked)]
+      const beyond = [...context.beyond, nameOf(explicit.host, explicit)]
       if (beyond.includes(nameOf(hop.address, hop))) throw sshConfigError(place, `${hop.address} is its own jump host`)
       // Only the outermost jump host's own ProxyJump applies: the others are reached through the hosts before them.
       const { address: host, ...login } = hop
-      const through = { host, agent: asked.agent, ...login, ...(i === 0 ? {} : { jump: [] }) }
-      const keys = [...way.keys, ...(asked.identityFiles ?? [])]
-      return resolve(through, { config: way.config, user: userInfo().username, keys, beyond })
+      const through = { host, agent: explicit.agent, ...login, ...(i === 0 ? {} : { jump: [] }) }
+      const keys = [...context.keys, ...(explicit.identityFiles ?? [])]
+      return resolve(through, { config: context.config, user: userInfo().username, keys, beyond })
     }),
-    ...(said.places.length > 0 ? { configLocations: said.places } : {}),
+    ...(settings.places.length > 0 ? { configLocations: settings.places } : {}),
   }
 }
 
 type Keys = Pick<SshEndpoint, 'identityFiles' | 'identityFilesFirst' | 'borrowedFiles'>
 
-function keysOf({ identityFiles }: AskedLogin, own: readonly string[], beyond: readonly string[]): Keys {
+function keysOf({ identityFiles }: AskedLogin, own: readonly string[], targetKeys: readonly string[]): Keys {
   if (identityFiles) return { identityFiles, identityFilesFirst: true }
-  const borrowedFiles = beyond.filter((file, i) => !own.includes(file) && beyond.indexOf(file) === i)
+  const borrowedFiles = targetKeys.filter((file, i) => !own.includes(file) && targetKeys.indexOf(file) === i)
   return { identityFiles: [...own, ...borrowedFiles], ...(borrowedFiles.length > 0 ? { borrowedFiles } : {}) }
 }
 
@@ -92,7 +92,7 @@ const nameOf = (host: string, { user, port }: Pick<AskedLogin, 'user' | 'port'>)
   JSON.stringify([host, user, port])
 
 /** Values from ssh_config, and the location of each one that was used. */
-class Said {
+class Settings {
   readonly #values: ConfigValues
   readonly #places = new Set<string>()
 
@@ -113,72 +113,76 @@ class Said {
   first = (keyword: Keyword): ConfigValue | undefined => this.all(keyword)[0]
 }
 
-function addressOf(host: string, said: ConfigValue | undefined): string {
-  const named = word('an address', said)
-  return named === undefined ? host : expand(named, { h: host }, said?.place ?? '')
+function addressOf(host: string, setting: ConfigValue | undefined): string {
+  const named = validatedWord('an address', setting)
+  return named === undefined ? host : expand(named, { h: host }, setting?.place ?? '')
 }
 
-/** Used in messages and in arguments of the ssh program. */
-function word(what: string, said: ConfigValue | undefined): string | undefined {
-  const text = said?.words[0]
+/** Returns the first word, validated because it is used in messages and in arguments of ssh. */
+function validatedWord(what: string, setting: ConfigValue | undefined): string | undefined {
+  const text = setting?.words[0]
   if (text !== undefined && !/^[^\s\p{Cc}-][^\s\p{Cc}]*$/u.test(text))
-    throw sshConfigError(said?.place ?? '', `${JSON.stringify(text)} is not ${what}`)
+    throw sshConfigError(setting?.place ?? '', `${JSON.stringify(text)} is not ${what}`)
   return text
 }
 
 /** Newer versions of ssh expand tokens here, too. */
-function userOf(said: ConfigValue | undefined, tokens: Partial<Tokens>): string | undefined {
-  const text = word('a login name', said)
-  return said && text !== undefined ? expandAll(text, tokens, said.place) : undefined
+function userOf(setting: ConfigValue | undefined, tokens: Partial<Tokens>): string | undefined {
+  const text = validatedWord('a login name', setting)
+  return setting && text !== undefined ? expandAll(text, tokens, setting.place) : undefined
 }
 
-function portOf(said: ConfigValue | undefined): number | undefined {
-  const text = said?.words[0]
-  if (said === undefined || text === undefined) return undefined
+function portOf(setting: ConfigValue | undefined): number | undefined {
+  const text = setting?.words[0]
+  if (setting === undefined || text === undefined) return undefined
   if (!/^\d{1,5}$/.test(text) || Number(text) === 0 || Number(text) > 65535)
-    throw sshConfigError(said.place, `${text} is not a port`)
+    throw sshConfigError(setting.place, `${text} is not a port`)
   return Number(text)
 }
 
-const isYes = (said: ConfigValue | undefined): boolean => /^(yes|true)$/i.test(said?.words[0] ?? '')
+const isYes = (setting: ConfigValue | undefined): boolean => /^(yes|true)$/i.test(setting?.words[0] ?? '')
 
 const pathOf = ({ words, place }: ConfigValue, tokens: Tokens): string => expandPath(words[0] ?? '', tokens, place)
 
-function keyFilesOf(said: Said, tokens: Tokens): readonly string[] {
-  const values = said.all('identityfile')
-  if (values.length === 0) return usualKeys()
+function keyFilesOf(settings: Settings, tokens: Tokens): readonly string[] {
+  const values = settings.all('identityfile')
+  if (values.length === 0) return defaultKeys()
   return values.filter(({ words }) => words[0]?.toLowerCase() !== 'none').map(value => pathOf(value, tokens))
 }
 
-/** A key whose private half is only in the agent may have its public half in a file. */
-const usualKeys = (): readonly string[] =>
+/** A `.pub` file alone is enough, because the private key may be in the agent. */
+const defaultKeys = (): readonly string[] =>
   keyNames
     .map(name => join(homedir(), '.ssh', name))
     .filter(path => [path, `${path}.pub`].some(file => existsSync(file)))
 
-function agentOf(asked: boolean | undefined, said: Said, tokens: Tokens): Pick<SshEndpoint, 'agent' | 'agentSocket'> {
-  if (asked === false) return { agent: false }
-  const socket = said.first('identityagent')
+function agentOf(
+  explicit: boolean | undefined,
+  settings: Settings,
+  tokens: Tokens,
+): Pick<SshEndpoint, 'agent' | 'agentSocket'> {
+  if (explicit === false) return { agent: false }
+  const socket = settings.first('identityagent')
   const text = socket?.words[0]
   if (socket === undefined || text === undefined || text === 'SSH_AUTH_SOCK') return { agent: true }
-  if (text.toLowerCase() === 'none') return { agent: asked ?? false }
+  if (text.toLowerCase() === 'none') return { agent: explicit ?? false }
   const path = text.startsWith('$') && !text.startsWith('${') ? process.env[text.slice(1)] : pathOf(socket, tokens)
   return { agent: true, ...(path ? { agentSocket: path } : {}) }
 }
 
 /** Leaves out files that store nothing, such as /dev/null: with them every key would stay unknown. */
-function knownHostsOf(said: Said, tokens: Tokens): Pick<SshEndpoint, 'knownHostsFile' | 'otherKnownHosts'> {
-  const own = said.first('userknownhostsfile')
+function knownHostsOf(settings: Settings, tokens: Tokens): Pick<SshEndpoint, 'knownHostsFile' | 'otherKnownHosts'> {
+  const own = settings.first('userknownhostsfile')
   const named = own?.words.map(path => expandPath(path, tokens, own.place)).filter(storesKeys) ?? []
-  const usual = ['known_hosts', 'known_hosts2'].map(name => join(homedir(), '.ssh', name))
-  const [knownHostsFile = '', ...others] = named.length > 0 ? named : usual
+  const defaults = ['known_hosts', 'known_hosts2'].map(name => join(homedir(), '.ssh', name))
+  const [knownHostsFile = '', ...others] = named.length > 0 ? named : defaults
   // ssh does not expand tokens in these paths.
-  const system = said.first('globalknownhostsfile')?.words.filter(storesKeys) ?? systemKnownHosts
+  const system = settings.first('globalknownhostsfile')?.words.filter(storesKeys) ?? systemKnownHosts
   return { knownHostsFile, otherKnownHosts: [...others, ...system] }
 }
 
-function revokedIn(said: Said, tokens: Tokens): Pick<SshEndpoint, 'revokedHostKeys'> {
-  const value = said.first('revokedhostkeys')
+function revokedIn(settings: Settings, tokens: Tokens): Pick<SshEndpoint, 'revokedHostKeys'> {
+  const value = settings.first('revokedhostkeys')
   if (value === undefined || value.words[0]?.toLowerCase() === 'none') return {}
   return { revokedHostKeys: value.words.map(path => expandPath(path, tokens, value.place)) }
 }
@@ -186,9 +190,9 @@ function revokedIn(said: Said, tokens: Tokens): Pick<SshEndpoint, 'revokedHostKe
 const storesKeys = (path: string): boolean => !/^(none|\/dev\/null)$/i.test(path)
 
 /** ProxyCommands are not run, but one that only connects through another host is treated as a jump host. */
-function jumpOf(said: Said, tokens: Tokens): readonly { hop: JumpHost; place: string }[] {
-  const command = said.first('proxycommand')
-  const value = said.first('proxyjump') ?? command
+function jumpOf(settings: Settings, tokens: Tokens): readonly { hop: JumpHost; place: string }[] {
+  const command = settings.first('proxycommand')
+  const value = settings.first('proxyjump') ?? command
   const text = value?.words.join(' ')
   if (value === undefined || text === undefined || text.toLowerCase() === 'none') return []
   const proxy = value === command ? readProxyCommand(value.words) : { jump: text, keys: [] }

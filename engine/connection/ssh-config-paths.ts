@@ -19,7 +19,7 @@ export interface ConfigLine {
   /** In lower case. */
   readonly keyword: string
   readonly words: readonly string[]
-  /** `~/.ssh/config:12`, for people. */
+  /** `~/.ssh/config:12`, for messages. */
   readonly place: string
 }
 
@@ -72,9 +72,9 @@ const shortPath = (path: string): string => {
 
 /**
  * Reads the lines of a file; undefined if it does not exist. Refuses a file that others may write to, as ssh does,
- * unless `mayBeOpen`.
+ * unless `skipPermissionCheck`.
  */
-export function readLines(path: string, mayBeOpen: boolean): readonly ConfigLine[] | undefined {
+export function readLines(path: string, skipPermissionCheck: boolean): readonly ConfigLine[] | undefined {
   const shown = shortPath(path)
   let file: number | undefined
   try {
@@ -83,7 +83,7 @@ export function readLines(path: string, mayBeOpen: boolean): readonly ConfigLine
     if (size > 16 * 2 ** 20) throw sshConfigError(shown, 'the file has more than 16 MiB')
     // Debian's ssh accepts files that the user's own group may write to, other builds do not: accept what works with
     // one of them.
-    if (!mayBeOpen && ((uid !== 0 && uid !== process.getuid?.()) || (mode & 0o002) !== 0))
+    if (!skipPermissionCheck && ((uid !== 0 && uid !== process.getuid?.()) || (mode & 0o002) !== 0))
       throw sshConfigError(
         shown,
         'others may write to this file, so ssh refuses it',
@@ -124,7 +124,7 @@ export function expand(text: string, tokens: Partial<Tokens>, place: string): st
 
 /** Expands all tokens in a value, including those of this machine, and `${NAME}` from the environment. */
 export function expandAll(text: string, tokens: Partial<Tokens>, place: string): string {
-  const known: Readonly<Record<string, string>> = { '%': '%', ...tokens, ...machine(tokens) }
+  const known: Readonly<Record<string, string>> = { '%': '%', ...tokens, ...localTokens(tokens) }
   return text.replace(/%(.?)|\$\{([^}]*)\}/g, (_, token: string | undefined, name: string) => {
     if (token !== undefined) return tokenOf(known, token, place)
     const value = process.env[name]
@@ -143,7 +143,7 @@ function tokenOf(known: Readonly<Record<string, string>>, token: string, place: 
   return value
 }
 
-function machine({ h, p, r, j }: Partial<Tokens>): Readonly<Record<string, string>> {
+function localTokens({ h, p, r, j }: Partial<Tokens>): Readonly<Record<string, string>> {
   const { username, uid } = userInfo()
   const l = hostname()
   const hash = [l, h, p, r, j].some(part => part === undefined)
@@ -172,8 +172,8 @@ function homeOf(user: string, place: string): string {
  * ssh, a character is a byte.
  */
 export function filesOf(path: string, folder: string, place: string): readonly string[] {
-  const whole = path.startsWith('~') ? expandHome(path, place) : path.startsWith('/') ? path : `${folder}/${path}`
-  return bytesOf(whole)
+  const absolute = path.startsWith('~') ? expandHome(path, place) : path.startsWith('/') ? path : `${folder}/${path}`
+  return bytesOf(absolute)
     .split('/')
     .filter(part => part !== '')
     .reduce<readonly string[]>((found, part) => found.flatMap(parent => entriesOf(parent, part, place)), [''])
@@ -185,9 +185,11 @@ const bytesOf = (text: string): string => Buffer.from(text).toString('latin1')
 
 function entriesOf(parent: string, part: string, place: string): readonly string[] {
   if (!/[*?[]/.test(part)) return [`${parent}/${part.replace(/\\(.)/gs, '$1')}`]
-  const fits = namePattern(part, place)
+  const pattern = namePattern(part, place)
   // A wildcard does not match a leading dot.
-  const names = namesIn(`${parent}/`).filter(name => fits.test(name) && (/^\\?\./.test(part) || !name.startsWith('.')))
+  const names = namesIn(`${parent}/`).filter(
+    name => pattern.test(name) && (/^\\?\./.test(part) || !name.startsWith('.')),
+  )
   return names.map(name => `${parent}/${name}`)
 }
 

@@ -73,10 +73,10 @@ export class SshConfig {
   constructor(file?: string) {
     const own = join(homedir(), '.ssh')
     this.#files = file
-      ? [{ path: file, folder: own, mayBeOpen: true }]
+      ? [{ path: file, folder: own, skipPermissionCheck: true }]
       : [
-          { path: join(own, 'config'), folder: own, mayBeOpen: false },
-          { path: '/etc/ssh/ssh_config', folder: '/etc/ssh', mayBeOpen: true },
+          { path: join(own, 'config'), folder: own, skipPermissionCheck: false },
+          { path: '/etc/ssh/ssh_config', folder: '/etc/ssh', skipPermissionCheck: true },
         ]
     if (file && this.#read(file, true) === undefined) throw sshConfigError(file, 'there is no such file')
   }
@@ -85,23 +85,23 @@ export class SshConfig {
    * Returns the values for `ssh HOST`, without expanding tokens. `user` and `port` are set elsewhere, `fallback` is the
    * default user: `Match user` tests either. Throws `ssh-config-invalid` (exit 64) for a line that is not supported.
    */
-  valuesFor(host: string, { user, port, fallback }: Asked): ConfigValues {
-    const asked = { host, originalHost: host, user, port, fallback }
-    const reading: Reading = { ...asked, final: false, askedForFinal: false, values: new Map() }
-    for (const source of this.#files) this.#follow(source, true, reading, 0)
-    if (!reading.askedForFinal) return reading.values
+  valuesFor(host: string, { user, port, fallback }: LoginOverrides): ConfigValues {
+    const query = { host, originalHost: host, user, port, fallback }
+    const state: ParseState = { ...query, final: false, askedForFinal: false, values: new Map() }
+    for (const source of this.#files) this.#evaluate(source, true, state, 0)
+    if (!state.askedForFinal) return state.values
     // In the second pass, `Host` matches the result of HostName.
-    const found = hostNow(reading).toLowerCase()
-    const [named] = reading.values.get('hostname') ?? []
-    if (named) reading.values.set('hostname', [{ ...named, words: [found.replaceAll('%', '%%')] }])
-    const last: Reading = { ...reading, host: found, final: true }
-    for (const source of this.#files) this.#follow(source, true, last, 0)
+    const found = currentHost(state).toLowerCase()
+    const [named] = state.values.get('hostname') ?? []
+    if (named) state.values.set('hostname', [{ ...named, words: [found.replaceAll('%', '%%')] }])
+    const last: ParseState = { ...state, host: found, final: true }
+    for (const source of this.#files) this.#evaluate(source, true, last, 0)
     return last.values
   }
 
-  #read(path: string, mayBeOpen: boolean): readonly ConfigLine[] | undefined {
+  #read(path: string, skipPermissionCheck: boolean): readonly ConfigLine[] | undefined {
     if (!this.#lines.has(path)) {
-      const lines = readLines(path, mayBeOpen)
+      const lines = readLines(path, skipPermissionCheck)
       refuseMisspelt(lines ?? [], supportedKeywords, this.#ignored)
       this.#lines.set(path, lines)
     }
@@ -109,19 +109,19 @@ export class SshConfig {
   }
 
   /** Files included by a block for other hosts are read, too: they may request the second pass. */
-  #follow({ path, folder, mayBeOpen }: Source, above: Matched, reading: Reading, depth: number): void {
-    if (above === false && (reading.askedForFinal || reading.final)) return
-    let active = above
-    for (const line of this.#read(path, mayBeOpen) ?? []) {
-      if (line.keyword === 'host') active = above && both(above, matchHost(line, reading.host))
+  #evaluate({ path, folder, skipPermissionCheck }: Source, enclosing: Matched, state: ParseState, depth: number): void {
+    if (enclosing === false && (state.askedForFinal || state.final)) return
+    let active = enclosing
+    for (const line of this.#read(path, skipPermissionCheck) ?? []) {
+      if (line.keyword === 'host') active = enclosing && both(enclosing, matchHost(line, state.host))
       else if (line.keyword === 'match') {
-        reading.askedForFinal ||= asksForFinal(line)
-        active = above && both(above, matchLine(line, subjectOf(reading)))
+        state.askedForFinal ||= asksForFinal(line)
+        active = enclosing && both(enclosing, matchLine(line, subjectOf(state)))
       } else if (line.keyword === 'include') {
         if (depth >= maxIncludeDepth) throw sshConfigError(line.place, 'too many files that include each other')
-        for (const file of includedBy(line, folder, active, reading))
-          this.#follow({ path: file, folder, mayBeOpen: false }, active, reading, depth + 1)
-      } else if (active !== false) take(line, active, reading)
+        for (const file of includedBy(line, folder, active, state))
+          this.#evaluate({ path: file, folder, skipPermissionCheck: false }, active, state, depth + 1)
+      } else if (active !== false) storeValue(line, active, state)
     }
   }
 }
@@ -131,10 +131,10 @@ interface Source {
   /** Folder of relative paths in Include. */
   readonly folder: string
   /** Others may write to it: the user has named it explicitly, or it is the system's. */
-  readonly mayBeOpen: boolean
+  readonly skipPermissionCheck: boolean
 }
 
-interface Asked {
+interface LoginOverrides {
   readonly user?: string | undefined
   readonly port?: number | undefined
   readonly fallback: string
@@ -144,17 +144,17 @@ function includedBy(
   { words, place }: ConfigLine,
   folder: string,
   active: Matched,
-  reading: Reading,
+  state: ParseState,
 ): readonly string[] {
   try {
-    return words.flatMap(word => filesOf(expandAll(word, tokensOf(reading), place), folder, place))
+    return words.flatMap(word => filesOf(expandAll(word, tokensOf(state), place), folder, place))
   } catch (error) {
     if (active === false) return []
     throw error
   }
 }
 
-interface Reading {
+interface ParseState {
   /** The name that `Host` lines are matched with. */
   readonly host: string
   readonly originalHost: string
@@ -171,34 +171,34 @@ function matchHost({ words, place }: ConfigLine, host: string): boolean {
   return matchesSome(words, host)
 }
 
-function subjectOf(reading: Reading): MatchSubject {
+function subjectOf(state: ParseState): MatchSubject {
   return {
-    host: hostNow(reading).toLowerCase(),
-    originalHost: reading.originalHost.toLowerCase(),
-    user: userNow(reading),
+    host: currentHost(state).toLowerCase(),
+    originalHost: state.originalHost.toLowerCase(),
+    user: currentUser(state),
     localUser: userInfo().username,
-    final: reading.final,
+    final: state.final,
   }
 }
 
-const firstOf = ({ values }: Reading, keyword: Keyword): string | undefined => values.get(keyword)?.[0]?.words[0]
+const firstOf = ({ values }: ParseState, keyword: Keyword): string | undefined => values.get(keyword)?.[0]?.words[0]
 
-const userNow = (reading: Reading): string => reading.user ?? firstOf(reading, 'user') ?? reading.fallback
+const currentUser = (state: ParseState): string => state.user ?? firstOf(state, 'user') ?? state.fallback
 
-function hostNow(reading: Reading): string {
-  const [named] = reading.values.get('hostname') ?? []
-  return named ? expand(named.words[0] ?? '', { h: reading.host }, named.place) : reading.host
+function currentHost(state: ParseState): string {
+  const [named] = state.values.get('hostname') ?? []
+  return named ? expand(named.words[0] ?? '', { h: state.host }, named.place) : state.host
 }
 
-function tokensOf(reading: Reading): Tokens {
-  const h = hostNow(reading)
+function tokensOf(state: ParseState): Tokens {
+  const h = currentHost(state)
   return {
     h,
-    n: reading.originalHost,
-    p: String(reading.port ?? firstOf(reading, 'port') ?? 22),
-    r: userNow(reading),
-    k: firstOf(reading, 'hostkeyalias') ?? h,
-    j: lastJump(reading.values),
+    n: state.originalHost,
+    p: String(state.port ?? firstOf(state, 'port') ?? 22),
+    r: currentUser(state),
+    k: firstOf(state, 'hostkeyalias') ?? h,
+    j: lastJump(state.values),
   }
 }
 
@@ -208,29 +208,29 @@ export function lastJump(values: ConfigValues): string {
   return text.toLowerCase() === 'none' ? '' : (readJump(text.replace(/^.*,/, ''))?.address ?? '')
 }
 
-function take({ keyword, words, place }: ConfigLine, active: Matched, reading: Reading): void {
+function storeValue({ keyword, words, place }: ConfigLine, active: Matched, state: ParseState): void {
   const known = supportedKeywords.find(name => name === keyword)
   // In the second pass, the host name is fixed.
-  if (known === undefined || (known === 'hostname' && reading.final)) return
+  if (known === undefined || (known === 'hostname' && state.final)) return
   if (words.length === 0) throw sshConfigError(place, `${known} has no value`)
-  const before = reading.values.get(known)
+  const before = state.values.get(known)
   if (known === 'identityfile') {
     if (before?.some(value => value.words[0] === words[0])) return
     if (before?.length === maxIdentityFiles)
-      throw sshConfigError(place, `${reading.host} has more than ${maxIdentityFiles} key files`)
-  } else if (before !== undefined || hasRival(known, reading)) return
+      throw sshConfigError(place, `${state.host} has more than ${maxIdentityFiles} key files`)
+  } else if (before !== undefined || hasOtherProxy(known, state)) return
   if (active === 'maybe') {
     throw sshConfigError(
       place,
-      `whether ${known} applies to ${reading.host} depends on a command or a network, which only ssh itself checks`,
+      `whether ${known} applies to ${state.host} depends on a command or a network, which only ssh itself checks`,
       'Set the same in the inventory and `sshConfig: none` under `static:`, or set a file without this `Match` there.',
     )
   }
-  reading.values.set(known, [...(before ?? []), { words, place }])
+  state.values.set(known, [...(before ?? []), { words, place }])
 }
 
 /** Of ProxyJump and ProxyCommand, the first one counts. */
-const hasRival = (keyword: Keyword, { values }: Reading): boolean =>
+const hasOtherProxy = (keyword: Keyword, { values }: ParseState): boolean =>
   (keyword === 'proxyjump' && values.has('proxycommand')) || (keyword === 'proxycommand' && values.has('proxyjump'))
 
 /** The values that a `Match` line can test. */
@@ -302,7 +302,7 @@ const both = (one: Matched, other: Matched): Matched =>
 const maxTypos = 2
 
 /** Obsolete keywords that differ from a current one by a digit; ssh ignores them. */
-const retired = /2$/
+const obsolete = /2$/
 
 /**
  * Refuses a keyword that is a misspelt one of `keywords`: ssh would refuse it, and ignoring it could send a login to
@@ -313,7 +313,7 @@ function refuseMisspelt(lines: readonly ConfigLine[], keywords: readonly string[
   const known = [...keywords, 'host', 'match', 'include', 'ignoreunknown']
   for (const { keyword, words, place } of lines) {
     if (keyword === 'ignoreunknown') ignored.push(...words.flatMap(word => word.toLowerCase().split(',')))
-    if (known.includes(keyword) || retired.test(keyword)) continue
+    if (known.includes(keyword) || obsolete.test(keyword)) continue
     const meant = closest(keyword, known, maxTypos)
     if (meant === undefined || matchesSome(ignored, keyword)) continue
     throw sshConfigError(

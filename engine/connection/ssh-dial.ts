@@ -80,14 +80,14 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
 /** The host accepted none of the keys. */
 class LoginRefused extends Error {
   /** Number of keys that it allowed, if it closed the connection before it had seen all of them. */
-  readonly shown: number | undefined
+  readonly keysTried: number | undefined
   /** The host accepted a key of the agent, which then did not sign. */
-  readonly unsigned: string | undefined
+  readonly signFailure: string | undefined
 
-  constructor(shown: number | undefined, unsigned: string | undefined) {
+  constructor(keysTried: number | undefined, signFailure: string | undefined) {
     super('login refused')
-    this.shown = shown
-    this.unsigned = unsigned
+    this.keysTried = keysTried
+    this.signFailure = signFailure
   }
 }
 
@@ -95,7 +95,7 @@ const hungUp = 'it closed the connection during the handshake'
 
 const explainError = (error: unknown, host: string, endpoint: SshEndpoint, notes: readonly string[]): unknown =>
   error instanceof LoginRefused
-    ? loginRefused(host, endpoint, { notes, shown: error.shown, unsigned: error.unsigned })
+    ? loginRefused(host, endpoint, { notes, keysTried: error.keysTried, signFailure: error.signFailure })
     : error
 
 async function logIn(
@@ -111,13 +111,13 @@ async function logIn(
   const sock = via ? await forward(via, host, endpoint, seconds) : sshSocket(endpoint.address, endpoint.port)
   if (sock instanceof Socket) watchForLockout(sock, host, endpoint)
   const client = new Client()
-  let greeting = ''
+  let banner = ''
   sock.once('data', (chunk: Buffer) => {
-    greeting = chunk.toString('latin1')
+    banner = chunk.toString('latin1')
   })
   let refusal: unknown
-  let shown = 0
-  const limit = new HandshakeLimit(seconds, error => client.emit('error', error))
+  let keysTried = 0
+  const limit = new HandshakeTimeout(seconds, error => client.emit('error', error))
   // ssh tries `none` first, which costs every ordinary host a round trip.
   const all = [...methods.map(method => limit.watchAgent(method)), { type: 'none', username: endpoint.user } as const]
   try {
@@ -129,7 +129,7 @@ async function logIn(
       client.connect({
         username: endpoint.user,
         // The types of ssh2 lack `false`, which ends the login.
-        authHandler: (_left, _partial, next) => next(all[shown++] ?? (false as never)),
+        authHandler: (_left, _partial, next) => next(all[keysTried++] ?? (false as never)),
         algorithms: { ...algorithms, serverHostKey: [...check.algorithms] } as NonNullable<ConnectConfig['algorithms']>,
         hostVerifier: (key: Buffer, verdict: (trusted: boolean) => void) => {
           check.verify(key).then(
@@ -151,14 +151,14 @@ async function logIn(
     client.destroy()
     sock.destroy()
     const { level, message } = error as { level?: string; message: string }
-    const { unsigned } = limit
-    // Trying again would ask the person again.
-    if (level === 'client-authentication' || unsigned) throw new LoginRefused(undefined, unsigned)
+    const { signFailure } = limit
+    // A retry would prompt the user again.
+    if (level === 'client-authentication' || signFailure) throw new LoginRefused(undefined, signFailure)
     // A host that allows no more keys (MaxAuthTries) ends like this: sshd says so, others just close the connection.
     // Trying again would not help.
-    if (/too many authentication failures/i.test(message) || (shown > 1 && message === hungUp))
-      throw new LoginRefused(shown > methods.length ? undefined : shown, undefined)
-    throw dialFailure(error, host, endpoint, { check, greeting })
+    if (/too many authentication failures/i.test(message) || (keysTried > 1 && message === hungUp))
+      throw new LoginRefused(keysTried > methods.length ? undefined : keysTried, undefined)
+    throw dialFailure(error, host, endpoint, { check, banner })
   } finally {
     limit.stop()
   }
@@ -170,9 +170,9 @@ async function logIn(
 const approvalSeconds = 120
 
 /** The time limit of a login. An agent gets longer to sign, because it may wait for a person's approval. */
-class HandshakeLimit {
+class HandshakeTimeout {
   /** Why the agent has not signed, if it was asked to. */
-  unsigned: string | undefined
+  signFailure: string | undefined
   readonly #seconds: number
   readonly #fail: (error: Error) => void
   #timer: NodeJS.Timeout | undefined
@@ -187,14 +187,14 @@ class HandshakeLimit {
   watchAgent(method: AnyAuthMethod): AnyAuthMethod {
     if (method.type !== 'agent' || typeof method.agent === 'string') return method
     const { agent } = method
-    const sign = (key: ParsedKey, data: Buffer, options: SigningRequestOptions, answer: SignCallback): void => {
-      this.unsigned = 'the agent did not sign in time; it may be waiting for your approval'
+    const sign = (key: ParsedKey, data: Buffer, options: SigningRequestOptions, callback: SignCallback): void => {
+      this.signFailure = 'the agent did not sign in time; it may be waiting for your approval'
       this.#restart(approvalSeconds)
       agent.sign(key, data, options, (error, signature) => {
         if (this.#isStopped) return
-        this.unsigned = error && !(error instanceof KeyLocked) ? 'the agent refused to sign' : undefined
+        this.signFailure = error && !(error instanceof KeyLocked) ? 'the agent refused to sign' : undefined
         this.#restart(this.#seconds)
-        answer(error, signature)
+        callback(error, signature)
       })
     }
     return { ...method, agent: Object.assign(Object.create(agent), { sign }) }
@@ -212,10 +212,10 @@ class HandshakeLimit {
   }
 }
 
-/** A connection is open sooner than this, unless packets are dropped. */
+/** Connecting takes less than this, unless packets are dropped. */
 const lockoutSeconds = 2
 
-/** Destroys a socket that still connects when the host's provider knows why. */
+/** Destroys a socket that is still connecting if the provider reports that a firewall blocks it. */
 function watchForLockout(socket: Socket, host: string, endpoint: SshEndpoint): void {
   if (!endpoint.findLockout) return
   const check = async (): Promise<void> => {
@@ -236,14 +236,14 @@ async function forward(via: SshLink, host: string, endpoint: SshEndpoint, second
 
 /** sshd drops logins at random from the 10th pending one (MaxStartups), and a jump host sees every host's login. */
 const maxPendingLogins = 10
-const turns = new Map<string, LimitFunction>()
+const loginLimiters = new Map<string, LimitFunction>()
 
 /** Limits concurrent logins at the same sshd. Logins at different ones do not wait for each other. */
 export function throttleLogin<T>(sshd: { readonly address: string; readonly port: number }, logIn: () => Promise<T>) {
   const key = `${sshd.address} ${sshd.port}`
-  const turn = turns.get(key) ?? pLimit(maxPendingLogins)
-  turns.set(key, turn)
-  return turn(logIn)
+  const limiter = loginLimiters.get(key) ?? pLimit(maxPendingLogins)
+  loginLimiters.set(key, limiter)
+  return limiter(logIn)
 }
 
 /**
@@ -281,26 +281,26 @@ const transientErrors = new Map([
   ['EAI_AGAIN', 'its name cannot be resolved at the moment'],
 ])
 
-interface Met {
+interface HandshakeInfo {
   readonly check?: HostKeyCheck
   /** First data from the host. */
-  readonly greeting?: string
+  readonly banner?: string
 }
 
 /**
  * Describes a failed attempt. Returns p-retry's `AbortError` if a retry cannot help: a refused host key or login, an
  * unknown name, no common algorithm.
  */
-export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, met: Met = {}): Error {
+export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint, handshake: HandshakeInfo = {}): Error {
   if (error instanceof AndamioError) return new AbortError(error)
   const { code, level, message } = error as Ssh2Error
-  const { check, greeting = '' } = met
+  const { check, banner = '' } = handshake
   const place = placeOf(host, endpoint)
   // sshd drops a connection with a line of text: after failed logins (PerSourcePenalties), or with too many unfinished
   // ones.
-  const said = greeting.split(/\r?\n/, 1)[0] ?? ''
-  if (said !== '' && !said.startsWith('SSH-'))
-    return unreachable(host, `it answers ${JSON.stringify(firstLine(said))} instead of an ssh handshake`, { place })
+  const line = banner.split(/\r?\n/, 1)[0] ?? ''
+  if (line !== '' && !line.startsWith('SSH-'))
+    return unreachable(host, `it answers ${JSON.stringify(firstLine(line))} instead of an ssh handshake`, { place })
   const reason = transientErrors.get(code ?? '')
   if (code === 'EHOSTUNREACH' && process.platform === 'darwin' && privateAddress.test(endpoint.address))
     return unreachable(host, `${reason} (${code})`, { place, next: allowLocalNetwork })
@@ -308,7 +308,7 @@ export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint,
   if (level === 'client-timeout') return unreachable(host, 'it does not answer: no ssh handshake in time', { place })
   if (level === 'handshake' && check && /host key (format|algorithm)/i.test(message))
     return new AbortError(check.noneOffered())
-  if (code === 'ENOTFOUND') return new AbortError(unreachable(host, unknownName(endpoint), { place, next: nameIt }))
+  if (code === 'ENOTFOUND') return new AbortError(unreachable(host, unknownName(endpoint), { place, next: dnsAdvice }))
   if (level === 'handshake') return new AbortError(unreachable(host, message, { place, ...adviseOnAlgorithm(message) }))
   return unreachable(host, message, { place })
 }
@@ -331,7 +331,7 @@ const allowLocalNetwork =
   'If the host is up, macOS blocks the connection: allow your terminal or editor in System Settings > Privacy & Security > Local Network, and restart it.'
 
 const unknownName = ({ address }: SshEndpoint): string => `the name ${address} cannot be resolved here (ENOTFOUND)`
-const nameIt =
+const dnsAdvice =
   'Check its spelling. Names in the inventory are not in DNS: set an address, or a HostName ' + 'in ~/.ssh/config.'
 
 /** Includes the lines of ssh_config that were used. */
@@ -345,16 +345,16 @@ interface Refused {
   /** The available keys, and those that could not be used. */
   readonly notes: readonly string[]
   /** Number of keys that the host allowed, if it closed the connection before it had seen all. */
-  readonly shown?: number | undefined
+  readonly keysTried?: number | undefined
   /** An encrypted key file without a passphrase. */
   readonly locked?: string | undefined
-  readonly unsigned?: string | undefined
+  readonly signFailure?: string | undefined
   readonly hadNoKey?: boolean
 }
 
 async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refused): Promise<Error> {
   const failure = { code: 'login-refused', place: placeOf(host, endpoint), ...describeRefusal(host, endpoint, refused) }
-  const isExplained = refused.unsigned ?? refused.shown
+  const isExplained = refused.signFailure ?? refused.keysTried
   const unsupported = isExplained ? [] : await findUnsupportedKeys(endpoint)
   if (unsupported.length > 0) {
     const { user, address, port } = endpoint
@@ -367,11 +367,15 @@ async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refuse
   return new AbortError(new AndamioError(failure, exitCode.unreachable))
 }
 
-function describeRefusal(host: string, { user }: SshEndpoint, { notes, shown, locked, unsigned, hadNoKey }: Refused) {
-  if (unsigned && !locked)
+function describeRefusal(
+  host: string,
+  { user }: SshEndpoint,
+  { notes, keysTried, locked, signFailure, hadNoKey }: Refused,
+) {
+  if (signFailure && !locked)
     return {
       message: `The SSH agent did not sign the login to ${host}`,
-      cause: unsigned,
+      cause: signFailure,
       next: 'Run the same command again, and approve the request of the agent. It asks once for each host.',
     }
   if (hadNoKey)
@@ -384,21 +388,23 @@ function describeRefusal(host: string, { user }: SshEndpoint, { notes, shown, lo
   return {
     message: `${host} accepts none of the keys for ${user}`,
     cause:
-      shown === undefined ? tried : `it allows ${shown} keys a login (MaxAuthTries), which were not enough; ${tried}`,
-    next: nextAfter(host, user, shown, locked),
+      keysTried === undefined
+        ? tried
+        : `it allows ${keysTried} keys per login (MaxAuthTries), which were not enough; ${tried}`,
+    next: adviseOnKeys(host, user, keysTried, locked),
   }
 }
 
 /** Name of a jump host in messages. */
 export const jumpHostLabel = (address: string, host: string): string => `${address} (on the way to ${host})`
-const isOnTheWay = (name: string): boolean => name.includes(' (on the way to ')
+const isJumpHost = (name: string): boolean => name.includes(' (on the way to ')
 
-function nextAfter(host: string, user: string, shown: number | undefined, locked: string | undefined): string {
+function adviseOnKeys(host: string, user: string, keysTried: number | undefined, locked: string | undefined): string {
   if (locked) return `Unlock the key first: ssh-add ${locked}`
   const file = 'IdentityFile in ~/.ssh/config'
-  if (shown !== undefined)
+  if (keysTried !== undefined)
     return `Name the right key: as \`key\` in the inventory, or as ${file} with \`IdentitiesOnly yes\`.`
-  const name = isOnTheWay(host)
+  const name = isJumpHost(host)
     ? `name its user as \`jump: [USER@HOST]\` in the inventory, and its key as ${file}`
     : 'name the right key in the inventory'
   return `Add the public key to ~${user}/.ssh/authorized_keys on ${host}, or ${name}.`

@@ -1,4 +1,4 @@
-/** A jump host as the user names it; missing parts come from elsewhere. */
+/** A jump host as the user wrote it; missing parts come from ssh_config or defaults. */
 export interface JumpHost {
   readonly user?: string
   readonly address: string

@@ -115,7 +115,7 @@ it('does not retry if the host closes the connection before the right key, and s
     exit: 69,
     failure: {
       code: 'login-refused',
-      cause: expect.stringMatching(/^it allows 3 keys a login \(MaxAuthTries\).*tried: keys of the agent: 7$/),
+      cause: expect.stringMatching(/^it allows 3 keys per login \(MaxAuthTries\).*tried: keys of the agent: 7$/),
       next: expect.stringContaining('IdentitiesOnly yes'),
     },
   })

@@ -13,7 +13,7 @@ export type AskPassphrase = (file: string) => Promise<Secret | undefined>
 interface KeyFile {
   readonly path: string
   /** The public part, which is known without a passphrase; undefined if there is only an encrypted private part. */
-  readonly shown?: ParsedKey
+  readonly publicKey?: ParsedKey
   readonly private?: ParsedKey
   readonly isLocked?: boolean
   /** Why the file cannot be used by itself. */
@@ -55,34 +55,34 @@ export class KeyRing {
     const { user: username, identityFiles, identitiesOnly, identityFilesFirst, borrowedFiles = [] } = endpoint
     const files = await Promise.all(identityFiles.map(path => this.#read(path)))
     const agent = await this.#agent(endpoint)
-    const isIn = (some: readonly KeyFile[]) => (key: ParsedKey) => some.some(({ shown }) => isSame(shown, key))
+    const isIn = (some: readonly KeyFile[]) => (key: ParsedKey) => some.some(({ publicKey }) => isSame(publicKey, key))
     const isNamed = isIn(files.filter(({ path }) => !borrowedFiles.includes(path)))
-    const ofAgent = (key: ParsedKey): AgentAuthMethod => ({ type: 'agent', username, agent: agent.showing(key) })
+    const ofAgent = (key: ParsedKey): AgentAuthMethod => ({ type: 'agent', username, agent: agent.withOnlyKey(key) })
     const named = agent.keys.filter(isNamed)
     const others = agent.keys.filter(key => !isNamed(key) && (!identitiesOnly || isIn(files)(key)))
-    const left = files.filter(({ shown }) => ![...named, ...others].some(key => isSame(shown, key)))
+    const notInAgent = files.filter(({ publicKey }) => ![...named, ...others].some(key => isSame(publicKey, key)))
     const accepted = new Set<string>()
-    const fromFiles = left.flatMap(({ path, private: key, shown }): readonly AnyAuthMethod[] => {
+    const fromFiles = notInAgent.flatMap(({ path, private: key, publicKey }): readonly AnyAuthMethod[] => {
       if (key) return [{ type: 'publickey', username, key }]
-      return shown ? [{ type: 'agent', username, agent: agent.locked(shown, () => accepted.add(path)) }] : []
+      return publicKey ? [{ type: 'agent', username, agent: agent.locked(publicKey, () => accepted.add(path)) }] : []
     })
-    const locked = left.filter(({ isLocked }) => isLocked)
-    const hasOpen = named.length + others.length + left.filter(({ private: key }) => key).length > 0
+    const locked = notInAgent.filter(({ isLocked }) => isLocked)
+    const hasUnlocked = named.length + others.length + notInAgent.filter(({ private: key }) => key).length > 0
     const ready =
       identityFilesFirst || identitiesOnly
         ? [...named.map(ofAgent), ...fromFiles, ...others.map(ofAgent)]
         : [...named.map(ofAgent), ...others.map(ofAgent), ...fromFiles]
     return {
       // Without an unlocked key, a first login would only waste one of the host's login attempts.
-      ready: hasOpen ? ready : [],
+      ready: hasUnlocked ? ready : [],
       notes: [
         ...agent.notes,
         ...(others.length > 0 ? [`${named.length > 0 ? 'other ' : ''}keys of the agent: ${others.length}`] : []),
-        ...files.map(file => noteOf(file, !left.includes(file))),
+        ...files.map(file => noteOf(file, !notInAgent.includes(file))),
       ],
       lockedFiles: () =>
         locked
-          .filter(({ path, shown }) => !hasOpen || shown === undefined || accepted.has(path))
+          .filter(({ path, publicKey }) => !hasUnlocked || publicKey === undefined || accepted.has(path))
           .map(({ path }) => path),
     }
   }
@@ -99,7 +99,7 @@ export class KeyRing {
     return methods
   }
 
-  /** An agent that waits for a person's approval answers nothing else meanwhile, so its keys are listed once. */
+  /** An agent blocks while it waits for the user's approval, so its keys are listed once and cached. */
   async #agent(endpoint: SshEndpoint): Promise<Agent> {
     const socket = agentSocketOf(endpoint)
     const agent = this.#agents.get(socket) ?? (await agentOf(endpoint))
@@ -138,22 +138,24 @@ async function readKey(path: string, passphrase?: Secret): Promise<KeyFile> {
     const key = content && utils.parseKey(content)
     return key && 'getPublicSSH' in key ? key : undefined
   }
-  const beside = async () => parse(await readFile(`${path}.pub`).catch(() => undefined))
+  const readPubFile = async () => parse(await readFile(`${path}.pub`).catch(() => undefined))
   let content: Buffer
   try {
     content = await readFile(path)
   } catch (error) {
     const why = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'no such file' : String(error)
-    return withShown({ path, why }, await beside())
+    return withPublicKey({ path, why }, await readPubFile())
   }
   if (content.includes('BEGIN ENCRYPTED PRIVATE KEY') && !passphrase)
-    return withShown({ path, isLocked: true }, await beside())
-  if (isSecurityKey(publicHalf(content))) return { path, why: 'a security key (FIDO), which is not supported' }
+    return withPublicKey({ path, isLocked: true }, await readPubFile())
+  if (isSecurityKey(extractPublicKey(content))) return { path, why: 'a security key (FIDO), which is not supported' }
   const key = utils.parseKey(fromPkcs8(content, passphrase) ?? content, passphrase?.reveal())
   if (!(key instanceof Error))
-    return key.isPrivateKey() ? { path, private: key, shown: key } : { path, shown: key, why: 'not a private key' }
+    return key.isPrivateKey()
+      ? { path, private: key, publicKey: key }
+      : { path, publicKey: key, why: 'not a private key' }
   if (!/no passphrase given/i.test(key.message)) return { path, why: key.message }
-  return withShown({ path, isLocked: true }, (await beside()) ?? parse(publicHalf(content)))
+  return withPublicKey({ path, isLocked: true }, (await readPubFile()) ?? parse(extractPublicKey(content)))
 }
 
 const isSecurityKey = (publicKey: Buffer | undefined): boolean => publicKey?.toString('latin1', 4, 7) === 'sk-'
@@ -190,7 +192,7 @@ export async function findUnsupportedKeys(endpoint: SshEndpoint): Promise<readon
   const list = () => runProgram('ssh-add', ['-L'], { env, timeoutSeconds: agentSeconds }).catch(() => undefined)
   const inAgent = (socket && (await list())?.stdout.toString()) ?? ''
   const inFiles = endpoint.identityFiles.map(async path => [
-    isSecurityKey(await readFile(path).then(publicHalf, () => undefined)) && `the security key ${path}`,
+    isSecurityKey(await readFile(path).then(extractPublicKey, () => undefined)) && `the security key ${path}`,
     existsSync(`${path}-cert.pub`) && `the certificate ${path}-cert.pub`,
   ])
   return [
@@ -200,13 +202,14 @@ export async function findUnsupportedKeys(endpoint: SshEndpoint): Promise<readon
   ].filter(found => found !== false)
 }
 
-const withShown = (file: KeyFile, shown: ParsedKey | undefined): KeyFile => (shown ? { ...file, shown } : file)
+const withPublicKey = (file: KeyFile, publicKey: ParsedKey | undefined): KeyFile =>
+  publicKey ? { ...file, publicKey } : file
 
 /**
  * OpenSSH's own format contains the unencrypted public part after the names of cipher and key derivation and its
  * options.
  */
-function publicHalf(content: Buffer): Buffer | undefined {
+function extractPublicKey(content: Buffer): Buffer | undefined {
   const [, base64 = ''] = content.toString('latin1').match(/BEGIN OPENSSH PRIVATE KEY-----([^-]*)/) ?? []
   const bytes = Buffer.from(base64, 'base64')
   let at = 'openssh-key-v1\0'.length
@@ -224,7 +227,7 @@ interface Agent {
   readonly keys: readonly ParsedKey[]
   readonly notes: readonly string[]
   /** An agent for ssh2 that has only this key and signs with it. */
-  showing(key: ParsedKey): OneKeyAgent
+  withOnlyKey(key: ParsedKey): OneKeyAgent
   /** An agent that cannot sign yet, but reports that a host has accepted the key. */
   locked(key: ParsedKey, onAccepted: () => void): OneKeyAgent
 }
@@ -235,18 +238,18 @@ const agentSocketOf = ({ agent, agentSocket }: SshEndpoint): string | undefined 
 async function agentOf(endpoint: SshEndpoint): Promise<Agent> {
   const { OpenSSHAgent } = (await import('ssh2')).default
   const socket = agentSocketOf(endpoint)
-  const showing = (key: ParsedKey): OneKeyAgent =>
+  const withOnlyKey = (key: ParsedKey): OneKeyAgent =>
     Object.assign(new OpenSSHAgent(socket ?? ''), {
-      getIdentities: (answer: (error: undefined, keys: ParsedKey[]) => void) => answer(undefined, [key]),
+      getIdentities: (callback: (error: undefined, keys: ParsedKey[]) => void) => callback(undefined, [key]),
     })
   const locked = (key: ParsedKey, onAccepted: () => void): OneKeyAgent =>
-    Object.assign(showing(key), {
-      sign: (_key: ParsedKey, _data: Buffer, _options: unknown, answer: (error: Error) => void) => {
+    Object.assign(withOnlyKey(key), {
+      sign: (_key: ParsedKey, _data: Buffer, _options: unknown, callback: (error: Error) => void) => {
         onAccepted()
-        answer(new KeyLocked('its passphrase is asked for later'))
+        callback(new KeyLocked('its passphrase is asked for later'))
       },
     })
-  const none = { keys: [], showing, locked }
+  const none = { keys: [], withOnlyKey, locked }
   if (!endpoint.agent) return { ...none, notes: [] }
   if (!socket) return { ...none, notes: ['no agent: SSH_AUTH_SOCK is not set'] }
   try {

@@ -1,10 +1,10 @@
-/** An endpoint in the terms of OpenSSH's client. It already contains what the user's ssh_config says. */
+/** Converts an endpoint to OpenSSH client options. The endpoint already includes the user's ssh_config. */
 import type { SshEndpoint } from './connection.ts'
 
 type SshOption = readonly [keyword: string, value: string]
 
-/** Timeout for each host on the way to send its host key. */
-const patienceSeconds = 30
+/** Timeout for each hop to send its host key. */
+const connectTimeoutSeconds = 30
 
 /** Options with which ssh uses our keys and verifies the host's key. */
 function loginOptions(endpoint: SshEndpoint): readonly SshOption[] {
@@ -17,7 +17,7 @@ function loginOptions(endpoint: SshEndpoint): readonly SshOption[] {
     RevokedHostKeys: revokedHostKeys?.map(path).join(' '),
     HostKeyAlias: hostKeyAlias,
     StrictHostKeyChecking: 'yes',
-    ConnectTimeout: String(patienceSeconds),
+    ConnectTimeout: String(connectTimeoutSeconds),
   }
   return [
     ...identityFiles.map((file): SshOption => ['IdentityFile', path(file)]),
@@ -25,7 +25,7 @@ function loginOptions(endpoint: SshEndpoint): readonly SshOption[] {
   ]
 }
 
-/** The last jump host, with the way to it. Only the outermost one can have jump hosts of its own. */
+/** The last jump host, with the hops that lead to it. Only the outermost one can have jump hosts of its own. */
 function bastionOf({ jump }: SshEndpoint): SshEndpoint | undefined {
   const last = jump.at(-1)
   return last && jump.length > 1 ? { ...last, jump: jump.slice(0, -1) } : last
@@ -37,8 +37,8 @@ function bastionOf({ jump }: SshEndpoint): SshEndpoint | undefined {
  */
 export function optionArguments(endpoint: SshEndpoint): readonly string[] {
   const bastion = bastionOf(endpoint)
-  const way = bastion ? `ProxyCommand=${tunnelThrough(bastion)}` : 'ProxyJump=none'
-  return [...loginOptions(endpoint).map(option => option.join('=')), way].flatMap(option => ['-o', option])
+  const proxy = bastion ? `ProxyCommand=${tunnelThrough(bastion)}` : 'ProxyJump=none'
+  return [...loginOptions(endpoint).map(option => option.join('=')), proxy].flatMap(option => ['-o', option])
 }
 
 /** All arguments of ssh before the command. */
@@ -58,7 +58,7 @@ export function renderSshConfig(endpoints: ReadonlyMap<string, SshEndpoint>, dom
   const settingsOf = (endpoint: SshEndpoint): string => {
     const bastion = bastionOf(endpoint)
     const options = [
-      ['HostName', literal(endpoint.address)],
+      ['HostName', escapePercent(endpoint.address)],
       ['Port', endpoint.port],
       ['User', endpoint.user],
       ...loginOptions(endpoint),
@@ -72,12 +72,12 @@ export function renderSshConfig(endpoints: ReadonlyMap<string, SshEndpoint>, dom
 
 /** Quotes a command for sh inside ProxyCommand, where ssh first replaces the next host's address and `%%`. */
 function tunnelThrough(bastion: SshEndpoint): string {
-  return ['ssh', '-W', '[%h]:%p', ...sshArguments(bastion).map(literal)].map(escaped).join(' ')
+  return ['ssh', '-W', '[%h]:%p', ...sshArguments(bastion).map(escapePercent)].map(escaped).join(' ')
 }
 
-/** Quotes without single quotes: ssh pairs these itself, and unlike the shell if they are nested. */
+/** Escapes with backslashes: ssh parses single quotes itself, and treats nested ones differently from the shell. */
 const escaped = (word: string): string => word.replace(/[^\w@%+=:,./-]/g, '\\$&')
 
-const literal = (text: string): string => text.replaceAll('%', '%%')
+const escapePercent = (text: string): string => text.replaceAll('%', '%%')
 
-const path = (file: string): string => `"${literal(file)}"`
+const path = (file: string): string => `"${escapePercent(file)}"`

@@ -30,7 +30,7 @@ export interface SshOptions extends DialOptions {
 }
 
 /** sshd allows 10 (MaxSessions), and counts an ended session for a little longer. */
-const channels = 5
+const maxSessions = 5
 
 /**
  * Logs in to a host, through its jump hosts if it has any. ssh2 is loaded on demand.
@@ -87,9 +87,9 @@ class SshConnection implements Connection {
   readonly #link: SshLink
   readonly #shells: RootShells
   readonly #sudo: PasswordSudo | undefined
-  readonly #limit = pLimit(channels)
+  readonly #limit = pLimit(maxSessions)
   #roundTrips = 0
-  #underWay = 0
+  #inFlight = 0
 
   constructor(host: string, user: string, chain: readonly SshLink[], sudoPassword?: Secret) {
     this.host = host
@@ -111,10 +111,10 @@ class SshConnection implements Connection {
     return this.#limit(async () => {
       options.signal?.throwIfAborted()
       const began = performance.now()
-      const { running, fed } = await this.#start(command, options)
-      this.#underWay++
+      const { running, remainingOptions } = await this.#start(command, options)
+      this.#inFlight++
       try {
-        const result = await superviseCommand(running, fed, { host: this.host, command })
+        const result = await superviseCommand(running, remainingOptions, { host: this.host, command })
         if (this.#user !== 'root') refuseWithoutSudo(result, this.host, this.#user)
         this.#roundTrips++
         // The host's own time limit may end the command before the local one does.
@@ -123,23 +123,23 @@ class SshConnection implements Connection {
           throw commandTimeout({ host: this.host, command, stderr: result.stderr }, options.timeoutSeconds)
         return result
       } finally {
-        this.#underWay--
+        this.#inFlight--
       }
     })
   }
 
-  /** If a sshd allows fewer sessions than `channels`, the refused commands wait until another one has ended. */
+  /** If a sshd allows fewer sessions than `maxSessions`, the refused commands wait until another one has ended. */
   async #start(command: string, options: ExecOptions): Promise<Started> {
     const { timeoutSeconds } = options
     const deadline = performance.now() + timeoutSeconds * 1000
-    for (let refusedAlone = 0; ; ) {
+    for (let idleRefusals = 0; ; ) {
       const left = deadline - performance.now()
       if (left <= 0) throw commandTimeout({ host: this.host, command, stderr: '' }, timeoutSeconds)
       try {
         return await this.#startOnce(command, options, left)
       } catch (error) {
         if (!isRefusedSession(error)) throw error
-        if (this.#underWay === 0 && ++refusedAlone > 10) throw unreachable(this.host, 'its sshd opens no session')
+        if (this.#inFlight === 0 && ++idleRefusals > 10) throw unreachable(this.host, 'its sshd opens no session')
         await setTimeout(100)
       }
     }
@@ -147,15 +147,16 @@ class SshConnection implements Connection {
 
   async #startOnce(command: string, options: ExecOptions, milliseconds: number): Promise<Started> {
     const simple = limited(command, options.timeoutSeconds)
-    if (this.#user === 'root') return { running: await startOn(this.#link, simple, milliseconds), fed: options }
-    const { stdin, ...fed } = options
+    if (this.#user === 'root')
+      return { running: await startOn(this.#link, simple, milliseconds), remainingOptions: options }
+    const { stdin, ...remainingOptions } = options
     if (!(stdin instanceof Readable) && !options.stdout) {
       const input = typeof stdin === 'string' ? Buffer.from(stdin) : stdin
-      return { running: await this.#shells.start(simple, input, milliseconds), fed }
+      return { running: await this.#shells.start(simple, input, milliseconds), remainingOptions }
     }
-    // A stream needs a session of its own: input ends with the session, and a shared shell cannot be slowed down.
+    // A stream needs its own session: input ends with the session, and a shared shell has no backpressure.
     this.#shells.closeIdle()
-    return { running: await this.#startAsRoot(simple, milliseconds), fed: options }
+    return { running: await this.#startAsRoot(simple, milliseconds), remainingOptions: options }
   }
 
   #startAsRoot(simpleCommand: string, milliseconds: number): Promise<Running> {
@@ -175,5 +176,5 @@ class SshConnection implements Connection {
 interface Started {
   readonly running: Running
   /** Options that remain for `superviseCommand`. */
-  readonly fed: ExecOptions
+  readonly remainingOptions: ExecOptions
 }

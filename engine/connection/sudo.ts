@@ -6,7 +6,7 @@ import { sh } from '../shell/sh.ts'
 import { adviseOnTerminal, findSudoRefusal, lastLines, unlessAborted } from './failures.ts'
 import type { Running } from './running-command.ts'
 
-const answerSeconds = 30
+const timeoutSeconds = 30
 
 /**
  * Starts commands as root on a host whose sudo wants a password. The password is sent only in answer to sudo's prompt,
@@ -16,7 +16,7 @@ export class PasswordSudo {
   readonly #host: string
   readonly #user: string
   readonly #password: Secret
-  #turn: Promise<unknown> = Promise.resolve()
+  #queue: Promise<unknown> = Promise.resolve()
   /** A wrong password is tried once: several failures may lock the account. */
   #refusal: AndamioError | undefined
 
@@ -28,8 +28,8 @@ export class PasswordSudo {
 
   /** `open` starts a command line as the login user. Throws `sudo-refused` (exit 69). */
   start(simpleCommand: string, open: (line: string) => Promise<Running>): Promise<Running> {
-    const starting = this.#turn.then(() => this.#start(simpleCommand, open))
-    this.#turn = starting.catch(() => undefined)
+    const starting = this.#queue.then(() => this.#start(simpleCommand, open))
+    this.#queue = starting.catch(() => undefined)
     return starting
   }
 
@@ -40,7 +40,7 @@ export class PasswordSudo {
     const running = await open(
       `${sh`sudo -S -H -p ${prompt} -- sh -c ${`echo ${ready} >&2; exec "$@"`} sh`} ${simpleCommand}`,
     )
-    const limit = AbortSignal.timeout(answerSeconds * 1000)
+    const limit = AbortSignal.timeout(timeoutSeconds * 1000)
     try {
       return {
         ...running,
@@ -48,7 +48,7 @@ export class PasswordSudo {
       }
     } catch (error) {
       running.abandon()
-      throw error === limit.reason ? this.#refuse(`it did not answer within ${answerSeconds} s`) : error
+      throw error === limit.reason ? this.#refuse(`it did not answer within ${timeoutSeconds} s`) : error
     }
   }
 
@@ -58,8 +58,8 @@ export class PasswordSudo {
       let text = ''
       let hasAnswered = false
       const onEnd = (): void => {
-        const said = text.replaceAll(prompt, '')
-        reject(this.#refuse(findSudoRefusal(said) ?? lastLines(said, 1)[0] ?? 'it ended without a message'))
+        const output = text.replaceAll(prompt, '')
+        reject(this.#refuse(findSudoRefusal(output) ?? lastLines(output, 1)[0] ?? 'it ended without a message'))
       }
       const onData = (chunk: Buffer): void => {
         text += chunk.toString('latin1')

@@ -66,8 +66,8 @@ interface UploadGuard {
 const noGuard: UploadGuard = { script: '', seconds: 0 }
 
 /**
- * Tries once to write directories and files that are `fitting`, or one file of any size. If one of several fails, the
- * result does not say which.
+ * Writes directories and files that fit in one archive, or one file of any size, without retry. If one of several
+ * fails, the result does not say which.
  */
 export async function sendEntries(
   connection: Connection,
@@ -76,9 +76,9 @@ export async function sendEntries(
 ): Promise<ExecResult> {
   checkModes(entries)
   const files = entries.filter(isFile)
-  const { words, stdin } =
+  const { argv, stdin } =
     fitting(entries) === entries.length ? asArchive(entries, files, guard) : asStream(entries, guard)
-  return connection.exec(words.map(quote).join(' '), {
+  return connection.exec(argv.map(quote).join(' '), {
     ...(stdin && { stdin }),
     files,
     timeoutSeconds: guard.seconds + secondsFor(files),
@@ -87,12 +87,12 @@ export async function sendEntries(
 
 /** A script, and a file that must be written before it starts. */
 interface FileAndScript extends Pick<ExecOptions, 'timeoutSeconds' | 'onStderrLine'> {
-  /** One that is `fitting`. */
+  /** Must fit in an archive: see `fitting`. */
   readonly file: UploadFile
   readonly script: string
 }
 
-/** Tries both once, in one round trip. If the file was not written, the script has not started. */
+/** Uploads the file and runs the script in one round trip. If the upload fails, the script does not start. */
 export async function sendAndRun(
   connection: Connection,
   { file, script, timeoutSeconds, ...options }: FileAndScript,
@@ -105,8 +105,8 @@ export async function sendAndRun(
     files: [file],
     timeoutSeconds: timeoutSeconds + guard.seconds + secondsFor([file]),
   })
-  const isMarked = result.stdout.subarray(0, inPlace.length).equals(Buffer.from(inPlace))
-  const stdout = isMarked ? result.stdout.subarray(inPlace.length) : result.stdout
+  const isMarked = result.stdout.subarray(0, inPlaceMarker.length).equals(Buffer.from(inPlaceMarker))
+  const stdout = isMarked ? result.stdout.subarray(inPlaceMarker.length) : result.stdout
   // Very long output is truncated at its beginning, which has the marker.
   return { ...result, stdout, isInPlace: isMarked || result.code === 0 }
 }
@@ -121,7 +121,7 @@ function secondsFor(files: readonly UploadFile[]): number {
 }
 
 const asArchive = (entries: readonly UploadEntry[], files: readonly UploadFile[], guard: UploadGuard) => ({
-  words: ['sh', '-c', unpack(entries, guard.script)],
+  argv: ['sh', '-c', unpack(entries, guard.script)],
   stdin: files.length > 0 ? archive(files) : undefined,
 })
 
@@ -131,7 +131,7 @@ function asStream([file, ...others]: readonly [UploadEntry, ...UploadEntry[]], g
   const content = bytesOf(file.content)
   const args = [file.path, file.mode, file.owner, String(content.length), destinationOf(file)]
   const script = receive(`${guard.script}\n${listSecrets([file])}`)
-  return { words: ['sh', '-c', script, 'sh', ...args], stdin: stream(content) }
+  return { argv: ['sh', '-c', script, 'sh', ...args], stdin: stream(content) }
 }
 
 export function uploadFailed(result: ExecResult, host: string, path: string): AndamioError {
@@ -200,37 +200,37 @@ mv -fT -- "$temporary" "$path"`
 
 /** The input of `receive`. The checksum comes last, because it is computed during the transfer. */
 function stream(content: Uint8Array): Readable {
-  return Readable.from(pieces(content), { objectMode: false })
+  return Readable.from(chunks(content), { objectMode: false })
 }
 
-function* pieces(content: Uint8Array): Generator<Uint8Array> {
+function* chunks(content: Uint8Array): Generator<Uint8Array> {
   const sum = createHash('sha256')
   for (let at = 0; at < content.length; at += sendBytes) {
-    const piece = content.subarray(at, at + sendBytes)
-    sum.update(piece)
-    yield piece
+    const chunk = content.subarray(at, at + sendBytes)
+    sum.update(chunk)
+    yield chunk
   }
   yield Buffer.from(`${sum.digest('hex')}\n`)
 }
 
 /** Limits of one archive, which is built in memory and whose files are all named in the unpacking command. */
-const most = { entries: 128, bytes: 1024 * 1024, pathBytes: 16 * 1024 }
+const archiveLimits = { entries: 128, bytes: 1024 * 1024, pathBytes: 16 * 1024 }
 
 /**
  * Returns how many entries, from the first on, fit in one archive: directories, then files of one directory, within the
  * limits.
  */
 export function fitting(entries: readonly UploadEntry[]): number {
-  const left = { bytes: most.bytes, pathBytes: most.pathBytes }
-  let place: string | undefined
-  const over = entries.slice(0, most.entries).findIndex(entry => {
+  const left = { bytes: archiveLimits.bytes, pathBytes: archiveLimits.pathBytes }
+  let folder: string | undefined
+  const over = entries.slice(0, archiveLimits.entries).findIndex(entry => {
     left.pathBytes -= Buffer.byteLength(entry.path)
-    if (!isFile(entry)) return place !== undefined || left.pathBytes < 0
-    place ??= dirname(entry.path)
+    if (!isFile(entry)) return folder !== undefined || left.pathBytes < 0
+    folder ??= dirname(entry.path)
     left.bytes -= Buffer.byteLength(entry.content)
-    return left.bytes < 0 || left.pathBytes < 0 || dirname(entry.path) !== place
+    return left.bytes < 0 || left.pathBytes < 0 || dirname(entry.path) !== folder
   })
-  return over < 0 ? Math.min(entries.length, most.entries) : over
+  return over < 0 ? Math.min(entries.length, archiveLimits.entries) : over
 }
 
 /**
@@ -252,29 +252,29 @@ ${raw(files.map(({ path }, number) => sh`mv -fT ${String(number)} ${path}`).join
 }
 
 /** First line of the output of `unpackThen` when all files are in place. */
-const inPlace = 'andamio: in place\n'
+const inPlaceMarker = 'andamio: in place\n'
 
-/** The same for files, followed by shell text that runs as if it were alone, without stdin. */
+/** Like `unpack`, then runs `script` with the traps and working directory reset, and without stdin. */
 const unpackThen = (files: readonly UploadFile[], guard: string, script: string): string =>
   sh`${raw(unpack(files, guard))}
-trap - EXIT HUP INT TERM PIPE; rm -rf "$stage"; cd "$OLDPWD"; exec </dev/null; printf %s ${inPlace}
+trap - EXIT HUP INT TERM PIPE; rm -rf "$stage"; cd "$OLDPWD"; exec </dev/null; printf %s ${inPlaceMarker}
 ${raw(script)}`
 
-function receiveArchive(files: readonly UploadFile[], placeMayBeMissing: boolean): string {
+function receiveArchive(files: readonly UploadFile[], folderMayBeMissing: boolean): string {
   const numbers = files.map((_, number) => String(number))
   return sh`beside=${dirname(files[0]?.path ?? '')}
-${raw(placeMayBeMissing ? upToWhatIsThere : '')}
+${raw(folderMayBeMissing ? findExistingParent : '')}
 stage=$beside/.andamio-${raw(randomBytes(8).toString('hex'))}; mkdir -m 0700 "$stage"; trap 'rm -rf "$stage"' EXIT; cd "$stage"
 tar -xmof -
 sha256sum -c --status sums || { echo 'the content did not arrive completely' >&2; exit 1; }
-${raw(grouped(files, ({ owner }) => owner, 'chown', numbered))}
+${raw(commandPerValue(files, ({ owner }) => owner, 'chown', numbered))}
 ${raw(keepAttributes)}
 ${raw(files.map((file, number) => sh`keep_attributes ${destinationOf(file)} ${number}`).join('\n'))}
-${raw(grouped(files, ({ mode }) => mode, 'chmod', numbered))}
+${raw(commandPerValue(files, ({ mode }) => mode, 'chmod', numbered))}
 sync -d ${numbers}`
 }
 
-const upToWhatIsThere = sh`until [ -d "$beside/" ]; do beside=\${beside%/*}; done`
+const findExistingParent = sh`until [ -d "$beside/" ]; do beside=\${beside%/*}; done`
 const numbered = (_: UploadFile, number: number): string => String(number)
 
 /** The input of `unpack`: the files by their numbers, and their checksums. */
@@ -298,13 +298,13 @@ for path in ${directories.map(({ path }) => path)}; do
   parent=\${path%/*}; [ -d "\${parent:-/}" ] || (umask 022; mkdir -p -- "$parent")
   [ -d "$path" ] && [ ! -L "$path" ] || mkdir -m 0700 -- "$path"
 done
-${raw(grouped(directories, ({ owner }) => owner, 'chown -h', pathOf))}
-${raw(grouped(directories, ({ mode }) => mode.padStart(5, '0'), 'chmod', pathOf))}`
+${raw(commandPerValue(directories, ({ owner }) => owner, 'chown -h', pathOf))}
+${raw(commandPerValue(directories, ({ mode }) => mode.padStart(5, '0'), 'chmod', pathOf))}`
 
 const pathOf = ({ path }: UploadDirectory): string => path
 
 /** Runs one command for all paths with the same value. Owners are set first, because chown removes mode bits. */
-function grouped<E>(
+function commandPerValue<E>(
   entries: readonly E[],
   of: (entry: E) => string,
   command: 'chown' | 'chown -h' | 'chmod',

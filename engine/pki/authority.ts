@@ -32,11 +32,11 @@ export async function openAuthority(stateFolder: string, lab: string): Promise<A
   const existing = await existingAuthority(stateFolder)
   if (existing) return existing
   const { makeAuthority } = await import('./x509.ts')
-  const made = await makeAuthority(`andamio lab ${lab}`, authorityDays)
+  const created = await makeAuthority(`andamio lab ${lab}`, authorityDays)
   // Write the key first: a certificate without its key would block every later attempt.
-  await writePrivateFile(keyFile(stateFolder, 'ca'), made.key)
-  await writePrivateFile(certificateFile(stateFolder, 'ca'), made.certificate)
-  return authority(stateFolder, made)
+  await writePrivateFile(keyFile(stateFolder, 'ca'), created.key)
+  await writePrivateFile(certificateFile(stateFolder, 'ca'), created.certificate)
+  return authority(stateFolder, created)
 }
 
 /** Returns the lab's CA if it has one; creates nothing. */
@@ -74,10 +74,10 @@ function authority(stateFolder: string, ca: Pair): Authority {
     const existing = await existingServer(name, names)
     if (existing) return existing
     const { makeServer } = await import('./x509.ts')
-    const made = await makeServer(ca, names, days)
-    await writePrivateFile(keyFile(stateFolder, name), made.key)
-    await writePrivateFile(certificateFile(stateFolder, name), made.certificate)
-    return asServer(made)
+    const created = await makeServer(ca, names, days)
+    await writePrivateFile(keyFile(stateFolder, name), created.key)
+    await writePrivateFile(certificateFile(stateFolder, name), created.certificate)
+    return asServer(created)
   }
   return { certificate: ca.certificate, server, existingServer }
 }
@@ -88,12 +88,12 @@ const keyFile = (stateFolder: string, name: string): string => join(stateFolder,
 const certificateFile = (stateFolder: string, name: string): string => join(stateFolder, 'pki', `${name}.crt`)
 
 async function read(stateFolder: string, name: string): Promise<Pair | undefined> {
-  const texts = await Promise.all([keyFile, certificateFile].map(file => readIfThere(file(stateFolder, name))))
+  const texts = await Promise.all([keyFile, certificateFile].map(file => readIfExists(file(stateFolder, name))))
   const [key, certificate] = texts
   return key === undefined || certificate === undefined ? undefined : { key, certificate }
 }
 
-async function readIfThere(file: string): Promise<string | undefined> {
+async function readIfExists(file: string): Promise<string | undefined> {
   try {
     return await readFile(file, 'utf8')
   } catch (error) {

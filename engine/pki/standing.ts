@@ -19,9 +19,9 @@ export function renewalReason(
   if (!certificate || !signer) return 'it cannot be read'
   if (!certificate.verify(signer.publicKey)) return 'another authority signed it'
   if (namesOf(certificate).join() !== sortNames(names).join()) return `it names ${namesOf(certificate).join(', ')}`
-  if (!belongsTo(certificate, pair.key)) return 'it does not match its key'
-  const isEnding = isDue(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
-  return isEnding ? `it expires on ${certificate.validTo}` : undefined
+  if (!matchesKey(certificate, pair.key)) return 'it does not match its key'
+  const expiresSoon = isDue(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
+  return expiresSoon ? `it expires on ${certificate.validTo}` : undefined
 }
 
 /** Whether a certificate has expired, or is in the last third of its lifetime. */
@@ -52,7 +52,7 @@ export function namesOf(certificate: X509Certificate): string[] {
 export const sortNames = (names: readonly string[]): string[] =>
   names.map(name => (isIP(name) === 6 ? new URL(`http://[${name}]`).hostname.slice(1, -1) : name)).sort()
 
-function belongsTo(certificate: X509Certificate, key: string): boolean {
+function matchesKey(certificate: X509Certificate, key: string): boolean {
   try {
     return certificate.checkPrivateKey(createPrivateKey(key))
   } catch {

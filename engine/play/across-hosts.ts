@@ -1,4 +1,4 @@
-/** Mistakes in resources that reach beyond their host. Each is refused before the list changes anything. */
+/** Validates resources that involve other hosts, before any resource of the list is applied. */
 import type { AnyResource } from '../resource/resource.ts'
 import { didYouMean } from '../suggest.ts'
 import { PlaybookError } from './playbook-error.ts'
@@ -10,16 +10,16 @@ export function refuseUnknownHosts({ lab }: Run, resource: AnyResource): void {
   const others = [...(resource.readsFrom ?? []), ...surroundingHosts(resource)]
   if (others.length === 0) return
   const names = new Set(lab.hosts.map(({ name }) => name))
-  const odd = others.find(host => !names.has(host))
-  if (odd === undefined) return
-  const next = lab.groups.has(odd)
-    ? `For a group, write lab.hostsOf('${odd}').`
-    : `Correct the name: ${didYouMean(odd, [...names], 'there are')}`
-  const where = resource.readsFrom?.includes(odd) ? 'readFrom' : 'around'
-  throw new PlaybookError(`${where}: the lab has no host ${odd}`, next, resource)
+  const unknownHost = others.find(host => !names.has(host))
+  if (unknownHost === undefined) return
+  const next = lab.groups.has(unknownHost)
+    ? `For a group, write lab.hostsOf('${unknownHost}').`
+    : `Correct the name: ${didYouMean(unknownHost, [...names], 'there are')}`
+  const where = resource.readsFrom?.includes(unknownHost) ? 'readFrom' : 'around'
+  throw new PlaybookError(`${where}: the lab has no host ${unknownHost}`, next, resource)
 }
 
-/** For a role that several hosts play without `serial`: a balancer would be left without a server. */
+/** Without `serial`, `around` would drain all hosts at once, and leave a load balancer without backends. */
 export function refuseDrainOfAll(host: string, resource: AnyResource): void {
   if (surroundingHosts(resource).every(other => other === host)) return
   throw new PlaybookError(
@@ -29,7 +29,7 @@ export function refuseDrainOfAll(host: string, resource: AnyResource): void {
   )
 }
 
-/** Two files with one copy would replace each other, in every run. */
+/** Two files fetched to the same local path would overwrite each other in every run. */
 export function refuseSharedFetch({ fetchedFrom }: Run, host: string, resource: AnyResource): void {
   if (resource.kind !== 'fetch') return
   const source = `${host}:${resource.after?.[0]?.id}`

@@ -77,7 +77,7 @@ export async function decrypt(content: Uint8Array, identities: readonly string[]
 
 /**
  * Returns the values, or else what is wrong. Every value stays text, so that 0123 keeps its zero. The parser's messages
- * are dropped: they quote the secrets. `warn` gets the values that may not arrive as they were typed.
+ * are dropped: they quote the secrets. `warn` gets the values that YAML may have altered.
  */
 export function parseSecrets(text: string, warn?: (text: string) => void): ReadonlyMap<string, string> | string {
   if (text.length > 16 * 2 ** 20) return 'it has more than 16 MiB'
@@ -94,13 +94,13 @@ export function parseSecrets(text: string, warn?: (text: string) => void): Reado
     if (values.has(String(key))) return `${place} repeats a name`
     if (!isScalar(value)) return `the value in ${place} is not text`
     values.set(String(key), String(value))
-    const slip = describeSlip(value)
-    if (slip) warn?.(`The value of ${key} in ${place} ${slip}.`)
+    const pitfall = describePitfall(value)
+    if (pitfall) warn?.(`The value of ${key} in ${place} ${pitfall}.`)
   }
   return values
 }
 
-function describeSlip({ value, type, anchor, comment }: Scalar): string | undefined {
+function describePitfall({ value, type, anchor, comment }: Scalar): string | undefined {
   if (value === '') return 'is empty'
   if (anchor) return 'loses its first word, which YAML reads as an anchor because of the &'
   return type === 'PLAIN' && comment ? 'ends before the #, which begins a comment' : undefined

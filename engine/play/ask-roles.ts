@@ -21,31 +21,31 @@ export interface Wanted {
  * facts first.
  */
 export async function evaluateRoles(run: Run, target: string, roles: readonly AnyRole[]): Promise<readonly Wanted[]> {
-  const first = ask(run, target, roles)
+  const first = evaluateOnce(run, target, roles)
   if (first.missed.length === 0) return first.wanted
   for (const host of new Set(first.missed.map(({ host }) => host)))
-    if (run.found.get(host)?.is === 'running') await factsOf(run, host, target)
-  const second = ask(run, target, roles)
-  const open = new Map(second.missed.map(({ host, role }) => [role, host]))
+    if (run.found.get(host)?.is === 'running') await awaitFacts(run, host, target)
+  const second = evaluateOnce(run, target, roles)
+  const unresolved = new Map(second.missed.map(({ host, role }) => [role, host]))
   return [
     ...second.wanted,
-    ...[...open].map(([role, host]) =>
+    ...[...unresolved].map(([role, host]) =>
       placeholderFor(role, `it depends on facts of ${host}, which are known once it runs`),
     ),
   ]
 }
 
-function ask(run: Run, target: string, roles: readonly AnyRole[]) {
+function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
   /** Hosts whose facts a role read before they were known. */
   const missed: { readonly host: string; readonly role: string }[] = []
-  let asked: string | undefined
+  let currentRole: string | undefined
   const view = run.view(target, host => {
-    if (asked !== undefined) missed.push({ host, role: asked })
+    if (currentRole !== undefined) missed.push({ host, role: currentRole })
   })
-  const wantedBy = (role: AnyRole, part: 'sources' | 'resources'): readonly AnyResource[] => {
+  const declaredBy = (role: AnyRole, part: 'sources' | 'resources'): readonly AnyResource[] => {
     if (part === 'sources' && role.sources === undefined) return []
     const before = missed.length
-    asked = role.name
+    currentRole = role.name
     try {
       const resolved = resolveVars(role, run.varsOf(target, role.name), view)
       return listOf(
@@ -58,13 +58,13 @@ function ask(run: Run, target: string, roles: readonly AnyRole[]) {
       if (run.skippedLocal && (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') return []
       throw error
     } finally {
-      asked = undefined
+      currentRole = undefined
     }
   }
   const listed = (part: 'sources' | 'resources') =>
     roles.flatMap(role => {
-      const list = wantedBy(role, part)
-      // Nothing shows which local files a user's role has read.
+      const list = declaredBy(role, part)
+      // We cannot know whether a user's role reads files that a skipped local step would write.
       const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
       const rest = isUnsure
         ? [placeholderFor(role.name, `it may use files that local ${run.skippedLocal} changes`)]
@@ -115,7 +115,7 @@ function listOf(given: unknown, role: string): readonly AnyResource[] {
   }
 }
 
-async function factsOf(run: Run, host: string, target: string): Promise<void> {
+async function awaitFacts(run: Run, host: string, target: string): Promise<void> {
   try {
     await (await run.session(host)).facts
   } catch (error) {
@@ -136,8 +136,8 @@ async function factsOf(run: Run, host: string, target: string): Promise<void> {
 /** Stands for the resources of a role that cannot be known yet. */
 function placeholderFor(role: string, why: string): Wanted {
   const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => unknown(why) }
-  const never = async () => undefined
-  return { role, resource: { kind: 'role', id: role, probe, diff: () => [], apply: never } }
+  const noop = async () => undefined
+  return { role, resource: { kind: 'role', id: role, probe, diff: () => [], apply: noop } }
 }
 
 /**
@@ -184,10 +184,10 @@ function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
   const [mine, theirs] = [desiredStateOf(one.resource), desiredStateOf(other.resource)]
   if (JSON.stringify(mine) === JSON.stringify(theirs)) return
   const who = one.role === other.role ? `The role ${one.role} wants` : `The roles ${one.role} and ${other.role} want`
-  const isSeen = JSON.stringify(mine.changes) !== JSON.stringify(theirs.changes)
+  const changesDiffer = JSON.stringify(mine.changes) !== JSON.stringify(theirs.changes)
   const describe = (role: string, { changes, wish }: ReturnType<typeof desiredStateOf>) => {
     const seen = changes.map(({ attribute, after }) => `${attribute} ${JSON.stringify(after)}`).join(', ')
-    return `${role}: ${isSeen || wish === undefined ? seen || 'not there' : JSON.stringify(wish)}`
+    return `${role}: ${changesDiffer || wish === undefined ? seen || 'not there' : JSON.stringify(wish)}`
   }
   throw new PlaybookError(
     `${who} ${key} in two ways (${describe(one.role, mine)}; ${describe(other.role, theirs)})`,
@@ -198,9 +198,9 @@ function refuseDifferent(key: string, one: Wanted, other: Wanted): void {
 
 /** Returns what two resources are compared by: their probe, and their changes on an empty host. */
 function desiredStateOf({ probe, diff, refuse, wish }: AnyResource) {
-  const nothing = { change: () => false }
+  const noEarlierChanges = { change: () => false }
   const fragments = probe.of === 'host' ? [probe.script(probe.keys)] : []
-  return { changes: diff(absent, nothing), refused: refuse?.(absent, nothing), fragments, wish }
+  return { changes: diff(absent, noEarlierChanges), refused: refuse?.(absent, noEarlierChanges), fragments, wish }
 }
 
 /** Adds the references of the other resource. */

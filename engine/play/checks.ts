@@ -5,14 +5,14 @@ import type { Run } from './run.ts'
 import { defineStep, type Step, withPlay } from './step.ts'
 import { exitOf, failureOf, isUnreachable, RunStopped } from './stop.ts'
 
-/** An acceptance check: it looks at the running lab from outside and reports what it saw. */
+/** An acceptance check: it tests the running lab from outside and reports what it observed. */
 export interface Check {
   /** Stable, e.g. `S1-A1`. */
   readonly id: string
   readonly title: string
   /** Why it cannot run on this lab. */
   readonly skip?: string
-  /** Returns what it saw. Throws an error with what it saw if the check fails. */
+  /** Runs the check and returns what it observed. If the check fails, throws an error with the observation. */
   look(run: Run): Promise<string>
 }
 
@@ -21,10 +21,10 @@ export const skipUnless = (prerequisite: boolean, reason: string, check: Check):
   prerequisite ? check : { ...check, skip: reason }
 
 /** For an experiment that several checks report, each under its own id: a run performs it only once. */
-export function oncePerRun(look: Check['look']): Check['look'] {
+export function oncePerRun(experiment: Check['look']): Check['look'] {
   const results = new WeakMap<Run, Promise<string>>()
   return run => {
-    const result = results.get(run) ?? look(run)
+    const result = results.get(run) ?? experiment(run)
     results.set(run, result)
     return result
   }
@@ -48,19 +48,19 @@ export async function runChecks(run: Run, list: readonly Check[]): Promise<numbe
   for (const check of list) {
     if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     run.emit({ type: 'check.start', id: check.id, title: check.title })
-    const seen = await runCheck(check, run)
+    const result = await runCheck(check, run)
     // An interrupted check is not a failure of the lab.
-    if (!seen.passed && run.signal.aborted) throw new RunStopped(exitCode.interrupted)
-    if (!seen.passed) failed++
-    run.emit({ type: 'check.end', id: check.id, title: check.title, ...seen })
+    if (!result.passed && run.signal.aborted) throw new RunStopped(exitCode.interrupted)
+    if (!result.passed) failed++
+    run.emit({ type: 'check.end', id: check.id, title: check.title, ...result })
   }
   return failed
 }
 
-type Seen = Pick<CheckEnd, 'passed' | 'saw' | 'next' | 'skipped'>
+type CheckResult = Pick<CheckEnd, 'passed' | 'saw' | 'next' | 'skipped'>
 
 /** Runs one check without reporting it. */
-export async function runCheck(check: Check, run: Run): Promise<Seen> {
+export async function runCheck(check: Check, run: Run): Promise<CheckResult> {
   if (check.skip !== undefined) return { passed: true, skipped: true, saw: check.skip }
   try {
     return { passed: true, saw: await check.look(run) }
@@ -71,24 +71,24 @@ export async function runCheck(check: Check, run: Run): Promise<Seen> {
   }
 }
 
-const notPassed = (saw: string, next?: string): Seen => ({ passed: false, saw, ...(next ? { next } : {}) })
+const notPassed = (saw: string, next?: string): CheckResult => ({ passed: false, saw, ...(next ? { next } : {}) })
 
 export class CheckFailed extends Error {
   readonly next: string | undefined
-  constructor(saw: string, next?: string) {
-    super(saw)
+  constructor(observed: string, next?: string) {
+    super(observed)
     this.next = next
   }
 }
 
 /** For the body of a check: fails it with what was seen, and what to do, if the condition does not hold. */
-export function expect(condition: boolean, saw: string, next?: string): asserts condition {
-  if (!condition) throw new CheckFailed(saw, next)
+export function expect(condition: boolean, observed: string, next?: string): asserts condition {
+  if (!condition) throw new CheckFailed(observed, next)
 }
 
 /**
- * Time limit for the facts of a host that accepted the connection. While cloud-init runs they come later, but the host
- * does answer.
+ * Timeout for the facts of a connected host. They take longer while cloud-init runs, but the host still counts as
+ * reachable.
  */
 const factsMilliseconds = 10_000
 
@@ -100,17 +100,17 @@ export async function connectHosts(run: Run): Promise<void> {
   const running = run.lab.hosts
     .map(({ name }) => name)
     .filter(host => run.found.get(host)?.is === 'running' && !run.failures.has(host))
-  await Promise.all(running.map(host => ask(run, host).catch(error => lose(run, host, error))))
+  await Promise.all(running.map(host => connectHost(run, host).catch(error => markUnreachable(run, host, error))))
 }
 
-async function ask(run: Run, host: string): Promise<void> {
+async function connectHost(run: Run, host: string): Promise<void> {
   const { facts } = await run.session(host)
-  // Otherwise the end of the run would cut the requests off.
+  // Wait for the facts, or the end of the run would abort the requests.
   const settled = facts.catch(() => undefined)
   await Promise.race([settled, setTimeout(factsMilliseconds, undefined, { ref: false })])
 }
 
-function lose(run: Run, host: string, error: unknown): void {
+function markUnreachable(run: Run, host: string, error: unknown): void {
   const exit = exitOf(error)
   if (run.signal.aborted || !isUnreachable(exit)) throw error
   run.failures.set(host, exit)

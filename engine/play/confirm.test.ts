@@ -71,6 +71,6 @@ it('does not ask if the hosts cannot be created', async () => {
 it('names what will be removed, and where it is', async () => {
   const place = async () => 'account 123456789012 at AWS, eu-west-1'
   const { prompt, ended } = await runStep(confirmName('All goes.'), { typed: 'test', provider: { place } })
-  expect(prompt).toContain('All goes.\nThere: a, in account 123456789012 at AWS, eu-west-1.\nType the lab')
+  expect(prompt).toContain('All goes.\nHosts: a, in account 123456789012 at AWS, eu-west-1.\nType the lab')
   expect(ended).toBe('goes on')
 })

@@ -40,21 +40,21 @@ async function describeHosts(run: Run): Promise<readonly string[]> {
   const place = await run.provider.place?.()
   return hosts.length + (place?.length ?? 0) === 0
     ? []
-    : [`There: ${hosts.join(', ') || 'no host'}${place === undefined ? '' : `, in ${place}`}.`]
+    : [`Hosts: ${hosts.join(', ') || 'no host'}${place === undefined ? '' : `, in ${place}`}.`]
 }
 
 /**
- * Asks for the lab's name, unless `--yes` is given. Throws `not-confirmed`, with `nothing` in the message, on any other
+ * Asks for the lab's name, unless `--yes` is given. Throws `not-confirmed`, with `outcome` in the message, on any other
  * answer.
  */
-export async function askName(run: Run, consequence: string, nothing: string): Promise<void> {
+export async function askName(run: Run, consequence: string, outcome: string): Promise<void> {
   if (run.options.yes) return
   const { name } = run.lab
   const answer = await ask(`${consequence}\nType the lab's name, ${name}, to go on: `, run.signal)
   if (answer.trim() === name) return
   throw usageError({
     code: 'not-confirmed',
-    message: `The lab's name is ${name}; ${nothing}`,
+    message: `The lab's name is ${name}; ${outcome}`,
     next: 'Run again and type it, or give --yes.',
   })
 }

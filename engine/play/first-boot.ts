@@ -7,7 +7,7 @@ import type { HostFacts } from '../resource/host.ts'
 import { askHost } from '../resource/questions.ts'
 import type { RunParts } from './run-parts.ts'
 
-interface Patience {
+interface PollOptions {
   /** Cloud images install packages and reboot for updates during the first boot. */
   readonly limitSeconds: number
   readonly everySeconds: number
@@ -15,7 +15,7 @@ interface Patience {
 
 export interface FirstBoot {
   readonly facts: HostFacts
-  /** By `performance.now()`. Answers from before this time may be outdated, because cloud-init was still running. */
+  /** A `performance.now()` time. Earlier probe results may be outdated, because cloud-init was still running. */
   readonly since: number
 }
 
@@ -28,7 +28,7 @@ export interface FirstBoot {
 export function factsAfterFirstBoot(
   connection: Connection,
   { options, emit, signal }: Pick<RunParts, 'options' | 'emit' | 'signal'>,
-  { limitSeconds, everySeconds }: Patience = { limitSeconds: 900, everySeconds: 3 },
+  { limitSeconds, everySeconds }: PollOptions = { limitSeconds: 900, everySeconds: 3 },
 ): Promise<FirstBoot> {
   const { host } = connection
   const onWait = (stage: string, seconds: number) =>
@@ -65,19 +65,17 @@ const unfinished = (host: string, limitSeconds: number, stage: string): AndamioE
     next: 'Look at /var/log/cloud-init-output.log on the host; run again when it has ended.',
   })
 
-/**
- * Reads a host's facts, in one round trip with whatever else it is asked now. Throws `no-facts` if they are incomplete.
- */
+/** Reads a host's facts, in one round trip with other pending requests. Throws `no-facts` if they are incomplete. */
 async function gatherFacts(connection: Connection): Promise<HostFacts> {
-  const [answer] = await askHost(connection, [{ script: factsScript, timeoutSeconds: 20 }])
-  if (!answer) {
+  const [response] = await askHost(connection, [{ script: factsScript, timeoutSeconds: 20 }])
+  if (!response) {
     const { stdout, stderr } = await connection.exec('true', { reads: true, timeoutSeconds: 20 })
     throw noFacts(connection.host, 'the answer was incomplete', `${stdout}${stderr}`)
   }
   try {
-    return readFacts(answer)
+    return readFacts(response)
   } catch (error) {
-    throw noFacts(connection.host, (error as Error).message, answer.stderr)
+    throw noFacts(connection.host, (error as Error).message, response.stderr)
   }
 }
 

@@ -10,27 +10,27 @@ const describe = ({ message, cause }: Failure): string => (cause ? `${message}: 
 /** The values that hosts read from each other: each is read once in a play, however many hosts use it. */
 export class SharedValues implements HostValues {
   readonly #read: Read
-  readonly #readings = new Map<string, { readonly value: HostValue; readonly answer: Promise<Answer<string>> }>()
+  readonly #cache = new Map<string, { readonly value: HostValue; readonly answer: Promise<Answer<string>> }>()
   readonly #pending = new Map<string, readonly Ref[]>()
   readonly #changedHosts = new Set<string>()
-  #ofThisPlay: (readonly [host: string, resource: Ref])[] = []
+  #pendingInThisPlay: (readonly [host: string, resource: Ref])[] = []
 
   constructor(read: Read) {
     this.#read = value => read(value).catch(error => unknown(describe(failureOf(error))))
   }
 
-  /** The plays so far may have changed every value. */
+  /** Clears the cache, because earlier plays may have changed any value. */
   beginPlay(): void {
-    this.#readings.clear()
+    this.#cache.clear()
     this.#changedHosts.clear()
-    for (const [host, resource] of this.#ofThisPlay) this.#pending.set(host, [...this.pendingOn(host), resource])
-    this.#ofThisPlay = []
+    for (const [host, resource] of this.#pendingInThisPlay) this.#pending.set(host, [...this.pendingOn(host), resource])
+    this.#pendingInThisPlay = []
   }
 
-  /** What check mode has found to change, or cannot know, is pending from the next play on. */
+  /** In check mode, a resource that would change or is unknown counts as pending from the next play on. */
   record(host: string, { kind, id }: Ref, outcome: Outcome): void {
     if (outcome === 'changed') this.#changedHosts.add(host)
-    if (outcome === 'would-change' || outcome === 'unknown') this.#ofThisPlay.push([host, { kind, id }])
+    if (outcome === 'would-change' || outcome === 'unknown') this.#pendingInThisPlay.push([host, { kind, id }])
   }
 
   pendingOn(host: string): readonly Ref[] {
@@ -39,15 +39,15 @@ export class SharedValues implements HostValues {
 
   read(value: HostValue): Promise<Answer<string>> {
     const key = `${value.host}\0${value.script}`
-    const reading = this.#readings.get(key) ?? { value, answer: this.#read(value) }
-    this.#readings.set(key, reading)
-    return reading.answer
+    const entry = this.#cache.get(key) ?? { value, answer: this.#read(value) }
+    this.#cache.set(key, entry)
+    return entry.answer
   }
 
   /** Reads the values of the hosts that this play has changed once more, and returns those that differ now. */
   async findOutdated(): Promise<readonly HostValue[]> {
-    const suspects = [...this.#readings.values()].filter(({ value }) => this.#changedHosts.has(value.host))
-    const outdated = suspects.map(async ({ value, answer }) => {
+    const candidates = [...this.#cache.values()].filter(({ value }) => this.#changedHosts.has(value.host))
+    const outdated = candidates.map(async ({ value, answer }) => {
       const [used, now] = await Promise.all([answer, this.#read(value)])
       return used.is === 'present' && now.is === 'present' && used.state !== now.state ? [value] : []
     })

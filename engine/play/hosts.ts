@@ -12,7 +12,7 @@ import { hasHosts } from './run-parts.ts'
 import { defineStep, type Step, withPlay } from './step.ts'
 import { stopIfFailed } from './stop.ts'
 
-/** Name in summaries for what the hosts of a lab share on the operator's side. */
+/** The target name, in summaries, of resources that belong to no single host, such as the lab's network. */
 export const sharedTarget = 'lab'
 
 /** Has the inventory's provider create the hosts that are missing and start those that are stopped. */
@@ -25,19 +25,19 @@ export function hosts(): Step {
       if (!run.options.check) await run.provider.preflight()
       for (const failure of (await run.provider.findBlockers?.()) ?? []) {
         if (!run.options.check) throw new AndamioError(failure)
-        // The plan holds on any machine, so this is only a reminder.
+        // The plan is valid even if this machine cannot apply it, so only warn.
         run.remind(endsAtOnce(failure))
       }
       for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
-      const own = only(hosts, host => run.takesPart(host))
-      await remindOfVanished(run, [...own.keys()])
-      await timed(run, this.title, [...own.keys()], async () => {
+      const hostPlans = filterPlans(hosts, host => run.takesPart(host))
+      await remindOfVanished(run, [...hostPlans.keys()])
+      await runProviderPlay(run, this.title, [...hostPlans.keys()], async () => {
         await playShared(run, this.title, shared)
         stopIfFailed(run)
-        await playOwn(run, this.title, own)
+        await playPerHost(run, this.title, hostPlans)
       })
-      await takeOver(run, [...own.keys()])
+      await applyFirstLogin(run, [...hostPlans.keys()])
     },
   })
 }
@@ -46,7 +46,7 @@ export function hosts(): Step {
 export const hasVanished = (run: Run, host: string): boolean =>
   run.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
 
-/** The data is gone already, so there is nothing to consent to. */
+/** Warns without asking for consent, because the data is already lost. */
 async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<void> {
   const vanished = hosts.filter(host => hasVanished(run, host))
   if (vanished.length === 0 || run.gate.isRestoring) return
@@ -67,7 +67,7 @@ export async function refuseBlockers(run: Run): Promise<void> {
 }
 
 /** Applies what the provider needs on each host before any role. */
-async function takeOver(run: Run, hosts: readonly string[]): Promise<void> {
+async function applyFirstLogin(run: Run, hosts: readonly string[]): Promise<void> {
   const { firstLogin } = run.provider
   if (!firstLogin) return
   const title = 'Take the hosts over'
@@ -92,12 +92,12 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
       const { provider, lab } = run
       if (!provider.stop) throw cannotStop(run)
       run.unlessDone.push(() => provider.billableLeftovers?.())
-      const own = only(provider.stop(), host => !run.isPartial || run.takesPart(host))
+      const hostPlans = filterPlans(provider.stop(), host => !run.isPartial || run.takesPart(host))
       const late = new Set(last === undefined ? [] : lab.groups.get(last))
-      const turns = [only(own, host => !late.has(host)), only(own, host => late.has(host))]
-      await timed(run, title, [...own.keys()], async () => {
-        for (const turn of turns) {
-          await playOwn(run, title, turn)
+      const batches = [filterPlans(hostPlans, host => !late.has(host)), filterPlans(hostPlans, host => late.has(host))]
+      await runProviderPlay(run, title, [...hostPlans.keys()], async () => {
+        for (const batch of batches) {
+          await playPerHost(run, title, batch)
           stopIfFailed(run)
         }
       })
@@ -134,9 +134,9 @@ export function noHosts(): Step {
       run.unlessDone.push(() => run.provider.billableLeftovers?.())
       await run.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
       const { shared, hosts, last } = run.provider.destroy()
-      const own = only(hosts, host => !run.isPartial || run.takesPart(host))
-      await timed(run, this.title, [...own.keys()], async () => {
-        await removeOwn(run, this.title, own, last)
+      const hostPlans = filterPlans(hosts, host => !run.isPartial || run.takesPart(host))
+      await runProviderPlay(run, this.title, [...hostPlans.keys()], async () => {
+        await removePerHost(run, this.title, hostPlans, last)
         stopIfFailed(run)
         // Shared resources are removed only with the last host.
         if (!run.isPartial) await playShared(run, this.title, shared)
@@ -159,7 +159,7 @@ async function refuseRemains(run: Run): Promise<void> {
   const remains = await run.provider.remains?.()
   if (remains === undefined) return
   const { ours, others } = remains
-  if (others.length > 0) run.emit({ type: 'notice', level: 'warning', text: staysOf(run, others) })
+  if (others.length > 0) run.emit({ type: 'notice', level: 'warning', text: describeForeign(run, others) })
   if (ours.length === 0) {
     run.emit({
       type: 'notice',
@@ -177,7 +177,7 @@ async function refuseRemains(run: Run): Promise<void> {
   })
 }
 
-const staysOf = ({ lab, provider }: Run, others: readonly string[]): string =>
+const describeForeign = ({ lab, provider }: Run, others: readonly string[]): string =>
   `At ${provider.name} there are resources with the name of the lab ${lab.name} that this lab did not create. They are not removed: ` +
   `${others.join('; ')}.`
 
@@ -187,7 +187,7 @@ export function retiredHosts(run: Run): readonly string[] {
   return [...run.provider.destroy().hosts.keys()].filter(host => !listed.has(host))
 }
 
-/** Lets `work` reach those hosts too. */
+/** Runs `work` with the retired hosts included in `run.found`, so that it can connect to them. */
 export async function withRetiredHosts<T>(run: Run, work: () => Promise<T>): Promise<T> {
   const retired = retiredHosts(run)
   if (retired.length === 0) return work()
@@ -200,21 +200,26 @@ export async function removeRetired(run: Run, title: string): Promise<void> {
   const retired = new Set(retiredHosts(run))
   await run.consent([...retired].map(host => diskLoss(host, 'yes')))
   const { hosts, last } = run.provider.destroy()
-  const own = only(hosts, host => retired.has(host))
-  await timed(run, title, [...retired], () => removeOwn(run, title, own, last))
+  const hostPlans = filterPlans(hosts, host => retired.has(host))
+  await runProviderPlay(run, title, [...retired], () => removePerHost(run, title, hostPlans, last))
 }
 
-/** Reminder of check mode for something that makes the real run fail before it begins. */
+/** The warning in check mode for a failure that would stop the real run at its start. */
 export const endsAtOnce = ({ message, cause, next }: Failure): string =>
   `Without --check this would end at once. ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
   `${next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`}`
 
-type OwnPlans = ProviderPlan['hosts']
+type HostPlans = ProviderPlan['hosts']
 
-const only = (plans: OwnPlans, takesPart: (host: string) => boolean): OwnPlans =>
+const filterPlans = (plans: HostPlans, takesPart: (host: string) => boolean): HostPlans =>
   new Map([...plans].filter(([host]) => takesPart(host)))
 
-async function timed(run: Run, play: string, hosts: readonly string[], work: () => Promise<void>): Promise<void> {
+async function runProviderPlay(
+  run: Run,
+  play: string,
+  hosts: readonly string[],
+  work: () => Promise<void>,
+): Promise<void> {
   await withPlay(run, play, hosts, () => work().then(() => run.find()))
   stopIfFailed(run)
 }
@@ -230,21 +235,21 @@ async function playShared(run: Run, play: string, shared: readonly AnyResource[]
  * last. A run that is killed in between leaves the hosts that others depend on: the next run would take workers without
  * their control plane for those of another cluster. `last` are stopped after the others, if none of these failed.
  */
-async function removeOwn(run: Run, play: string, plans: OwnPlans, last: readonly string[] = []): Promise<void> {
-  const cut = (from: number, to?: number): [string, readonly AnyResource[]][] =>
+async function removePerHost(run: Run, play: string, plans: HostPlans, last: readonly string[] = []): Promise<void> {
+  const slicePlans = (from: number, to?: number): [string, readonly AnyResource[]][] =>
     [...plans].map(([host, list]) => [host, list.slice(from, to)])
-  const stops = (late: boolean) => only(new Map(cut(0, 1)), host => last.includes(host) === late)
-  await playOwn(run, play, stops(false))
+  const stops = (late: boolean) => filterPlans(new Map(slicePlans(0, 1)), host => last.includes(host) === late)
+  await playPerHost(run, play, stops(false))
   if (last.length > 0) {
     stopIfFailed(run)
-    await playOwn(run, play, stops(true))
+    await playPerHost(run, play, stops(true))
   }
-  for (const [host, rest] of cut(1).reverse()) {
-    if (!run.failures.has(host)) await playOwn(run, play, new Map([[host, rest]]))
+  for (const [host, rest] of slicePlans(1).reverse()) {
+    if (!run.failures.has(host)) await playPerHost(run, play, new Map([[host, rest]]))
   }
 }
 
-async function playOwn(run: Run, play: string, plans: OwnPlans): Promise<void> {
+async function playPerHost(run: Run, play: string, plans: HostPlans): Promise<void> {
   const limit = pLimit(run.options.forks)
   const playHost = ([host, resources]: [string, readonly AnyResource[]]) =>
     limit(() =>

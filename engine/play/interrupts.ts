@@ -21,31 +21,35 @@ export interface Interrupts {
  * On the first interrupt, each host finishes its current resource and no other is started; the second ends the process
  * at once. `unread`, aborted when stdout is closed, acts like a first interrupt.
  */
-export function listenForInterrupts(emit: Emit, leave: () => void, { unread, outdated }: InterruptSources): Interrupts {
+export function listenForInterrupts(
+  emit: Emit,
+  exitNow: () => void,
+  { unread, outdated }: InterruptSources,
+): Interrupts {
   const controller = new AbortController()
-  const first = (text: string): void => {
+  const interrupt = (text: string): void => {
     if (controller.signal.aborted) return
     emit({ type: 'notice', level: 'warning', text })
     controller.abort()
   }
   const onSignal = (): void =>
     controller.signal.aborted
-      ? leave()
-      : first('Interrupted: finishing what is under way. Interrupt again to exit at once.')
-  const onUnread = (): void => first('stdout was closed: finishing what is under way, as after an interrupt.')
+      ? exitNow()
+      : interrupt('Interrupted: finishing what is under way. Interrupt again to exit at once.')
+  const onStdoutClosed = (): void => interrupt('stdout was closed: finishing what is under way, as after an interrupt.')
   process.on('SIGINT', onSignal)
   process.on('SIGTERM', onSignal)
-  if (unread?.aborted) onUnread()
-  else unread?.addEventListener('abort', onUnread)
-  if (outdated?.aborted) first(outdated.reason)
-  else outdated?.addEventListener('abort', () => first(outdated.reason))
+  if (unread?.aborted) onStdoutClosed()
+  else unread?.addEventListener('abort', onStdoutClosed)
+  if (outdated?.aborted) interrupt(outdated.reason)
+  else outdated?.addEventListener('abort', () => interrupt(outdated.reason))
   return {
     signal: controller.signal,
     abort: () => controller.abort(),
     end() {
       process.off('SIGINT', onSignal)
       process.off('SIGTERM', onSignal)
-      unread?.removeEventListener('abort', onUnread)
+      unread?.removeEventListener('abort', onStdoutClosed)
     },
   }
 }

@@ -7,12 +7,12 @@ import type { RunCore, RunParts } from './run-parts.ts'
 
 /** The lease that a run takes before its first write; undefined if there is no host to hold it. */
 export function leaseFor(run: RunCore, { hosts, seat }: NonNullable<RunParts['lease']>): LabLease | undefined {
-  const line = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?')
+  const toAscii = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?')
   const me = {
     id: randomUUID(),
     seat,
-    who: line(`${userName()}@${hostname()}, process ${process.pid}`),
-    what: line(`${run.options.playbook} of lab ${run.lab.name}`),
+    who: toAscii(`${userName()}@${hostname()}, process ${process.pid}`),
+    what: toAscii(`${run.options.playbook} of lab ${run.lab.name}`),
   }
   const guard = hosts.length === 1 ? 'the lock on this machine prevents' : 'the leases on other hosts prevent'
   const leases = hosts.map(
@@ -63,8 +63,8 @@ export class MajorityLease implements LabLease {
 
   async permit(): Promise<Permit | undefined> {
     // The first permit waits for every host, because any of them may have issued the previous run's token.
-    const enough = this.#token === undefined ? this.#leases.length : this.#majority
-    const permits = await this.#gather(enough, lease => lease.permit())
+    const quorum = this.#token === undefined ? this.#leases.length : this.#majority
+    const permits = await this.#gather(quorum, lease => lease.permit())
     if (permits.length === 0) return undefined
     this.#token ??= Math.max(...permits.map(({ token }) => token))
     return { token: this.#token, until: Math.min(...permits.map(({ until }) => until)) }
@@ -78,19 +78,19 @@ export class MajorityLease implements LabLease {
     await Promise.all(this.#leases.map(lease => lease.release()))
   }
 
-  /** Returns as soon as `enough` hosts have answered. Throws if too many have failed, or another run holds a lease. */
-  async #gather<T>(enough: number, ask: (lease: LabLease) => Promise<T | undefined>): Promise<readonly T[]> {
-    const answers: T[] = []
+  /** Returns as soon as `quorum` hosts have answered. Throws if too many have failed, or another run holds a lease. */
+  async #gather<T>(quorum: number, request: (lease: LabLease) => Promise<T | undefined>): Promise<readonly T[]> {
+    const responses: T[] = []
     const errors: unknown[] = []
     await new Promise<void>(resolve => {
-      const asked = this.#leases.map(async lease => {
-        const answer = await ask(lease).catch(error => void errors.push(error))
-        if (answer !== undefined && answers.push(answer) >= enough) resolve()
+      const requests = this.#leases.map(async lease => {
+        const response = await request(lease).catch(error => void errors.push(error))
+        if (response !== undefined && responses.push(response) >= quorum) resolve()
       })
-      void Promise.all(asked).then(() => resolve())
+      void Promise.all(requests).then(() => resolve())
     })
     if (this.refused) throw this.refused
-    if (answers.length < this.#majority && errors.length > 0) throw errors[0]
-    return answers
+    if (responses.length < this.#majority && errors.length > 0) throw errors[0]
+    return responses
   }
 }

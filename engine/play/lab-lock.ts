@@ -21,7 +21,7 @@ export interface LabLock {
  */
 export async function lockLab(stateFolder: string, playbook: string): Promise<LabLock> {
   const path = join(stateFolder, 'lock')
-  const mine = `${path}.${randomUUID()}`
+  const ownFile = `${path}.${randomUUID()}`
   const holder: Holder = {
     process: await ownIdentity(),
     playbook,
@@ -29,11 +29,11 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
     since: new Date().toISOString(),
   }
   try {
-    await writeInto(stateFolder, mine, JSON.stringify(holder))
-    while (!(await tryLink(mine, path))) await removeIfDead(path, mine)
+    await writeInto(stateFolder, ownFile, JSON.stringify(holder))
+    while (!(await tryLink(ownFile, path))) await removeIfDead(path, ownFile)
   } finally {
-    // If it could not be created, report that error instead.
-    await rm(mine, { force: true }).catch(() => undefined)
+    // Ignore a cleanup error, so that it does not hide the error from creating the file.
+    await rm(ownFile, { force: true }).catch(() => undefined)
   }
   const { dev, ino } = await stat(stateFolder)
   return {
@@ -85,11 +85,11 @@ function ignoreNotEmpty(error: NodeJS.ErrnoException): void {
 }
 
 /** Removes the lock of a dead run; throws if its holder is alive. */
-async function removeIfDead(path: string, mine: string): Promise<void> {
+async function removeIfDead(path: string, ownFile: string): Promise<void> {
   const holder = await readHolder(path)
   if (!holder) return
   if (await isAlive(holder.process)) throw locked(path, holder)
-  await removeDead(path, holder, mine)
+  await removeDead(path, holder, ownFile)
 }
 
 function locked(path: string, holder: Holder): AndamioError {
@@ -143,29 +143,29 @@ export const removalLockPath = (path: string, ...dead: readonly Holder[]): strin
   `${path}.${createHash('sha256').update(JSON.stringify(dead)).digest('hex').slice(0, 32)}`
 
 /**
- * Removes the lock of a dead run; `mine` is the caller's own lock file, ready to be linked. A slow process must not
+ * Removes the lock of a dead run; `ownFile` is the caller's own lock file, ready to be linked. A slow process must not
  * remove the lock of the dead run's successor, so each dead lock has its own removal lock, held by one process at a
  * time. If that process dies too, the next one takes a removal lock for the removal lock. None is removed while the
  * dead lock exists, because another process could take it between check and removal. If another process is removing the
  * lock, returns so that the caller can retry.
  */
-export async function removeDead(path: string, dead: Holder, mine: string): Promise<void> {
-  const line = [dead]
-  const rights = [removalLockPath(path, dead)]
-  for (let right = rights[0] as string; !(await tryLink(mine, right)); right = rights.at(-1) as string) {
-    const other = await readHolder(right)
+export async function removeDead(path: string, dead: Holder, ownFile: string): Promise<void> {
+  const deadHolders = [dead]
+  const removalLocks = [removalLockPath(path, dead)]
+  for (let lock = removalLocks[0] as string; !(await tryLink(ownFile, lock)); lock = removalLocks.at(-1) as string) {
+    const other = await readHolder(lock)
     if (!other) return
     if (await isAlive(other.process)) return setTimeout(20)
-    line.push(other)
-    rights.push(removalLockPath(path, ...line))
+    deadHolders.push(other)
+    removalLocks.push(removalLockPath(path, ...deadHolders))
   }
   let exists = true
   try {
     // The previous holder of the removal lock may have removed the dead lock already.
-    const still = JSON.stringify(await readHolder(path))
-    if (still === JSON.stringify(dead)) await rm(path, { force: true })
+    const current = JSON.stringify(await readHolder(path))
+    if (current === JSON.stringify(dead)) await rm(path, { force: true })
     exists = false
   } finally {
-    for (const right of exists ? rights.slice(-1) : rights) await rm(right, { force: true })
+    for (const lock of exists ? removalLocks.slice(-1) : removalLocks) await rm(lock, { force: true })
   }
 }

@@ -21,13 +21,13 @@ interface LeaseParts {
 
 const renewEverySeconds = 10
 /**
- * How long a confirmation of the lease is trusted. The rest of the term is a margin for requests in flight and for
+ * How long a confirmation of the lease is trusted. The rest of its duration is a margin for requests in flight and for
  * clock skew.
  */
 const trustSeconds = 24
-const arriveSeconds = 28
+const permitSeconds = 28
 /** How long the lease's host may be unresponsive before the run gives up. */
-const patienceSeconds = 90
+const giveUpSeconds = 90
 /** Interval for retrying an unreachable host, instead of retrying at every write. */
 const retrySeconds = 60
 
@@ -45,10 +45,10 @@ export interface LabLease extends Permission {
 export class Lease implements LabLease {
   readonly #parts: LeaseParts
   readonly #clock: () => number
-  #held: { readonly connection: Connection; readonly token: number; readonly heard: number } | undefined
+  #held: { readonly connection: Connection; readonly token: number; readonly confirmedAt: number } | undefined
   #inFlight: Promise<boolean> | undefined
   #timer: NodeJS.Timeout | undefined
-  #without: { readonly since: number } | undefined
+  #unreachable: { readonly since: number } | undefined
   /** A refusal is final: what this run knows about its hosts may be outdated. */
   refused: LeaseRefused | undefined
   /** A `performance.now` time. Anything read earlier may show another run's half-finished changes. */
@@ -62,14 +62,14 @@ export class Lease implements LabLease {
   async permit(): Promise<Permit | undefined> {
     for (;;) {
       if (this.refused) throw this.refused
-      if (this.#held && this.#clock() - this.#held.heard < trustSeconds)
-        return { token: this.#held.token, until: this.#held.heard + arriveSeconds }
+      if (this.#held && this.#clock() - this.#held.confirmedAt < trustSeconds)
+        return { token: this.#held.token, until: this.#held.confirmedAt + permitSeconds }
       if (!(await this.#shareRequest(() => this.#ensureHeld()))) return undefined
     }
   }
 
   async verify(): Promise<void> {
-    await this.#inFlight?.catch(() => undefined) // its answer may be older than the question
+    await this.#inFlight?.catch(() => undefined) // its response may predate this call
     await this.#shareRequest(() => this.#ensureHeld())
     if (this.refused) throw this.refused
   }
@@ -95,15 +95,15 @@ export class Lease implements LabLease {
   /** Returns whether the lease is held. If another run holds it, this call and all later ones throw. */
   async #ensureHeld(): Promise<boolean> {
     if (this.#held) return this.#withRetries(this.#held.connection, renew)
-    if (this.#without && this.#clock() - this.#without.since < retrySeconds) return false
+    if (this.#unreachable && this.#clock() - this.#unreachable.since < retrySeconds) return false
     try {
       const connection = await this.#parts.connect()
       return connection ? await this.#withRetries(connection, take) : false
     } catch (error) {
       // Nothing was written under a lease yet, so this machine's own lock is enough.
-      if (this.refused || !isOutOfReach(error)) throw error
-      if (!this.#without) this.#parts.without(causeOf(error))
-      this.#without = { since: this.#clock() }
+      if (this.refused || !isConnectFailure(error)) throw error
+      if (!this.#unreachable) this.#parts.without(causeOf(error))
+      this.#unreachable = { since: this.#clock() }
       return false
     }
   }
@@ -115,9 +115,9 @@ export class Lease implements LabLease {
         return await this.#request(connection, script)
       } catch (error) {
         // The first failure may be a broken connection; the second attempt has opened a new one, with its own timeouts.
-        if (isOutOfReach(error) && !this.#held && (tries > 1 || !isUnreachable(error))) throw error
+        if (isConnectFailure(error) && !this.#held && (tries > 1 || !isUnreachable(error))) throw error
         if (!isUnreachable(error) && !isSlow(error)) throw error
-        if (this.#clock() - began >= patienceSeconds)
+        if (this.#clock() - began >= giveUpSeconds)
           throw this.#refuse(error instanceof LeaseRefused ? error : leaseUnreachable(this.#parts.host, causeOf(error)))
         await pause(1000, undefined, { signal: this.#parts.signal })
       }
@@ -127,11 +127,11 @@ export class Lease implements LabLease {
   /** The lease's age counts from the request, not the response, so it is never trusted for too long. */
   async #request(connection: Connection, script: typeof take): Promise<true> {
     const { host } = this.#parts
-    const asked = this.#clock()
-    const answer = await this.#runScript(connection, script)
-    if (answer.is === 'theirs') throw this.#refuse(this.#held ? leaseLost(host, answer) : leaseHeld(host, answer))
+    const requestedAt = this.#clock()
+    const state = await this.#runScript(connection, script)
+    if (state.is === 'theirs') throw this.#refuse(this.#held ? leaseLost(host, state) : leaseHeld(host, state))
     if (!this.#held) this.taken = performance.now()
-    this.#held = { connection, token: answer.token, heard: asked }
+    this.#held = { connection, token: state.token, confirmedAt: requestedAt }
     this.#renewLater(connection)
     return true
   }
@@ -146,11 +146,11 @@ export class Lease implements LabLease {
     this.#timer = setTimeout(() => void tick(), renewEverySeconds * 1000).unref()
   }
 
-  async #runScript(connection: Connection, script: (me: Holder) => string): Promise<Answer> {
+  async #runScript(connection: Connection, script: (me: Holder) => string): Promise<LeaseState> {
     const stdin = script(this.#parts.me)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 20 })
-    const answer = readAnswer(stdout.toString('utf8'))
-    if (answer) return answer
+    const state = parseLeaseState(stdout.toString('utf8'))
+    if (state) return state
     throw code === busyStatus ? leaseBusy(this.#parts.host) : leaseFailed(this.#parts.host, stderr)
   }
 
@@ -161,7 +161,7 @@ export class Lease implements LabLease {
   }
 }
 
-const isOutOfReach = (error: unknown): boolean =>
+const isConnectFailure = (error: unknown): boolean =>
   error instanceof AndamioError && (error.exit === exitCode.unreachable || error.exit === exitCode.hostKeyRefused)
 
 const isSlow = (error: unknown): boolean =>
@@ -170,7 +170,7 @@ const isSlow = (error: unknown): boolean =>
 const causeOf = (error: unknown): string => (error as AndamioError).failure.cause ?? (error as Error).message
 
 /** Seconds after which a lease that is not renewed expires. */
-const termSeconds = 30
+const ttlSeconds = 30
 /** Exit status for lock contention: too many runs asked for the lease. No other command here exits with it. */
 export const busyStatus = 75
 
@@ -186,7 +186,7 @@ export interface Holder {
   readonly what: string
 }
 
-interface Answer {
+interface LeaseState {
   readonly is: 'ours' | 'theirs'
   readonly token: number
   /** By the clock of the lease's host. */
@@ -194,7 +194,7 @@ interface Answer {
   readonly who: string
   readonly what: string
   /** Seconds since the last renewal. */
-  readonly silent: number
+  readonly ageSeconds: number
 }
 
 /** On disk, because the fencing token must never decrease. */
@@ -231,7 +231,7 @@ printf '%s\n' "$is" "$token" "$since" "$who" "$what" "$((now - renewed))"
 `
 
 /**
- * Takes the lease unless another run has renewed it within the term. An earlier run with the same `seat` is dead,
+ * Takes the lease unless another run holds an unexpired one. An earlier run with the same `seat` is dead,
  * because the local lock allows only one. The fencing token always increases; on a recreated host, which has lost the
  * last token, the clock ensures that.
  */
@@ -239,7 +239,7 @@ const take = (me: Holder): string =>
   script(
     me,
     sh`if [ "$id" = "$me" ]; then renew
-elif [ -z "$id" ] || [ "$((now - renewed))" -ge ${termSeconds} ] || { [ -n "$seat" ] && [ "$seat" = ${me.seat} ]; }; then
+elif [ -z "$id" ] || [ "$((now - renewed))" -ge ${ttlSeconds} ] || { [ -n "$seat" ] && [ "$seat" = ${me.seat} ]; }; then
   clock=$(date +%s); token=$((token + 1)); if [ "$clock" -gt "$token" ]; then token=$clock; fi
   id=$me; seat=${me.seat}; who=${me.who}; what=${me.what}; since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
   renew; write
@@ -249,34 +249,35 @@ fi`,
 /** Renews the lease. One that has expired is still ours until another run takes it. */
 const renew = (me: Holder): string => script(me, 'if [ "$id" = "$me" ]; then renew; fi')
 
-/** Keeps the token. */
+/** Frees the lease, but keeps the fencing token, which must never decrease. */
 const release = (me: Holder): string => script(me, 'if [ "$id" = "$me" ]; then id=; seat=; write; fi')
 
-/** Returns undefined if the output is not an answer of these scripts. */
-function readAnswer(output: string): Answer | undefined {
-  const [is, token, since = '', who = '', what = '', silent] = output.split('\n')
-  if ((is !== 'ours' && is !== 'theirs') || !/^\d+$/.test(token ?? '') || !/^\d+$/.test(silent ?? '')) return undefined
-  return { is, token: Number(token), since, who, what, silent: Number(silent) }
+/** Returns undefined if the output is not in the format that these scripts print. */
+function parseLeaseState(output: string): LeaseState | undefined {
+  const [is, token, since = '', who = '', what = '', ageSeconds] = output.split('\n')
+  if ((is !== 'ours' && is !== 'theirs') || !/^\d+$/.test(token ?? '') || !/^\d+$/.test(ageSeconds ?? ''))
+    return undefined
+  return { is, token: Number(token), since, who, what, ageSeconds: Number(ageSeconds) }
 }
 
-const holderOf = ({ what, who, since }: Answer): string => `${what} by ${who}, since ${since}`
+const holderOf = ({ what, who, since }: LeaseState): string => `${what} by ${who}, since ${since}`
 
-const leaseHeld = (host: string, answer: Answer): LeaseRefused =>
+const leaseHeld = (host: string, state: LeaseState): LeaseRefused =>
   new LeaseRefused({
     code: 'lease-held',
-    message: `Another run holds this lab: ${holderOf(answer)}`,
+    message: `Another run holds this lab: ${holderOf(state)}`,
     place: host,
-    cause: `It holds the lease on ${host}, and renewed it ${answer.silent} s ago. Concurrent runs could undo each other's changes.`,
-    next: `Wait for it to end, then run again. The lease of a killed run expires ${termSeconds} s after its last renewal.`,
+    cause: `It holds the lease on ${host}, and renewed it ${state.ageSeconds} s ago. Concurrent runs could undo each other's changes.`,
+    next: `Wait for it to end, then run again. The lease of a killed run expires ${ttlSeconds} s after its last renewal.`,
   })
 
-const leaseLost = (host: string, answer: Answer): LeaseRefused =>
+const leaseLost = (host: string, state: LeaseState): LeaseRefused =>
   new LeaseRefused({
     code: 'lease-lost',
     message: `Lost the lab lock: another run has taken over`,
     place: host,
-    cause: answer.who
-      ? `Last holder of the lease on ${host}: ${holderOf(answer)}`
+    cause: state.who
+      ? `Last holder of the lease on ${host}: ${holderOf(state)}`
       : `${host} has no record of our lease: the host was created again, or its disk was restored.`,
     next: 'When that run has ended, run the same command again.',
   })

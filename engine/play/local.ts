@@ -88,8 +88,11 @@ function validate(title: unknown, options: LocalOptions | undefined, work: unkno
       "Write local('Build', { creates: 'dist' }, $ => $`make`).",
     )
   const name = `the local step ${JSON.stringify(title)}`
-  const odd = Object.keys(options).find(option => !optionNames.some(known => known === option))
-  if (odd) throw new PlaybookError(`${name} has no option ${odd}: ${didYouMean(odd, optionNames, 'it has')}`)
+  const unknownOption = Object.keys(options).find(option => !optionNames.some(known => known === option))
+  if (unknownOption)
+    throw new PlaybookError(
+      `${name} has no option ${unknownOption}: ${didYouMean(unknownOption, optionNames, 'it has')}`,
+    )
   const { creates, sources, done } = options
   if ((creates ?? sources ?? done) === undefined)
     throw new PlaybookError(`${name} needs creates, sources or done, to show whether it must run`)
@@ -101,11 +104,11 @@ async function isSatisfied(title: string, options: LocalOptions, work: Work): Pr
   const { creates, sources, done } = options
   const inputs = sources && (await hashInputs(options, work))
   if (creates !== undefined && !hasResult(options)) return false
-  const recorded = await readFile(recordOf(title, options), 'utf8').catch(() => '')
+  const recorded = await readFile(recordFile(title, options), 'utf8').catch(() => '')
   if (recorded === unfinished || (inputs && inputs !== recorded)) return false
-  const answer = done ? await done(await shellFor(options, () => undefined)) : true
-  if (typeof answer !== 'boolean') throw new Error('done must return true or false')
-  return answer
+  const result = done ? await done(await shellFor(options, () => undefined)) : true
+  if (typeof result !== 'boolean') throw new Error('done must return true or false')
+  return result
 }
 
 const pathIn = ({ cwd = '.' }: LocalOptions, path = '.'): string => resolve(expandHome(cwd), expandHome(path))
@@ -114,7 +117,7 @@ const hasResult = (options: LocalOptions): boolean =>
   options.creates !== undefined && existsSync(pathIn(options, options.creates))
 
 /** Holds the hash of the inputs at the last success, or `unfinished`. It belongs to the project, and not to a lab. */
-const recordOf = (title: string, options: LocalOptions): string =>
+const recordFile = (title: string, options: LocalOptions): string =>
   join(cacheFolder(), 'local-steps', sha256(`${pathIn(options)}\0${title}\0${options.creates ?? ''}`).slice(-32))
 
 /** The step has failed or was killed, so what it has created may be incomplete. */
@@ -122,7 +125,7 @@ const unfinished = 'unfinished'
 
 async function hashInputs(options: LocalOptions, work: Work): Promise<string> {
   const hash = createHash('sha256').update(JSON.stringify([String(work), variablesOf(options)]))
-  // Its own result is no input, and links may form a circle.
+  // Skip the step's own output, and visited folders, because symlinks may form a loop.
   const skipped = new Set(hasResult(options) ? [await realpath(pathIn(options, options.creates))] : [])
   async function add(path: string): Promise<void> {
     const target = await realpath(path).catch(() => path)
@@ -148,8 +151,8 @@ const variablesOf = ({ env = {} }: LocalOptions): Readonly<Record<string, string
 
 /** Returns the output of its commands. */
 async function execute(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
-  // Hash the inputs first: a change during the build was not read by it.
-  const [record, inputs] = [recordOf(title, options), options.sources && (await hashInputs(options, work))]
+  // Hash the inputs first: the build may miss a change that is made while it runs.
+  const [record, inputs] = [recordFile(title, options), options.sources && (await hashInputs(options, work))]
   await mkdir(dirname(record), { recursive: true })
   await writeFile(record, unfinished, { mode: 0o600 })
   const chunks: Buffer[] = []
@@ -166,7 +169,7 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
       code: 'command-failed',
       message: `${title} failed on this machine`,
       place: place ?? 'this machine',
-      cause: describeEnd(error),
+      cause: describeFailure(error),
       stderr: lastLines(output()),
       next: 'Fix the error above, then run the same command again.',
     })
@@ -176,7 +179,7 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
 }
 
 /** zx throws the result of a command that has failed. */
-function describeEnd(error: unknown): string {
+function describeFailure(error: unknown): string {
   const { exitCode, signal, message = String(error) } = Object(error)
   if (signal) return `a command was ended by ${signal}, which may be its time limit`
   return typeof exitCode === 'number' ? `a command ended with status ${exitCode}` : message

@@ -9,13 +9,13 @@ import type { RunCore } from './run-parts.ts'
 
 /** The lab's backups, which the engine cannot make itself. */
 export interface Backups {
-  /** Its summary says if it lacks any of these hosts. */
+  /** The summary of the result notes if the backup lacks any of these hosts. */
   newest(hosts?: readonly string[]): Promise<NewestBackup>
   /** Returns warnings about what the backup lacks. Missing if no backup is possible. */
   readonly take?: (() => Promise<readonly string[]>) | undefined
 }
 
-/** How a step that asks ahead of its changes words the question. */
+/** Options of the confirmation prompt, for a step that asks before it makes its changes. */
 export interface Question {
   /** Comes before the list: `The inventory no longer lists worker3.` */
   readonly reason?: string
@@ -23,7 +23,7 @@ export interface Question {
   readonly byName?: boolean
   /** How to keep the data. */
   readonly next?: string
-  /** For what the user must always be able to do: a protected lab asks or warns like any other. */
+  /** For actions that must always be possible: a protected lab prompts or warns instead of refusing. */
   readonly ignoresProtection?: boolean
 }
 
@@ -32,22 +32,22 @@ export const protectionFile = (stateFolder: string): string => join(stateFolder,
 
 type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> & { remind(text: string): void }
 
-/** Every loss of a run passes through here before it happens: it is reported, and needs the user's consent. */
+/** Reports every data loss of a run before it happens, and gets the user's consent. */
 export class LossGate {
   /** Set once the user has answered a playbook's own question, which covers losses that need no flag. */
   isConfirmed = false
-  /** Set by a command that stores the inventory's `protect`, which then counts at once, also in check mode. */
+  /** Set by a command that stores the inventory's `protect`: the new value applies at once, even in check mode. */
   storesProtection = false
-  /** Set by a command that puts a backup's data on the hosts, which then need no advice to restore one. */
+  /** Set during a restore, to suppress the advice to restore a backup. */
   isRestoring = false
-  /** The backup that the user asks for is in no saved plan. */
+  /** Set during a backup requested at the prompt, which is allowed although no saved plan contains it. */
   isBackingUp = false
 
   readonly #run: GatedRun
   readonly #backups: () => Backups | undefined
-  readonly #passed = new Set<string>()
-  /** Hosts work in parallel, and there is one terminal. */
-  readonly #inTurn = pLimit(1)
+  readonly #accepted = new Set<string>()
+  /** Serializes prompts: hosts run in parallel but share one terminal. */
+  readonly #oneAtATime = pLimit(1)
   #refusal: unknown
 
   constructor(run: GatedRun, backups: () => Backups | undefined) {
@@ -57,19 +57,19 @@ export class LossGate {
 
   /** Throws `lab-protected`, `cannot-ask` or `not-confirmed`. Check mode only reports. No loss is asked for twice. */
   async consent(losses: readonly HostLoss[], question: Question = {}): Promise<void> {
-    const due = losses.filter(({ risk }) => risk !== 'fallback' || this.#run.options.check)
-    if (due.length === 0) return
-    await this.#inTurn(async () => {
-      const open = new Map(due.map(loss => [`${loss.host}\0${loss.what}`, loss]))
-      for (const key of this.#passed) open.delete(key)
-      if (open.size === 0) return
+    const relevant = losses.filter(({ risk }) => risk !== 'fallback' || this.#run.options.check)
+    if (relevant.length === 0) return
+    await this.#oneAtATime(async () => {
+      const pending = new Map(relevant.map(loss => [`${loss.host}\0${loss.what}`, loss]))
+      for (const key of this.#accepted) pending.delete(key)
+      if (pending.size === 0) return
       if (this.#refusal) throw this.#refusal
-      await this.#decide([...open.values()], question).catch((error: unknown) => {
+      await this.#decide([...pending.values()], question).catch((error: unknown) => {
         this.#refusal = error
         throw error
       })
-      for (const key of open.keys()) this.#passed.add(key)
-      await this.#report([...open.values()])
+      for (const key of pending.keys()) this.#accepted.add(key)
+      await this.#report([...pending.values()])
     })
   }
 
@@ -85,7 +85,7 @@ export class LossGate {
       const rerun = this.storesProtection ? 'this command again.' : commandFor(lab, 'up')
       const failure = labProtected(this.#run, losses, question, rerun)
       if (!options.check) throw usageError(failure)
-      if (this.#passed.size === 0) this.#run.remind(`${failure.message}: without --check, this is refused.`)
+      if (this.#accepted.size === 0) this.#run.remind(`${failure.message}: without --check, this is refused.`)
     }
     const unpermitted = options.check ? [] : losses.filter(loss => !this.#isPermitted(loss))
     if (unpermitted.length === 0) return

@@ -85,7 +85,7 @@ export function optionsOf(playbook: string, read: Read, about: OptionsFor): Opti
 }
 
 /** Options that a plan already contains. */
-const plannedBefore = [
+const storedInPlan = [
   'inventory',
   'limit',
   'only',
@@ -107,9 +107,9 @@ function refuseContradictions(given: Readonly<Record<string, unknown>>): void {
       next: 'leave out one of the two',
     })
   }
-  const twice = given.plan === undefined ? undefined : plannedBefore.find(name => given[name] !== undefined)
-  if (twice !== undefined) {
-    const flag = `--${twice.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)}`
+  const conflicting = given.plan === undefined ? undefined : storedInPlan.find(name => given[name] !== undefined)
+  if (conflicting !== undefined) {
+    const flag = `--${conflicting.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)}`
     throw usageError({
       message: `--plan and ${flag} exclude each other`,
       cause: 'a plan contains the inventory and the options it was made with',

@@ -47,7 +47,7 @@ export async function readRoles(
   if (!isHost) await setImmediate().then(() => setImmediate())
   const wanted = mergeDuplicates(await evaluateRoles(run, target, roles))
   const resources = wanted.map(({ resource }) => resource)
-  return { wanted, answers: await askSettled(run, target, resources, await sourcesOf(run, target, isHost)) }
+  return { wanted, answers: await probeAfterFirstBoot(run, target, resources, await sourcesOf(run, target, isHost)) }
 }
 
 const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Sources> => ({
@@ -56,7 +56,7 @@ const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Sou
 })
 
 interface ListOptions {
-  /** The list surrounds the changes of another host, and is permitted by the plan that permits those. */
+  /** The list is the `before` or `afterwards` of another host's `around`, so a saved plan need not contain it. */
   readonly surrounds?: boolean
   /** Whether several hosts play this role, without `serial`. */
   readonly isUnbatched?: (role: string) => boolean
@@ -75,25 +75,25 @@ export async function playList(
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
   const roleOf = new Map<AnyResource, string>()
   const parentOf = new Map<AnyResource, AnyResource>()
-  const naming = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
-  function refuseMistakes(resource: AnyResource, role: string): void {
+  const eventFields = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
+  function validateResource(resource: AnyResource, role: string): void {
     refuseUnknownHosts(run, resource)
     refuseSharedFetch(run, target, resource)
     if (resource.around && isUnbatched?.(role)) refuseDrainOfAll(target, resource)
   }
   try {
-    const early = surrounds ? undefined : await run.ahead.take(play, target)
-    for (const { resource, role } of early?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
+    const prefetched = surrounds ? undefined : await run.ahead.take(play, target)
+    for (const { resource, role } of prefetched?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     reportSlips(run)
     refuseUnseenChanges(list)
-    for (const [resource, role] of roleOf) refuseMistakes(resource, role)
-    // What was read ahead does not know what the plays since then would change on other hosts.
-    const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : early?.answers
+    for (const [resource, role] of roleOf) validateResource(resource, role)
+    // Prefetched state does not reflect what the plays since then would change on other hosts.
+    const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : prefetched?.answers
     const sources = await sourcesOf(run, target, isHost)
     const consent = (changes: readonly Change[]): Promise<void> =>
       run.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
-    let asked = performance.now()
+    let probedAt = performance.now()
     await convergeList(
       list,
       {
@@ -103,7 +103,7 @@ export async function playList(
         ask: async resources => {
           const began = performance.now()
           const answers =
-            readAhead && resources === list ? readAhead : await askSettled(run, target, resources, sources)
+            readAhead && resources === list ? readAhead : await probeAfterFirstBoot(run, target, resources, sources)
           const seconds = (performance.now() - began) / 1000
           // Requests made during an apply count toward that resource.
           if (!current && resources.length > 0)
@@ -117,12 +117,12 @@ export async function playList(
           probe.of === 'api' ? run.apiWriter(probe.target, target) : run.hostWriter(target, bundle),
         admit: (parent, children) => {
           const role = roleOf.get(parent) ?? ''
-          const wanted = children.map(child => ({ role, resource: placeWithin(parent, child) }))
+          const wanted = children.map(child => ({ role, resource: inheritBlocks(parent, child) }))
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
           reportSlips(run)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
           for (const child of admitted) {
-            refuseMistakes(child, role)
+            validateResource(child, role)
             roleOf.set(child, role)
             parentOf.set(child, parent)
           }
@@ -138,11 +138,11 @@ export async function playList(
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()
-          const old = asked < run.lease.taken
-          asked = performance.now()
-          return old
+          const isStale = probedAt < run.lease.taken
+          probedAt = performance.now()
+          return isStale
         },
-        ...(run.options.diff && { readText: asked => ask(asked, sources) }),
+        ...(run.options.diff && { readText: texts => ask(texts, sources) }),
         changed: run.changedOn(target),
         signal: run.signal,
         surroundings: new HostSurroundings(run, target, (host, resources, cause) => {
@@ -153,10 +153,10 @@ export async function playList(
       {
         starts: resource => {
           current = { resource, since: performance.now() }
-          run.emit({ type: 'resource.start', ...naming(resource, roleOf.get(resource) ?? '') })
+          run.emit({ type: 'resource.start', ...eventFields(resource, roleOf.get(resource) ?? '') })
         },
         ends: (resource, { output, ignored, warnings = [], ...found }, seconds) => {
-          // Such a wait, as for the last request to a server, is expected to take a moment.
+          // A wait in `around`, such as for connections to drain, is expected, and does not count as a change.
           const hasWaited = surrounds && isCondition(resource) && found.changes.length > 0
           const verdict: typeof found = hasWaited ? { outcome: 'ok', changes: [] } : found
           current = undefined
@@ -166,7 +166,7 @@ export async function playList(
             run.emit({ type: 'notice', level: 'warning', text })
           }
           run.count(target, verdict.outcome)
-          // It stands for resources that nobody knows yet, and they may create or change anything.
+          // This is a placeholder for resources that are not known yet, which may create or change anything.
           if (verdict.outcome === 'unknown' && (resource.kind === 'role' || resource.readsFrom))
             run.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
           run.values.record(target, resource, verdict.outcome)
@@ -176,7 +176,7 @@ export async function playList(
           const parent = parentOf.get(resource)
           run.emit({
             type: 'resource.end',
-            ...naming(resource, roleOf.get(resource) ?? ''),
+            ...eventFields(resource, roleOf.get(resource) ?? ''),
             seconds,
             ...verdict,
             ...printed,
@@ -188,10 +188,10 @@ export async function playList(
       },
     )
   } catch (error) {
-    // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host. The
-    // failure of a surrounding host has been reported as its own.
+    // An interrupt, a lost lease or a failed backup before a data loss ends the whole run, not just this host. A
+    // failure in the `before` or `afterwards` of `around` was already reported for its own host.
     if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
-    // A slip, such as a misspelled group, may be why a role has thrown.
+    // Print pending warnings: one of them, such as a misspelled group, may explain the error.
     reportSlips(run)
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
@@ -205,8 +205,8 @@ export async function playList(
     run.count(target, 'failed')
     const seconds = current ? (performance.now() - current.since) / 1000 : 0
     const named = current
-      ? naming(current.resource, roleOf.get(current.resource) ?? '')
-      : naming({ kind: 'play', id: play }, '')
+      ? eventFields(current.resource, roleOf.get(current.resource) ?? '')
+      : eventFields({ kind: 'play', id: play }, '')
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
   }
 }
@@ -216,7 +216,7 @@ const earlyChanges = (answers: ReadonlyMap<AnyResource, Answer<Json>>): readonly
     resource.asksEarly && answer.is !== 'unknown' ? resource.diff(answer, { change: () => false }) : [],
   )
 
-/** A late value, or the result of a `read`, turns out to be invalid only after the role has returned. */
+/** Attributes a TypeError to the user's role: late values and `read` results fail only after it has returned. */
 function blameRole(error: unknown, resource: AnyResource | undefined): unknown {
   if (!(error instanceof TypeError) || !resource?.site || playbookFailure(error)) return error
   return new PlaybookError(error.message, (error as Partial<PlaybookError>).next, resource)
@@ -234,7 +234,7 @@ function describeIgnored(target: string, resource: AnyResource, { message, cause
 }
 
 /** The resources of a `read` belong to its `attempt` and its `around`. */
-const placeWithin = ({ attempt, around }: AnyResource, child: AnyResource): AnyResource => ({
+const inheritBlocks = ({ attempt, around }: AnyResource, child: AnyResource): AnyResource => ({
   ...(attempt && { attempt }),
   ...child,
   ...(around && { around: [...around, ...(child.around ?? [])] }),
@@ -274,7 +274,7 @@ async function hostSource(run: Run, host: string): Promise<Connection | { expect
  * response shows whether cloud-init is still running. If so, the probes run again after it; in check mode, the state is
  * unknown.
  */
-async function askSettled(
+async function probeAfterFirstBoot(
   run: Run,
   target: string,
   resources: readonly AnyResource[],

@@ -48,9 +48,13 @@ export function play(title: string, options: PlayOptions): Step {
       const { onlyRoles } = run.options
       const played = onlyRoles ? roles.filter(({ name }) => onlyRoles.includes(name)) : roles
       if (played.length < roles.length && played.length === 0) return
-      const left = typeof on === 'string' ? undefined : hostLeftOut(run, on)
-      if (left !== undefined) {
-        run.emit({ type: 'notice', level: 'info', text: `${title}: skipped, because ${left} is outside --limit` })
+      const excludedHost = typeof on === 'string' ? undefined : hostLeftOut(run, on)
+      if (excludedHost !== undefined) {
+        run.emit({
+          type: 'notice',
+          level: 'info',
+          text: `${title}: skipped, because ${excludedHost} is outside --limit`,
+        })
         return
       }
       if (typeof on === 'string' && hidesHost(run, on)) {
@@ -68,7 +72,7 @@ export function play(title: string, options: PlayOptions): Step {
   }
 }
 
-/** Groups of the lab's own plays exist even if they are empty, and a host may have the name of one. */
+/** Whether an empty group shadows a host of the same name. Built-in groups exist even if they are empty. */
 export const hidesHost = ({ lab }: Run, name: string): boolean =>
   lab.groups.get(name)?.length === 0 && lab.hosts.some(host => host.name === name)
 
@@ -90,10 +94,10 @@ export async function playInBatches(
   const limit = pLimit(forks)
   const playOn = (target: string) =>
     run.inTurn(target, async () => {
-      // It may have failed in a parallel play, on which this one builds. `doctor` reads on after a failure.
+      // The host may have failed in a parallel play that this one depends on. `doctor` continues after a failure.
       if (!run.failures.has(target) || run.options.check) await limit(() => work(target))
     })
-  // A check changes nothing, so it need not stop.
+  // Check mode changes nothing, so it needs no batches.
   const remaining = run.options.check ? [targets] : splitIntoBatches(targets, serial)
   run.values.beginPlay()
   await withPlay(run, title, targets, async () => {
@@ -109,7 +113,7 @@ export async function playInBatches(
   await reportOutdatedValues(run, title)
 }
 
-/** Only a warning: a play may well change what it has read, such as which host leads. */
+/** Only warns: a play may legitimately change a value that it has read, such as which host is the leader. */
 async function reportOutdatedValues(run: Run, title: string): Promise<void> {
   for (const { id, host } of await run.values.findOutdated()) {
     const text =
@@ -119,7 +123,7 @@ async function reportOutdatedValues(run: Run, title: string): Promise<void> {
   }
 }
 
-/** As in Ansible, a percentage is one of all the hosts, rounded down, but at least one host. */
+/** As in Ansible, a percentage refers to all hosts and is rounded down, to at least one host. */
 function splitIntoBatches(targets: readonly string[], serial: Serial): (readonly string[])[] {
   const sizes = [serial]
     .flat()
@@ -162,9 +166,12 @@ function validateOptions(title: unknown, options: Readonly<Record<string, unknow
       `${name} has serial: ${JSON.stringify(serial)}`,
       "Give a whole number of hosts, from 1, or '25%', or a list of these.",
     )
-  const odd = roles.findIndex(role => typeof role?.name !== 'string' || typeof role.resources !== 'function')
-  if (odd >= 0)
-    throw new PlaybookError(`${name}: number ${odd + 1} of its roles is not a role`, 'Create roles with defineRole.')
+  const invalidIndex = roles.findIndex(role => typeof role?.name !== 'string' || typeof role.resources !== 'function')
+  if (invalidIndex >= 0)
+    throw new PlaybookError(
+      `${name}: number ${invalidIndex + 1} of its roles is not a role`,
+      'Create roles with defineRole.',
+    )
 }
 
 export function needsOf(on: PlayOptions['on'], roles: readonly AnyRole[]): readonly Need[] {
@@ -179,16 +186,16 @@ type StepOrList = Step | readonly Step[]
 /** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
 export function parallel(...steps: readonly StepOrList[]): Step {
   const branches = steps.map(step => ('perform' in step ? step : inOrder(step)))
-  return together(branches, async run => {
-    const ends = await Promise.allSettled(branches.map(step => step.perform(run)))
-    const failed = ends.find(end => end.status === 'rejected')
+  return combine(branches, async run => {
+    const results = await Promise.allSettled(branches.map(step => step.perform(run)))
+    const failed = results.find(result => result.status === 'rejected')
     if (failed) throw failed.reason
   })
 }
 
 /** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
 export const inOrder = (...steps: readonly StepOrList[]): Step =>
-  together(steps.flat(), async run => {
+  combine(steps.flat(), async run => {
     for (const step of steps.flat()) {
       stopIfFailed(run)
       await step.perform(run)
@@ -209,7 +216,7 @@ export const readingAhead = (...steps: readonly StepOrList[]): readonly Step[] =
   ...steps.flat(),
 ]
 
-const together = (steps: readonly Step[], perform: Step['perform']): Step => ({
+const combine = (steps: readonly Step[], perform: Step['perform']): Step => ({
   title: steps.map(step => step.title).join(' | '),
   roles: steps.flatMap(step => step.roles),
   groups: steps.flatMap(step => step.groups),

@@ -44,7 +44,7 @@ export const calledFrom = (): string | undefined => placeInPlaybook(new Error().
 /** Returns the line that declared a resource, also in a role that is an npm package. */
 export const declaredAt = ({ site }: AnyResource): string | undefined => placeInPlaybook(site?.stack ?? '', () => false)
 
-/** Warns of the slips in the user's roles that were evaluated so far, each with its line. */
+/** Warns about likely mistakes in the user's roles that were evaluated so far, each with its line. */
 export function reportSlips(run: { warnOnce(text: string): void }): void {
   for (const { text, stack } of takeSlips()) {
     const place = placeInPlaybook(stack)
@@ -61,13 +61,13 @@ export const rolePackages = new Set<string>()
  */
 function placeInPlaybook(stack: string, isOurs = isLibrary): string | undefined {
   const frames = [...stack.matchAll(/^\s+at (async )?(?:.*? \()?((?:file:\/\/)?\/[^()\n]*):(\d+):(\d+)\)?$/gm)].map(
-    ([, waits, file = '', line, column]) => {
+    ([, isAsync, file = '', line, column]) => {
       const path = file.startsWith('file:') ? fileURLToPath(file.replace(/[?#].*$/, '')) : file
-      return { path, line, column, waits: waits !== undefined, isOurs: isOurs(path) }
+      return { path, line, column, isAsync: isAsync !== undefined, isOurs: isOurs(path) }
     },
   )
   const found = frames.find(
-    ({ isOurs, waits }, i) => !isOurs && (!waits || frames.slice(i + 1).some(caller => caller.isOurs)),
+    ({ isOurs, isAsync }, i) => !isOurs && (!isAsync || frames.slice(i + 1).some(caller => caller.isOurs)),
   )
   if (found === undefined) return undefined
   const fromHere = relative(process.cwd(), found.path)

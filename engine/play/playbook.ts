@@ -23,7 +23,7 @@ interface Playbook {
   readonly steps: readonly Step[]
   /** Takes the lab's lock, because the playbook changes things. Check mode never takes it. */
   readonly exclusive: boolean
-  /** Set if it builds the lab: the run then ends when a host dies. Other playbooks stop hosts on purpose. */
+  /** Set if the playbook builds the lab: the run then ends when a host dies. Others stop hosts on purpose. */
   readonly build?: Build | undefined
   /**
    * For a playbook that only reads. `drift`: unknown state counts as a difference, too. `findings`: changes that would
@@ -32,13 +32,13 @@ interface Playbook {
   readonly tells?: 'drift' | 'findings' | undefined
 }
 
-/** The lab that an inventory means, among those of its name. */
+/** The lab that an inventory refers to; several labs may have the same name. */
 export interface LocatedLab {
   /** Name of its state folder. */
   readonly key: string
   /** Reasons to think that the user means another lab. */
   readonly warnings: readonly string[]
-  /** Asks whether to go on in spite of these; undefined if they are only printed. */
+  /** Asks whether to continue despite the warnings; undefined if they are only printed. */
   readonly confirm?: (() => Promise<void>) | undefined
   /** For a lab whose state folder is lost: returns a temporary one, which the run uses and then deletes. */
   recover?(): Promise<string | undefined>
@@ -177,7 +177,7 @@ class Execution {
     for (const step of this.#questions) await step.perform(new Run(await this.#runParts(key)))
     if (this.#locks) this.#lock = await lockLab(stateFolder(key), name)
     const heldBy = this.#lock ? undefined : await holderOf(stateFolder(key))
-    if (heldBy) this.#emit(beingChanged(heldBy))
+    if (heldBy) this.#emit(concurrentRunWarning(heldBy))
     this.#run = new Run({
       ...(await this.#runParts(key)),
       heldBy,
@@ -185,7 +185,7 @@ class Execution {
       ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, seat: this.#lock.seat } } : {}),
       ...(onAnswers ? { onAnswers } : {}),
     })
-    // Once more at the end, where it is read.
+    // Repeat the warnings at the end, where the user will see them.
     if (exclusive && !confirm) this.#run.reminders.push(...warnings)
     return this.#run
   }
@@ -193,7 +193,7 @@ class Execution {
   async performSteps(run: Run, located: LocatedLab): Promise<ExitCode> {
     const { steps, tells, build } = this.#playbook
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
-    // A playbook with findings reports this as one of them.
+    // A playbook that reports findings lists a name conflict as a finding instead.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
     await run.find()
     refuseLeftOut(run, steps)
@@ -203,7 +203,7 @@ class Execution {
       if (this.isInterrupted) throw new RunStopped(exitCode.interrupted)
       await step.perform(run)
     }
-    const exit = this.isInterrupted ? exitCode.interrupted : verdict(run, this.#playbook)
+    const exit = this.isInterrupted ? exitCode.interrupted : exitCodeOf(run, this.#playbook)
     if (!this.#locks || exit !== exitCode.done) return exit
     located.succeeded?.()
     if (build) recordFinishedRun(run.stateFolder, { ...build, isWhole: build.isWhole && !run.isPartial })
@@ -230,7 +230,7 @@ class Execution {
     const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
     this.#inProgress.on(stamped)
     this.#watchdog.on(stamped)
-    this.#hasBegun ||= begins(stamped)
+    this.#hasBegun ||= makesResumable(stamped)
     if (isChange(stamped) && this.#lock && this.#playbook.build && this.#run)
       recordUnfinishedRun(this.#run.stateFolder, this.#playbook.build)
     for (const reporter of this.#context.reporters) reporter.on(stamped)
@@ -272,7 +272,7 @@ class Execution {
     this.#interrupts.abort()
   }
 
-  /** Called in the middle of anything: emit everything before the first await. */
+  /** May be called at any point of the run, so it emits all events synchronously. */
   #exitAtOnce(): void {
     if (!this.#context.options.check) for (const text of this.#inProgress.words()) this.#warn(text)
     this.#remind(exitCode.interrupted)
@@ -289,7 +289,7 @@ class Execution {
       ...[...run.reminders, ...(expiry ? [expiry] : [])].map(text => ({ text })),
       ...(hasEndedEarly ? run.unlessDone.flatMap(describe => describe() ?? []) : []),
     ]
-    for (const words of reminders) this.#emit({ type: 'notice', level: 'warning', ...words, closing: true })
+    for (const reminder of reminders) this.#emit({ type: 'notice', level: 'warning', ...reminder, closing: true })
   }
 
   #reportEnd(exit: ExitCode, failure?: Failure): void {
@@ -309,16 +309,16 @@ class Execution {
 }
 
 function memoize<T>(make: (key: string) => T): (key: string) => T {
-  const made = new Map<string, T>()
+  const cache = new Map<string, T>()
   return key => {
-    const value = made.get(key) ?? make(key)
-    made.set(key, value)
+    const value = cache.get(key) ?? make(key)
+    cache.set(key, value)
     return value
   }
 }
 
 /** Warns that the state may be half changed. */
-const beingChanged = (holder: Holder): Parameters<Emit>[0] => {
+const concurrentRunWarning = (holder: Holder): Parameters<Emit>[0] => {
   const { playbook, who, since, process } = holder
   return {
     type: 'notice',
@@ -328,7 +328,7 @@ const beingChanged = (holder: Holder): Parameters<Emit>[0] => {
   }
 }
 
-function verdict(run: Run, { tells }: Playbook): ExitCode {
+function exitCodeOf(run: Run, { tells }: Playbook): ExitCode {
   const counts = [...run.counts.values()]
   if (counts.some(count => count.failed > 0)) return exitCode.failed
   if (!run.options.check || tells === 'findings') return exitCode.done
@@ -366,7 +366,7 @@ function countsOf({ counts, apis, lab }: Run): Pick<RunEnd, 'hosts' | 'others'> 
  * Whether there is something to resume: a resource was changed or tried, or a host was lost. A run that was refused
  * before that has nothing to resume, and its error says what to do first.
  */
-const begins = (event: Event): boolean =>
+const makesResumable = (event: Event): boolean =>
   event.type === 'progress' ||
   event.type === 'host.unreachable' ||
   (event.type === 'resource.end' && (event.outcome === 'changed' || event.outcome === 'failed'))
@@ -374,12 +374,12 @@ const begins = (event: Event): boolean =>
 const isChange = (event: Event): boolean => event.type === 'resource.end' && event.outcome === 'changed'
 
 /** Fields by which reporters tell events apart: fixed words and names of the inventory. They are not redacted. */
-const names = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts', 'role', 'kind', 'outcome', 'level'])
+const exempt = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts', 'role', 'kind', 'outcome', 'level'])
 
 /** Returns the event with all known secrets masked in all of its texts, at any depth. */
 export function redactEvent(event: Event): Event {
   return Object.fromEntries(
-    Object.entries(event).map(([field, value]) => [field, names.has(field) ? value : redacted(value)]),
+    Object.entries(event).map(([field, value]) => [field, exempt.has(field) ? value : redacted(value)]),
   ) as unknown as Event
 }
 

@@ -35,7 +35,7 @@ const connectTimeoutSeconds = 30
  */
 export class Ports {
   readonly #run: Pick<RunCore, 'found' | 'session'>
-  /** A run keeps the first route that worked, so a later failure is the port's fault and is reported at once. */
+  /** The first route that worked is kept, so a later failure means that the port is down, and is reported at once. */
   readonly #chosen = new Map<string, keyof Route>()
   readonly #exposed = new Map<string, Promise<SocketAddress>>()
   readonly #servers = new Set<Server>()
@@ -166,8 +166,9 @@ async function raceRoutes(address: SocketAddress, tunnel: () => Promise<Duplex>)
   const tunnelled = tunnel()
   // If sshd itself finds the port closed, the direct attempt would only wait for its timeout.
   tunnelled.catch((error: Error) => /connection refused/i.test(error.message) && cancel.abort())
-  const winner = await Promise.any([direct, tunnelled]).catch(({ errors: [own, ssh] }: AggregateError) => {
-    const cause = own.name === 'AbortError' ? `no answer from ${address.host}:${address.port}` : own.message
+  const winner = await Promise.any([direct, tunnelled]).catch(({ errors: [directError, ssh] }: AggregateError) => {
+    const cause =
+      directError.name === 'AbortError' ? `no answer from ${address.host}:${address.port}` : directError.message
     throw new Error(`${cause}; through SSH: ${ssh.message}`)
   })
   cancel.abort()

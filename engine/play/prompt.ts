@@ -23,7 +23,7 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
   if (!echo) process.stderr.write(question)
   let answered = false
   try {
-    const left = new Promise<never>((_, reject) => {
+    const closed = new Promise<never>((_, reject) => {
       terminal.once('close', () => {
         if (!answered && !signal.aborted) process.emit('SIGINT')
         reject(new RunStopped(exitCode.interrupted))
@@ -31,9 +31,9 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
       signal.addEventListener('abort', () => terminal.close(), { once: true })
       if (signal.aborted) terminal.close()
     })
-    left.catch(() => undefined)
-    const typed = terminal.question(question).catch(() => left)
-    const answer = await Promise.race([typed, left])
+    closed.catch(() => undefined)
+    const typed = terminal.question(question).catch(() => closed)
+    const answer = await Promise.race([typed, closed])
     answered = true
     return answer
   } finally {

@@ -10,13 +10,13 @@ export interface Reading {
 /** State prefetched for plays that have not begun. It is valid until the run changes anything or sets a fact. */
 export class ReadAhead {
   readonly #readings = new Map<string, Promise<Reading | undefined>>()
-  #isOver = false
+  #isStopped = false
   /** Resolves when no read is in flight, including discarded ones. */
   settled: Promise<void> = Promise.resolve()
 
   /** Ignores a failure: the play reads again and reports it. */
   start(play: string, target: string, read: () => Promise<Reading>): void {
-    if (this.#isOver) return
+    if (this.#isStopped) return
     const reading = read().catch(() => undefined)
     this.#readings.set(`${play}\0${target}`, reading)
     this.settled = this.settled.then(async () => void (await reading))
@@ -35,7 +35,7 @@ export class ReadAhead {
 
   /** Starts no further reads. */
   stop(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
   /** Called before any change. More are likely to follow it, so the run no longer reads ahead. */

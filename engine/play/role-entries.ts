@@ -20,7 +20,7 @@ export interface Assignment extends Omit<RoleEntry, 'role'> {
   readonly isSkipped?: boolean
 }
 
-/** Within a play, each host gets all its roles at once, so that one round trip probes them. `all` has every stage. */
+/** In a play, each host gets all its roles at once, so one round trip probes them. `all` includes other stages. */
 export const playAssigned = (title: string, assignments: readonly Assignment[], all = assignments): Step => ({
   title,
   roles: assignments.map(({ role }) => role),
@@ -29,10 +29,10 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
   needs: assignments.flatMap(({ role, on }) => on.flatMap(group => needsOf(group, [role]))),
   plays: splitIntoPlays(title, assignments).map(play => play.title),
   async perform(run: Run): Promise<void> {
-    reportVainWaits(run, assignments)
+    reportSkippedDependencies(run, assignments)
     const selected = assignments.filter(entry => isSelected(run, entry))
     reportSplitRollouts(run, selected)
-    // A check changes nothing, so nothing has to wait. In one list, a resource knows what earlier ones would create.
+    // Check mode needs no separate plays. In a single list, a resource knows what earlier ones would create.
     const split = splitIntoPlays(title, selected)
     const isOneList = run.options.check && !(await needsOtherHosts(run, split.slice(1)))
     const plays = isOneList ? [{ title, entries: selected }] : split
@@ -46,7 +46,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
   },
 })
 
-/** Whether a role uses another host: a check must then know what the earlier plays would change there. */
+/** Whether a role uses another host: check mode must then know what the earlier plays would change there. */
 async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolean> {
   const rolesOf = rolesByHost(
     run,
@@ -59,7 +59,7 @@ async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolea
   return lists.flat().some(({ resource }) => resource.readsFrom || resource.around)
 }
 
-/** Finds mistakes in the roles before the first step, so that they do not fail a run after its long part. */
+/** Validates the roles before the first step, so that a mistake fails the run early, not after the slow steps. */
 export const rehearse = (assignments: readonly Assignment[]): Step =>
   defineStep({
     title: 'Evaluate the roles',
@@ -73,15 +73,15 @@ export const rehearse = (assignments: readonly Assignment[]): Step =>
 const isSelected = ({ options }: Run, { role, isSkipped }: Assignment): boolean =>
   !isSkipped && (options.onlyRoles?.includes(role.name) ?? true)
 
-/** `--only web` is how one deploys a single role, so a wait for another is no error. */
-function reportVainWaits(run: Run, assignments: readonly Assignment[]): void {
+/** An `after` that names an excluded role is not an error, because `--only web` must deploy a single role. */
+function reportSkippedDependencies(run: Run, assignments: readonly Assignment[]): void {
   const leftOut = assignments.filter(entry => !isSelected(run, entry)).map(({ role }) => role.name)
   for (const { role, after = [] } of assignments.filter(entry => isSelected(run, entry)))
     for (const name of after.filter(name => leftOut.includes(name)))
       run.emit({ type: 'notice', level: 'info', text: `${role.name} does not wait for ${name}, which is left out` })
 }
 
-/** An entry that waits for its own rollout is no health check of it: the release reaches all hosts first. */
+/** Warns if `after` splits a rollout: a health check would run only once the release has reached all hosts. */
 function reportSplitRollouts(run: Run, assignments: readonly Assignment[]): void {
   const plays = splitIntoPlays('', assignments).map(({ entries }) => entries)
   for (const [index, [entry]] of plays.entries()) {
@@ -109,7 +109,7 @@ function splitIntoPlays(title: string, assignments: readonly Assignment[]): read
   return lists.map(entries => ({ title: lists.length > 1 ? `${title}: ${namesOf(entries)}` : title, entries }))
 }
 
-/** Entries of one rollout share its batches: a release must not reach all hosts before the health check below it. */
+/** Entries with equal hosts and `serial` share batches, so that a health check runs before the next batch. */
 const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assignment): boolean =>
   play.every(
     other =>
@@ -121,12 +121,12 @@ const canJoin = (play: readonly Assignment[], { on, serial, after = [] }: Assign
 const namesOf = (entries: readonly Assignment[]): string =>
   [...new Set(entries.map(({ role }) => role.name))].join(', ')
 
-/** The entries around a play. */
+/** The other entries of `roles:`, relative to one play. */
 interface Neighbours {
-  /** Those of the later plays of its stage. */
+  /** Entries of later plays in the same stage. */
   readonly later: readonly Assignment[]
   readonly otherStage: readonly Assignment[]
-  /** Also its own, and those that are left out. */
+  /** Every entry, including this play's and the excluded ones. */
   readonly all: readonly Assignment[]
 }
 
@@ -163,7 +163,7 @@ async function performPlay(run: Run, { title, entries }: Play, { later, otherSta
 
 /**
  * Throws if two uses of one role disagree about a resource. Returns the first disagreement of two different roles:
- * these may mean it, as when one stops a unit before the cluster is built and the other starts it afterwards.
+ * that may be intended, as when one stops a unit before the cluster is built and the other starts it afterwards.
  */
 function compareStages(wanted: readonly Wanted[], others: readonly Wanted[]): string | undefined {
   mergeDuplicates(wanted)
@@ -177,7 +177,7 @@ function compareStages(wanted: readonly Wanted[], others: readonly Wanted[]): st
   }
 }
 
-/** A firewall with the rules of one play alone would close the ports of the others, also of those that are skipped. */
+/** Merges shared resources of all plays, even skipped ones: otherwise a firewall would close their ports. */
 async function joinAcrossPlays(
   run: Run,
   host: string,

@@ -147,11 +147,11 @@ export function resolveVars<V extends Vars>(
     const hosts = view.lab.hostsOf(fallback.group)
     return [name, Late.all(`addresses of ${fallback.group}`, hosts.map(view.lab.addressOf))]
   })
-  return new Proxy<object>(Object.fromEntries(resolved), misspelt) as Resolved<V>
+  return new Proxy<object>(Object.fromEntries(resolved), rejectMisspelt) as Resolved<V>
 }
 
 /** Without this, a misspelt variable would put the word `undefined` into a file. */
-const misspelt: ProxyHandler<object> = {
+const rejectMisspelt: ProxyHandler<object> = {
   get(vars, name) {
     if (typeof name === 'symbol' || name in vars || name === 'then' || name === 'toJSON') return Reflect.get(vars, name)
     const meant = closest(name, Object.keys(vars))

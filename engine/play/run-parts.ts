@@ -7,10 +7,10 @@ import type { Answer, Ref } from '../resource/resource.ts'
 import { describeHolder, type Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
 
-/** What kind of playbook runs. Steps go by this, never by its name. */
+/** The kind of playbook that is running. Steps test these traits, never the playbook's name. */
 export interface RunTraits {
   readonly buildsLab?: boolean
-  /** It reports every check, also those that a built lab no longer needs. */
+  /** The playbook reports every check, including those that a built lab no longer needs. */
   readonly checksAll?: boolean
 }
 
@@ -53,7 +53,7 @@ export interface RunParts extends Pick<RunCore, 'options' | 'lab' | 'stateFolder
   readonly onAnswers?: OnAnswers
 }
 
-/** State of a run, for the files that do a part of its work. */
+/** The part of `Run` that its helper modules use. */
 export interface RunCore {
   readonly options: RunOptions
   readonly lab: LabHosts
@@ -69,7 +69,7 @@ export interface RunCore {
 
 export type OnAnswers = (target: string, answers: ReadonlyMap<Ref, Answer<Json>>) => void
 
-interface Begun {
+interface Activity {
   readonly host: string
   readonly what: string
   /** By `performance.now`. */
@@ -78,8 +78,8 @@ interface Begun {
 
 /** Records what a run has begun and not ended, to show it after an interrupt. */
 export class InProgress {
-  readonly #resources = new Map<string, Begun>()
-  readonly #orders = new Set<Begun>()
+  readonly #resources = new Map<string, Activity>()
+  readonly #commands = new Set<Activity>()
 
   on(event: Event): void {
     if (event.type !== 'resource.start' && event.type !== 'resource.end') return
@@ -92,30 +92,30 @@ export class InProgress {
 
   /** Records a command on a host; call the result when the command has ended. */
   order(host: string, what: string): () => void {
-    const order = { host, what, since: performance.now() }
-    this.#orders.add(order)
-    return () => this.#orders.delete(order)
+    const command = { host, what, since: performance.now() }
+    this.#commands.add(command)
+    return () => this.#commands.delete(command)
   }
 
-  /** One sentence for each thing under way, with its hosts and what happens to it next. */
+  /** Returns one message for each operation in progress, with its hosts and what happens to it next. */
   words(): readonly string[] {
-    const busy = new Set([...this.#orders].map(({ host }) => host))
+    const busy = new Set([...this.#commands].map(({ host }) => host))
     const others = [...this.#resources.values()].filter(({ host }) => !busy.has(host))
     return [
-      ...gathered([...this.#orders]).map(
-        words =>
-          `Still under way ${words}. It may continue there without this run: the next one waits for it, and continues ` +
+      ...summarize([...this.#commands]).map(
+        text =>
+          `Still under way ${text}. It may continue there without this run: the next one waits for it, and continues ` +
           'from there.',
       ),
-      ...gathered(others).map(words => `Left unfinished ${words}. The next run checks its state and finishes it.`),
+      ...summarize(others).map(text => `Left unfinished ${text}. The next run checks its state and finishes it.`),
     ]
   }
 }
 
-function gathered(begun: readonly Begun[]): readonly string[] {
+function summarize(activities: readonly Activity[]): readonly string[] {
   const now = performance.now()
-  return [...new Set(begun.map(({ what }) => what))].map(what => {
-    const same = begun.filter(each => each.what === what)
+  return [...new Set(activities.map(({ what }) => what))].map(what => {
+    const same = activities.filter(each => each.what === what)
     const seconds = Math.max(...same.map(({ since }) => Math.round((now - since) / 1000)))
     return `on ${same.map(({ host }) => host).join(', ')}: ${what}, for ${seconds} s so far`
   })
@@ -125,10 +125,10 @@ function gathered(begun: readonly Begun[]): readonly string[] {
  * Returns the next step if something is missing that `up` creates: `Build it: npx zx ...`. While another run holds the
  * lab, the advice is to wait for it, because `up` would be refused.
  */
-export const byUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, words: string): string =>
+export const byUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, text: string): string =>
   heldBy
     ? `Wait for the end of the run that holds this lab: ${describeHolder(heldBy)}.`
-    : `${words}: ${commandFor(lab, 'up')}`
+    : `${text}: ${commandFor(lab, 'up')}`
 
 /** Whether any host of the lab exists, or may exist. */
 export const hasHosts = ({ found }: Pick<RunCore, 'found'>): boolean =>

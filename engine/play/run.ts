@@ -28,7 +28,7 @@ import { byUp, type InProgress, type OnAnswers, type RunCore, type RunOptions, t
 interface HostSession {
   readonly connection: Connection
   readonly facts: Promise<HostFacts>
-  /** If the facts are newer than an answer, the answer may be outdated. */
+  /** Probe results from before the end of the first boot may be outdated. */
   readonly firstBoot: Promise<FirstBoot>
 }
 
@@ -77,7 +77,7 @@ export class Run implements RunCore {
   readonly #facts = new Map<string, unknown>()
   readonly #factNames: readonly string[] | undefined
   readonly #counters: (() => number)[] = []
-  readonly #turns = new Map<string, Promise<unknown>>()
+  readonly #queues = new Map<string, Promise<unknown>>()
   readonly #warnings = new Set<string>()
   #isClosed = false
 
@@ -154,7 +154,7 @@ export class Run implements RunCore {
   }
 
   async #open(host: string): Promise<HostSession> {
-    // A request that nobody awaits may still try the next host. Its connection would keep the process alive.
+    // A background request may still try another host, and its connection would keep the process alive.
     if (this.#isClosed) throw new Error('the run has ended')
     const found = this.found.get(host) ?? { is: 'absent' }
     if (found.is !== 'running') throw notRunning(host, found, byUp(this, 'Start it'))
@@ -192,7 +192,7 @@ export class Run implements RunCore {
     return { connection, facts, firstBoot }
   }
 
-  /** One session per API and run. An API that does not exist yet is not kept, so that the next caller looks again. */
+  /** One session per API and run. An API that does not exist yet is not cached, so the next caller checks again. */
   async api<R, W>(target: ApiTarget<R, W>): Promise<Answer<ApiSession<R, W>>> {
     this.apis.add(target.name)
     const open = this.#apis.get(target)
@@ -245,7 +245,7 @@ export class Run implements RunCore {
     return changed
   }
 
-  /** Passes losses through the gate. A step calls it to ask ahead of the resources that declare them. */
+  /** Asks for consent to data losses. A step calls it to ask before the resources that declare them are applied. */
   consent(losses: readonly HostLoss[], question?: Question): Promise<void> {
     return this.gate.consent(losses, question)
   }
@@ -280,13 +280,13 @@ export class Run implements RunCore {
 
   /** Runs `work` after this host's earlier work: a host in two parallel plays plays them one after the other. */
   async inTurn<T>(host: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#turns.get(host) ?? Promise.resolve()
-    const mine = before.then(work, work)
-    this.#turns.set(
+    const before = this.#queues.get(host) ?? Promise.resolve()
+    const result = before.then(work, work)
+    this.#queues.set(
       host,
-      mine.catch(() => undefined),
+      result.catch(() => undefined),
     )
-    return mine
+    return result
   }
 
   /** The lab as a role sees it. `misses` receives the name of each host whose facts are read before they are known. */
@@ -310,7 +310,7 @@ export class Run implements RunCore {
         firstSelected: group => this.#firstSelected(group),
         addressOf: name => {
           if (!this.#hasHost(name)) throw this.#noHost(name)
-          return new Late(`address of ${name}`, () => this.#addressAmongHosts(name))
+          return new Late(`address of ${name}`, () => this.#internalAddress(name))
         },
         publicAddressOf: name =>
           view.lab.addressOf(name).map(address => {
@@ -319,10 +319,10 @@ export class Run implements RunCore {
           }),
         varsOf: (host, role) => resolveVars(role, this.varsOf(host, role.name), view),
         fact: <T>(name: Fact<T>) => {
-          const of = this.#hostOfFact(name)
+          const factHost = this.#hostOfFact(name)
           return new Late(name, () => {
             const value = this.#facts.get(name) as T | undefined
-            if (value === undefined && of !== undefined) misses(of)
+            if (value === undefined && factHost !== undefined) misses(factHost)
             return value
           })
         },
@@ -340,20 +340,20 @@ export class Run implements RunCore {
 
   #firstSelected(group: string): string | undefined {
     const members = this.lab.groups.get(group)
-    if (!members) throw new PlaybookError(`the inventory has no group ${group}`, sentence(this.#suggestGroup(group)))
+    if (!members) throw new PlaybookError(`the inventory has no group ${group}`, capitalize(this.#suggestGroup(group)))
     return members.find(name => this.takesPart(name))
   }
 
   #suggestGroup(group: string): string {
-    const peopled = [...this.lab.groups].flatMap(([name, members]) => (members.length > 0 ? name : []))
-    return didYouMean(group, peopled, 'there are')
+    const nonEmpty = [...this.lab.groups].flatMap(([name, members]) => (members.length > 0 ? name : []))
+    return didYouMean(group, nonEmpty, 'there are')
   }
 
   #hasHost = (host: string): boolean => this.found.has(host) || this.lab.hosts.some(({ name }) => name === host)
 
   #noHost(host: string): PlaybookError {
     const names = this.lab.hosts.map(({ name }) => name)
-    return new PlaybookError(`the lab has no host ${host}`, sentence(didYouMean(host, names, 'there are')))
+    return new PlaybookError(`the lab has no host ${host}`, capitalize(didYouMean(host, names, 'there are')))
   }
 
   /**
@@ -367,10 +367,10 @@ export class Run implements RunCore {
     if (this.#factNames === undefined) return undefined
     if (host !== undefined) throw this.#noHost(host)
     const names = [...new Set([...this.#factNames, ...this.#facts.keys(), 'os of HOST', 'addresses of HOST'])]
-    throw new PlaybookError(`no step provides the fact ${name}`, sentence(didYouMean(name, names, 'there are')))
+    throw new PlaybookError(`no step provides the fact ${name}`, capitalize(didYouMean(name, names, 'there are')))
   }
 
-  #addressAmongHosts(host: string): string | undefined {
+  #internalAddress(host: string): string | undefined {
     const found = this.found.get(host)
     return found && found.is !== 'unknown' ? found.address : undefined
   }
@@ -423,7 +423,7 @@ function notRunning(host: string, found: Found, next: string): AndamioError {
   )
 }
 
-const sentence = (words: string): string => `${words.slice(0, 1).toUpperCase()}${words.slice(1)}`
+const capitalize = (text: string): string => `${text.slice(0, 1).toUpperCase()}${text.slice(1)}`
 
 /** The parts of a run that targets with their own sessions use. */
 function reachOf(run: Run): Reach {

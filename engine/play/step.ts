@@ -58,7 +58,7 @@ export const providing = (...facts: string[]): Pick<Step, 'provides' | 'tells'> 
 export const providedFacts = (steps: readonly Step[]): ReadonlySet<string> =>
   new Set(steps.flatMap(({ provides = [], tells = [] }) => [...provides, ...tells]))
 
-/** Reports `work` as a play. A play whose work throws has no end. */
+/** Reports `work` as a play. If `work` throws, no `play.end` event is emitted. */
 export async function withPlay<T>(
   run: Run,
   play: string,
@@ -75,27 +75,30 @@ export async function withPlay<T>(
 /** Under `--limit`: throws `needs-left-out`, exit 64, if a step needs a host that does not exist and is excluded. */
 export function refuseLeftOut(run: Run, steps: readonly Step[]): void {
   if (!run.isPartial) return
-  const missing = steps.flatMap(step => step.needs ?? []).flatMap(need => leftOut(run, need) ?? [])
-  // Report a host that the user named before targets of all.
-  const first = missing.find(({ who }) => run.takesPart(who)) ?? missing[0]
+  const missing = steps.flatMap(step => step.needs ?? []).flatMap(need => findUnmetNeed(run, need) ?? [])
+  // Prefer to report a host that the user selected, rather than a shared target such as an API.
+  const first = missing.find(({ dependent }) => run.takesPart(dependent)) ?? missing[0]
   if (first === undefined) return
   const all = new Set([...missing.map(({ needed }) => needed), ...run.lab.selected])
   throw usageError({
     code: 'needs-left-out',
-    message: `${first.who} needs ${first.needed}, which ${first.state} and is outside --limit`,
+    message: `${first.dependent} needs ${first.needed}, which ${first.state} and is outside --limit`,
     place: '--limit',
     next: `Leave --limit out, or give --limit ${[...all].join(',')}.`,
   })
 }
 
-function leftOut(run: Run, { on, group }: Need): { who: string; needed: string; state: string } | undefined {
+function findUnmetNeed(
+  run: Run,
+  { on, group }: Need,
+): { dependent: string; needed: string; state: string } | undefined {
   if ('api' in on && hostLeftOut(run, on) !== undefined) return undefined
-  const [who] = 'api' in on ? [on.api] : run.hostsIn(on.group)
+  const [dependent] = 'api' in on ? [on.api] : run.hostsIn(on.group)
   const [needed] = run.lab.groups.get(group) ?? []
-  if (who === undefined || needed === undefined || run.takesPart(needed)) return undefined
+  if (dependent === undefined || needed === undefined || run.takesPart(needed)) return undefined
   const { is } = run.found.get(needed) ?? { is: 'absent' }
-  if (is === 'absent') return { who, needed, state: 'does not exist' }
-  return is === 'stopped' ? { who, needed, state: 'is stopped' } : undefined
+  if (is === 'absent') return { dependent, needed, state: 'does not exist' }
+  return is === 'stopped' ? { dependent, needed, state: 'is stopped' } : undefined
 }
 
 /** Returns the host that an API runs on if `--limit` excludes it: then steps on that API are skipped, too. */

@@ -22,7 +22,7 @@ it.each([
   expect(failureFor(refused(code, syscall, path))).toMatchObject({
     code: 'path-unusable',
     message: `The state folder cannot be used: ${path}`,
-    cause: expect.stringMatching(`this is .+${syscall}: ${code}`),
+    cause: expect.stringMatching(`running as .+${syscall}: ${code}`),
     next: 'Run the same command with sudo, or set XDG_STATE_HOME to a folder that this user may write.',
   })
   expect(failureFor(refused(code, syscall, path), 0)?.next).not.toContain('sudo')

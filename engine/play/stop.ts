@@ -23,8 +23,8 @@ export function stopIfFailed(run: RunCore & { readonly failures: ReadonlyMap<str
   if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
   if (run.lease?.refused) throw run.lease.refused
   const exits = new Set(run.failures.values())
-  const gravest = [exitCode.hostKeyRefused, exitCode.failed].find(exit => exits.has(exit))
-  if (exits.size > 0) throw new RunStopped(gravest ?? [...exits][0] ?? exitCode.failed)
+  const mostSevere = [exitCode.hostKeyRefused, exitCode.failed].find(exit => exits.has(exit))
+  if (exits.size > 0) throw new RunStopped(mostSevere ?? [...exits][0] ?? exitCode.failed)
 }
 
 export const exitOf = (error: unknown): ExitCode => (error instanceof AndamioError ? error.exit : exitCode.failed)
@@ -39,8 +39,8 @@ export const isUnreachable = (exit: ExitCode): boolean =>
  */
 export function failureOf(error: unknown): Failure {
   if (error instanceof AndamioError) return error.failure
-  const trouble = toFileSystemError(error)
-  if (trouble) return trouble.failure
+  const fileSystemError = toFileSystemError(error)
+  if (fileSystemError) return fileSystemError.failure
   const mistake = playbookFailure(error)
   if (mistake) return mistake
   const { message, stack } = error instanceof Error ? error : new Error(String(error))
@@ -70,8 +70,8 @@ const ownFolders = (): readonly OwnFolder[] => [
  * Elsewhere the latter are bugs.
  */
 const anyPathHints: Readonly<Record<string, () => string>> = {
-  EACCES: () => `permission denied; this is ${userName()}`,
-  EPERM: () => `not permitted; this is ${userName()}`,
+  EACCES: () => `permission denied; running as ${userName()}`,
+  EPERM: () => `not permitted; running as ${userName()}`,
   EROFS: () => 'its file system is read-only',
 }
 const ownFolderHints: Readonly<Record<string, () => string>> = {
@@ -80,7 +80,7 @@ const ownFolderHints: Readonly<Record<string, () => string>> = {
   EISDIR: () => 'a folder is in the place of the file',
   ELOOP: () => 'its symbolic links form a loop',
 }
-const full = ['ENOSPC', 'EDQUOT']
+const diskFullCodes = ['ENOSPC', 'EDQUOT']
 
 /**
  * Turns an error of this machine's file system into `disk-full` or `path-unusable`. Undefined for any other error,
@@ -90,13 +90,13 @@ export function toFileSystemError(error: unknown, uid = process.getuid?.()): And
   if (!(error instanceof Error)) return undefined
   const { code = '', path, syscall = '' } = error as NodeJS.ErrnoException
   // Running out of inotify watches has the same code as a full disk.
-  if (full.includes(code) && syscall !== 'watch') return diskFull(error.message, path)
+  if (diskFullCodes.includes(code) && syscall !== 'watch') return diskFull(error.message, path)
   // Spawn and network errors use these codes for other problems.
   if (path === undefined || !isAbsolute(path) || syscall.startsWith('spawn')) return undefined
   const own = ownFolders().find(folder => isWithin(path, folder.path) || isWithin(folder.path, path))
   const why = anyPathHints[code] ?? (own && ownFolderHints[code])
   if (why === undefined) return undefined
-  const ways = [
+  const remedies = [
     ...(uid !== 0 && code in anyPathHints && code !== 'EROFS' ? ['run the same command with sudo'] : []),
     ...(code in ownFolderHints ? ['move it away'] : []),
     ...(own
@@ -108,7 +108,7 @@ export function toFileSystemError(error: unknown, uid = process.getuid?.()): And
     message: own ? `The ${own.what} cannot be used: ${path}` : `${path} cannot be used`,
     place: 'this machine',
     cause: `${why()} (${syscall}: ${code})`,
-    next: sentence(ways.length > 0 ? ways.join(', or ') : 'fix that, then run the same command again'),
+    next: sentence(remedies.length > 0 ? remedies.join(', or ') : 'fix that, then run the same command again'),
   })
 }
 
@@ -123,4 +123,4 @@ const diskFull = (cause: string, path: string | undefined): AndamioError =>
 
 const isWithin = (path: string, folder: string): boolean => path === folder || path.startsWith(folder + sep)
 
-const sentence = (words: string): string => `${words.slice(0, 1).toUpperCase()}${words.slice(1)}.`
+const sentence = (text: string): string => `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`

@@ -6,10 +6,10 @@ import { removal } from '../resources/content.ts'
 import type { Run } from './run.ts'
 import { RunStopped } from './stop.ts'
 
-/** Converges resources on a host for the role of `cause`. A failure is recorded as that of this host. */
+/** Converges resources on `host`, under the role that declares `cause`. A failure counts for `host`. */
 type Play = (host: string, resources: readonly AnyResource[], cause: AnyResource) => Promise<void>
 
-/** A surround that the list has reached, and not yet left. */
+/** An `around` block that the list has entered and not yet left. */
 interface Block {
   readonly surround: Surround
   readonly first: AnyResource
@@ -70,7 +70,7 @@ export class HostSurroundings implements Surroundings {
       return
     }
     const isPredicted = this.#run.options.check && block.state === 'changing'
-    await this.#apply(block, isPredicted ? afterwards.map(resource => undoing(before, resource)) : afterwards)
+    await this.#apply(block, isPredicted ? afterwards.map(resource => predictUndo(before, resource)) : afterwards)
   }
 
   /** The hosts of a batch take turns, because they may edit the same file. */
@@ -98,13 +98,13 @@ export class HostSurroundings implements Surroundings {
 }
 
 /** In check mode `before` was not applied, so the resource that undoes it still looks converged. */
-const undoing = (before: readonly AnyResource[], resource: AnyResource): AnyResource => ({
+const predictUndo = (before: readonly AnyResource[], resource: AnyResource): AnyResource => ({
   ...resource,
   diff(current, will) {
     const changes = resource.diff(current, will)
     const isUndone = before.some(other => !isCondition(other) && will.change(other))
     if (changes.length > 0 || !isUndone || isCondition(resource) || resource.expand) return changes
-    const fromNothing = resource.diff(absent, will)
-    return fromNothing.length > 0 ? fromNothing : removal()
+    const fromAbsent = resource.diff(absent, will)
+    return fromAbsent.length > 0 ? fromAbsent : removal()
   },
 })

@@ -1,13 +1,13 @@
-// A file in the state folder exists from the first change of a run that builds the lab until its success.
+// A marker file in the state folder: written at the first change of a build, and removed when the build succeeds.
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeFileAtomically } from '../state/atomic.ts'
 
 /** A run that builds the lab. */
 export interface Build {
-  /** Completes it days later, so it has no flag that consents to a loss. */
+  /** The command that completes the build. It may be run days later, so it has no flag that accepts data loss. */
   readonly advice: string
-  /** Tells it from other runs: its command line. */
+  /** The command line, which identifies the run. */
   readonly command: string
   /** False if it is for one app, or skips roles. */
   readonly isWhole: boolean
@@ -21,16 +21,16 @@ export function readUnfinishedRun(stateFolder: string): Omit<Build, 'isWhole'> |
   return { advice, command: command.join('\n') }
 }
 
-/** An earlier unfinished run stays on record: it may have been for more of the lab. */
+/** Keeps the record of an earlier unfinished run, which may have covered more of the lab. */
 export function recordUnfinishedRun(stateFolder: string, { advice, command }: Build): void {
   try {
     if (!existsSync(fileIn(stateFolder))) writeFileAtomically(fileIn(stateFolder), `${advice}\n${command}\n`)
   } catch {
-    // The record is only a hint, and a full disk is reported by what needs the space.
+    // The record is only a hint; a full disk is reported by the next write that matters.
   }
 }
 
-/** A run for a part of the lab completes only an earlier attempt of itself. */
+/** A partial run clears the record only if the same command wrote it. */
 export function recordFinishedRun(stateFolder: string, { command, isWhole }: Build): void {
   if (isWhole || readUnfinishedRun(stateFolder)?.command === command) rmSync(fileIn(stateFolder), { force: true })
 }

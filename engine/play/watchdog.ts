@@ -48,7 +48,7 @@ export class Watchdog {
     const expected = [...run.found.keys()].filter(isExpected)
     if (this.#waiting.size === 0 || expected.length === 0) return new Map()
     run.provider.refresh?.()
-    // A provider that does not respond says nothing about its hosts.
+    // If the provider does not respond, no host counts as dead.
     const found = await run.provider.find().catch(() => undefined)
     return new Map(
       expected.flatMap(host => {

@@ -37,22 +37,22 @@ const stopSeconds = 10
  * Run by `sh`, which records its process id, start time and boot id before it executes the program: exec keeps both id
  * and start time. So even if a run is killed early, its daemon can be found and ended.
  */
-const noteAndBecome = `umask 077
+const recordAndExec = `umask 077
 { cat "/proc/$$/stat"; cat /proc/sys/kernel/random/boot_id; printf '%s\\n' "$2"; } >"$1.new"
 mv "$1.new" "$1"
 shift 2
 exec "$@"`
 
 export async function daemonState(daemon: Daemon): Promise<DaemonState> {
-  const noted = await readNote(daemon)
-  if (!noted || !(await isAlive(noted.identity))) return 'stopped'
-  return noted.settings === settingsOf(daemon) ? 'running' : 'running with other settings'
+  const record = await readRecord(daemon)
+  if (!record || !(await isAlive(record.identity))) return 'stopped'
+  return record.settings === settingsOf(daemon) ? 'running' : 'running with other settings'
 }
 
-/** Whether it runs, with any settings: they are not needed to end it. */
+/** Whether the daemon is running, whatever its settings: they are not needed to stop it. */
 export async function daemonLives(daemon: Named): Promise<boolean> {
-  const noted = await readNote(daemon)
-  return noted !== undefined && (await isAlive(noted.identity))
+  const record = await readRecord(daemon)
+  return record !== undefined && (await isAlive(record.identity))
 }
 
 /**
@@ -66,8 +66,8 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
     await mkdir(daemon.folder, { recursive: true, mode: 0o700 })
     const log = await open(logFile(daemon), 'a', 0o600)
     try {
-      const args = ['-c', noteAndBecome, 'sh', noteFile(daemon), settingsOf(daemon), ...daemon.command]
-      // A registry server takes these for its settings, and does not start with Podman's REGISTRY_AUTH_FILE.
+      const args = ['-c', recordAndExec, 'sh', recordFile(daemon), settingsOf(daemon), ...daemon.command]
+      // A registry server reads REGISTRY_* as its settings, and fails to start with Podman's REGISTRY_AUTH_FILE.
       const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('REGISTRY_')))
       const child = spawn('sh', args, { detached: true, stdio: ['ignore', log.fd, log.fd], cwd: '/', env })
       await once(child, 'spawn')
@@ -90,7 +90,7 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
 
 /** Ends the recorded process if it still runs: with SIGTERM, then SIGKILL. */
 export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promise<void> {
-  const identity = (await readNote(daemon))?.identity
+  const identity = (await readRecord(daemon))?.identity
   for (const kill of ['SIGTERM', 'SIGKILL'] as const) {
     if (!identity || !(await isAlive(identity))) break
     process.kill(identity.pid, kill)
@@ -99,7 +99,7 @@ export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promi
       async () => (await isAlive(identity)) && notYet(),
     )
   }
-  await rm(noteFile(daemon), { force: true })
+  await rm(recordFile(daemon), { force: true })
 }
 
 /** Writes the record of a daemon again, if it still runs although its folder `lost` has been deleted. */
@@ -107,19 +107,19 @@ export async function recoverDaemon(daemon: Named, lost: string): Promise<void> 
   const log = `${logFile({ ...daemon, folder: lost })} (deleted)`
   for (const pid of await readdir('/proc').catch(() => [])) {
     if ((await readlink(`/proc/${pid}/fd/1`).catch(() => '')) !== log) continue
-    const note = await Promise.all([readFile(`/proc/${pid}/stat`), readFile('/proc/sys/kernel/random/boot_id')])
+    const record = await Promise.all([readFile(`/proc/${pid}/stat`), readFile('/proc/sys/kernel/random/boot_id')])
     await mkdir(daemon.folder, { recursive: true, mode: 0o700 })
-    await writeFile(noteFile(daemon), note)
+    await writeFile(recordFile(daemon), record)
   }
 }
 
 type Named = Pick<Daemon, 'name' | 'folder'>
-const noteFile = ({ folder, name }: Named): string => join(folder, `${name}.process`)
+const recordFile = ({ folder, name }: Named): string => join(folder, `${name}.process`)
 const logFile = ({ folder, name }: Named): string => join(folder, `${name}.log`)
 const settingsOf = (daemon: Daemon): string => hashOf(daemon.settings)
 
-async function readNote(daemon: Named): Promise<{ identity: ProcessIdentity; settings: string } | undefined> {
-  const text = await readFile(noteFile(daemon), 'utf8').catch((error: NodeJS.ErrnoException) => {
+async function readRecord(daemon: Named): Promise<{ identity: ProcessIdentity; settings: string } | undefined> {
+  const text = await readFile(recordFile(daemon), 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
     throw error
   })
@@ -141,20 +141,20 @@ async function notStarted(daemon: Daemon, how: string): Promise<AndamioError> {
 }
 
 /**
- * HTTP status of a server's answer; 0 if there is none within 2 s. Tests only whether it serves; clients verify the
+ * HTTP status of a server's response; 0 if there is none within 2 s. Tests only whether it serves; clients verify the
  * certificate.
  */
 export function httpStatus(url: string): Promise<number> {
   return new Promise(resolve => {
     const options = { timeout: 2000, agent: false } as const
-    const heard = (answer: http.IncomingMessage) => {
-      answer.resume()
-      resolve(answer.statusCode ?? 0)
+    const onResponse = (response: http.IncomingMessage) => {
+      response.resume()
+      resolve(response.statusCode ?? 0)
     }
-    const asked = url.startsWith('https:')
-      ? https.get(url, { ...options, rejectUnauthorized: false }, heard)
-      : http.get(url, options, heard)
-    asked.on('timeout', () => asked.destroy())
-    asked.on('error', () => resolve(0))
+    const request = url.startsWith('https:')
+      ? https.get(url, { ...options, rejectUnauthorized: false }, onResponse)
+      : http.get(url, options, onResponse)
+    request.on('timeout', () => request.destroy())
+    request.on('error', () => resolve(0))
   })
 }

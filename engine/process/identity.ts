@@ -12,7 +12,7 @@ export interface ProcessIdentity {
 
 /** Returns the identity of a living process; undefined if there is none, or only a zombie. */
 export async function identify(pid: number): Promise<ProcessIdentity | undefined> {
-  if (process.platform !== 'linux') return answersSignals(pid) ? { pid, startTime: '', bootId: '' } : undefined
+  if (process.platform !== 'linux') return processExists(pid) ? { pid, startTime: '', bootId: '' } : undefined
   try {
     const [stat, bootId] = await Promise.all([
       readFile(`/proc/${pid}/stat`, 'utf8'),
@@ -28,7 +28,7 @@ export async function identify(pid: number): Promise<ProcessIdentity | undefined
   }
 }
 
-function answersSignals(pid: number): boolean {
+function processExists(pid: number): boolean {
   try {
     return process.kill(pid, 0)
   } catch (error) {

@@ -1,9 +1,9 @@
 // Waiting for a condition. To repeat a failed action instead, use p-retry.
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** Tests replace it, so that minutes pass at once. */
+/** Tests replace the timer, so that they need not wait. */
 export interface Timer {
-  /** Milliseconds on a clock that is never set. */
+  /** Milliseconds on a monotonic clock. */
   monotonic(): number
   sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
 }

@@ -15,9 +15,9 @@ interface StartOptions {
 
 export interface RunOptions extends StartOptions {
   readonly stdin?: string | undefined
-  /** It gets TERM after this time. */
+  /** The program gets SIGTERM after this time. */
   readonly timeoutSeconds?: number
-  /** It gets TERM when this is aborted. */
+  /** The program gets SIGTERM when this is aborted. */
   readonly signal?: AbortSignal | undefined
   /** Time between TERM and KILL. By default it may take as long as it needs to clean up. */
   readonly graceSeconds?: number
@@ -34,12 +34,12 @@ export interface ProgramResult {
   readonly signal: NodeJS.Signals | null
   readonly stdout: Buffer
   readonly stderr: string
-  /** Why it was stopped from here. It may still have exited with 0. */
+  /** Why `runProgram` stopped the program. It may still have exited with 0. */
   readonly stopped: 'timeout' | 'aborted' | 'silence' | 'too much output' | undefined
   readonly startError: Error | undefined
 }
 
-/** A PATH that also finds the administrator's programs. A user's lacks them on Debian, also when sudo passes it on. */
+/** Adds the sbin folders to a PATH. On Debian a user's PATH lacks them, even when sudo passes it on. */
 export const withSbin = (path: string = process.env.PATH ?? '/usr/bin:/bin'): string => `${path}:/usr/sbin:/sbin`
 
 const maxOutputBytes = 256 * 1024 * 1024
@@ -54,7 +54,7 @@ export function startProgram(program: string, args: readonly string[], options: 
     stdio: ['pipe', 'pipe', 'pipe', ...descriptors],
   }) as ChildProcessWithoutNullStreams
   const { stdin, stdout, stderr, pid } = child
-  // Ignore EPIPE: a program that ends without reading its input is judged by its exit status.
+  // Ignore EPIPE: if a program ends without reading its input, only its exit status counts.
   stdin.on('error', () => undefined)
   const closeStreams = (): void => {
     for (const stream of [stdin, stdout, stderr]) stream.destroy()

@@ -27,10 +27,10 @@ export async function startup(): Promise<readonly Stretch[]> {
 /** Returns how long npx had run when this process began; undefined without npx, or if it cannot be determined. */
 async function npxSeconds(): Promise<number | undefined> {
   const own = await processOf('self')
-  let above = own && (await processOf(own.parent))
+  let ancestor = own && (await processOf(own.parent))
   // Usually there is a shell between the two.
-  for (let up = 0; up < 2 && above && !isNpx(above); up++) above = await processOf(above.parent)
-  return own && above && isNpx(above) ? (own.startTicks - above.startTicks) / ticksPerSecond : undefined
+  for (let up = 0; up < 2 && ancestor && !isNpx(ancestor); up++) ancestor = await processOf(ancestor.parent)
+  return own && ancestor && isNpx(ancestor) ? (own.startTicks - ancestor.startTicks) / ticksPerSecond : undefined
 }
 
 const isNpx = ({ commandLine }: { readonly commandLine: string }): boolean => /^npm exec\b/.test(commandLine)

@@ -40,7 +40,9 @@ const debianSuite = /^(?:bullseye|bookworm|trixie|forky|oldstable|stable|testing
  * archives: hosts get those from roles.
  */
 export function debianArchives(files: readonly { readonly name: string; readonly text: string }[]): DebianArchive[] {
-  return files.flatMap(({ name, text }) => (name.endsWith('.sources') ? deb822(text) : oneLine(text))).flatMap(debian)
+  return files
+    .flatMap(({ name, text }) => (name.endsWith('.sources') ? parseDeb822(text) : parseOneLine(text)))
+    .flatMap(toDebianArchives)
 }
 
 /** Source file (deb822) for a release in these archives, signed by the Debian keys in the image. */
@@ -64,7 +66,7 @@ interface Source {
  * Suite and component are not enough, because third parties also use `bookworm main`. Debian's keyring decides, or in
  * older files without a keyring the path that Debian and its mirrors use.
  */
-function debian({ types, uris, suites, components, signedBy }: Source): DebianArchive[] {
+function toDebianArchives({ types, uris, suites, components, signedBy }: Source): DebianArchive[] {
   const ours = suites.filter(suite => debianSuite.test(suite))
   if (!types.includes('deb') || ours.length === 0 || !components.includes('main')) return []
   const isDebian = (uri: string) =>
@@ -74,7 +76,7 @@ function debian({ types, uris, suites, components, signedBy }: Source): DebianAr
   return uris.filter(uri => /^https?:/.test(uri) && isDebian(uri)).map(uri => ({ uri, suites: ours }))
 }
 
-function deb822(text: string): Source[] {
+function parseDeb822(text: string): Source[] {
   const stanzas = text.replace(/^#.*\n/gm, '').split(/\n[ \t]*\n/)
   return stanzas.flatMap(stanza => {
     const fields = new Map<string, string>()
@@ -94,7 +96,7 @@ function deb822(text: string): Source[] {
   })
 }
 
-function oneLine(text: string): Source[] {
+function parseOneLine(text: string): Source[] {
   return text.split('\n').flatMap(line => {
     const [, type = '', options = '', uri = '', suite = '', components = ''] =
       line.match(/^\s*(deb|deb-src)\s+(?:\[([^\]]*)\]\s+)?(\S+)\s+(\S+)\s*([^#]*)/) ?? []

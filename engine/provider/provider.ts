@@ -94,7 +94,7 @@ export interface Provider {
   expiryWarning?(): string | undefined
   /** Address at which the hosts reach this machine; undefined if there is none yet, or if they cannot reach it. */
   operatorAddress(): string | undefined
-  /** Where that address is, if not in this machine's own network namespace. */
+  /** The network namespace of `operatorAddress`, if it is not this machine's own. */
   findOperatorNamespace?(): Promise<Namespace | undefined>
   /** Shared resources first, then the hosts. A stopped host is started, never replaced. */
   create(): ProviderPlan
@@ -120,7 +120,7 @@ export interface Provider {
   bill?(): Promise<Bill>
   /** Predicted answer of a resource on the first boot of this provider's image; undefined if it is not known. */
   pristine(host: string, kind: string, id: string): Answer<Json> | undefined
-  /** Receives the answers of a host's probes after each reading. */
+  /** Receives the results each time a host is probed. */
   learns?(host: string, answers: ReadonlyMap<Ref, Answer<Json>>): void
 }
 
@@ -139,7 +139,7 @@ export interface Setup {
   readonly script: string
 }
 
-/** One line each. */
+/** Resources that are left after removal, one line each. */
 export interface Remains {
   readonly ours: readonly string[]
   /** Belongs to other labs or to none, so it must stay. */

@@ -33,16 +33,16 @@ export async function ask<A extends Asked>(
 ): Promise<ReadonlyMap<A, Answer<Json>>> {
   const expected = sources.host && 'expected' in sources.host ? sources.host.expected : undefined
   const connection = sources.host && 'exec' in sources.host ? sources.host : undefined
-  const asked = expected ? resources.filter(resource => !partsOf(resource).host) : resources
+  const toProbe = expected ? resources.filter(resource => !partsOf(resource).host) : resources
   const [shell, apis] = await Promise.all([
     connection
-      ? askShell(
-          asked.flatMap(resource => partsOf(resource).host ?? []),
+      ? probeHost(
+          toProbe.flatMap(resource => partsOf(resource).host ?? []),
           connection,
         )
       : new Map(),
-    askApis(
-      asked.flatMap(resource => partsOf(resource).api ?? []),
+    probeApis(
+      toProbe.flatMap(resource => partsOf(resource).api ?? []),
       sources,
     ),
   ])
@@ -58,7 +58,7 @@ export async function ask<A extends Asked>(
   )
 }
 
-async function askShell(
+async function probeHost(
   probes: readonly AnyHostProbe[],
   connection: Connection,
 ): Promise<Map<AnyHostProbe, Answer<Json>>> {
@@ -71,7 +71,7 @@ async function askShell(
   }))
   const outputs = await askHost(connection, fragments)
   groups.forEach((group, number) => {
-    for (const probe of group) answers.set(probe, readAnswer(probe, outputs[number]))
+    for (const probe of group) answers.set(probe, parseOutput(probe, outputs[number]))
   })
   return answers
 }
@@ -88,7 +88,7 @@ function mergeProbes(probes: readonly AnyHostProbe[]): readonly (readonly AnyHos
   return [...groups.values()]
 }
 
-function readAnswer(probe: AnyHostProbe, output: FragmentAnswer | undefined): Answer<Json> {
+function parseOutput(probe: AnyHostProbe, output: FragmentAnswer | undefined): Answer<Json> {
   if (!output) return unknown('the host gave an incomplete answer')
   if (output.status === 124) return unknown(`no answer within ${probe.timeoutSeconds ?? 10} s`)
   if (output.status !== 0)
@@ -100,7 +100,7 @@ function readAnswer(probe: AnyHostProbe, output: FragmentAnswer | undefined): An
   }
 }
 
-async function askApis(
+async function probeApis(
   probes: readonly ApiProbe<Json>[],
   sources: Sources,
 ): Promise<Map<ApiProbe<Json>, Answer<Json>>> {
@@ -112,7 +112,7 @@ async function askApis(
       if (session.is === 'unknown') return [probe, session]
       return [probe, await probe.read(session.state.reader)]
     } catch (error) {
-      // E.g. expired credentials: only this error has advice that helps.
+      // Rethrow a fatal error, such as expired credentials, so that its advice reaches the user.
       if ((error as { fatal?: boolean }).fatal) throw error
       return [probe, unknown(`${probe.target.name}: ${(error as Error).message}`)]
     }

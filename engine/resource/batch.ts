@@ -29,7 +29,7 @@ export async function runBatch<M, R>(
   return results
 }
 
-export function takeWhile<T>(items: readonly T[], holds: (item: T) => boolean): readonly T[] {
-  const end = items.findIndex(item => !holds(item))
+export function takeWhile<T>(items: readonly T[], predicate: (item: T) => boolean): readonly T[] {
+  const end = items.findIndex(item => !predicate(item))
   return end < 0 ? items : items.slice(0, end)
 }

@@ -7,7 +7,7 @@ import type { Absent, AnyResource, Present } from './resource.ts'
 export const lookAhead = 128
 
 /** Returns the state of a resource that needs a change; undefined if it needs none or is unknown. */
-type Wanting = (resource: AnyResource) => Present<Json> | Absent | undefined
+type StateIfChanging = (resource: AnyResource) => Present<Json> | Absent | undefined
 
 /** A file or directory to write, and its resource. */
 export interface BundleEntry {
@@ -19,21 +19,24 @@ export interface BundleEntry {
  * Returns the files and directories that can be written together with the first of a list: those that follow it
  * directly and differ as well. Empty if the first is not a file or directory itself.
  */
-export function uploadGroupOf([first, ...later]: readonly AnyResource[], wanting: Wanting): readonly BundleEntry[] {
-  const own = first && entryOf(first, wanting)
+export function uploadGroupOf(
+  [first, ...later]: readonly AnyResource[],
+  stateOf: StateIfChanging,
+): readonly BundleEntry[] {
+  const own = first && entryOf(first, stateOf)
   if (!own) return []
   const end = later.findIndex(
     ({ puts, attempt, around }) =>
       puts === undefined || attempt !== first.attempt || around?.at(-1) !== first.around?.at(-1),
   )
   const bundle = (end < 0 ? later : later.slice(0, end)).flatMap(resource => {
-    const entry = entryOf(resource, wanting)
+    const entry = entryOf(resource, stateOf)
     return entry ? [{ resource, entry }] : []
   })
   return bundle.slice(0, Math.max(0, fitting([own, ...bundle.map(({ entry }) => entry)]) - 1))
 }
 
-function entryOf(resource: AnyResource, wanting: Wanting): UploadEntry | undefined {
-  const is = resource.puts && wanting(resource)
-  return is && resource.puts?.(is)
+function entryOf(resource: AnyResource, stateOf: StateIfChanging): UploadEntry | undefined {
+  const current = resource.puts && stateOf(resource)
+  return current && resource.puts?.(current)
 }

@@ -1,4 +1,4 @@
-/** The two ways in which `converge` fails by itself. */
+/** The errors that `converge` itself throws. */
 import { lastLines } from '../connection/failures.ts'
 import { AndamioError } from '../errors.ts'
 import type { Change, Failure } from '../report/events.ts'
@@ -14,17 +14,17 @@ export class NotConverged extends AndamioError {
   }
 }
 
-export function notConverged(resource: AnyResource, left: readonly Change[], output?: string): AndamioError {
-  const differs = left.map(
+export function notConverged(resource: AnyResource, remaining: readonly Change[], output?: string): AndamioError {
+  const differences = remaining.map(
     ({ attribute, before, after }) => `${attribute} is ${JSON.stringify(before)}, not ${JSON.stringify(after)}`,
   )
   return new NotConverged(resource, {
     code: 'not-converged',
     message: `${resource.kind} ${resource.id} still differs after it was applied`,
-    cause: differs.join('; '),
+    cause: differences.join('; '),
     ...(output && { stderr: lastLines(output) }),
     next:
-      resource.adviseOn?.(left) ??
+      resource.adviseOn?.(remaining) ??
       'Another program may be changing it, or this is a bug in the resource: check it on the host, then run again.',
   })
 }

@@ -52,7 +52,7 @@ interface ListContext {
   readonly consent?: ListTarget['consent']
 }
 
-const nothing: WillChange = { change: () => false }
+const noEarlierChanges: WillChange = { change: () => false }
 
 /**
  * Brings one resource to its desired state, or reports what would change. The only caller of `apply`.
@@ -74,7 +74,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
       outcome: changes.length > 0 ? 'would-change' : context.assumed?.(resource) ? 'assumed' : 'ok',
       changes,
       warnings: resource.warnings?.(start, changes),
-      ...labelled(context.alteredBy(resource), changes),
+      ...attributeTo(context.alteredBy(resource), changes),
     }
   }
 
@@ -82,26 +82,26 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   if (now.is === 'unknown') throw stateUnknown(resource, now.why)
   const will = sinceLastChange(resource, context.will)
   const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, will) === undefined
-  const changes = isPredictable ? resource.diff(start, will) : resource.diff(now, nothing)
-  const unseen = hasUndetectedChange(resource, now, changes, will) ? will : nothing
+  const changes = isPredictable ? resource.diff(start, will) : resource.diff(now, noEarlierChanges)
+  const unseen = hasUndetectedChange(resource, now, changes, will) ? will : noEarlierChanges
   const pending = resource.diff(now, unseen)
   if (pending.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.
     const warnings = resource.warnings?.(isPredictable ? start : now, changes)
     const outcome = changes.length > 0 ? 'changed' : 'ok'
-    return { outcome, changes, warnings, ...labelled(context.alteredBy(resource), changes) }
+    return { outcome, changes, warnings, ...attributeTo(context.alteredBy(resource), changes) }
   }
 
-  const refused = refusal(resource, now, pending, nothing)
+  const refused = refusal(resource, now, pending, noEarlierChanges)
   if (refused) return refused
   await context.consent?.(pending)
   const output = (await resource.apply((await context.writerFor(resource)) as never, now, unseen)) || undefined
   const after = await context.again(resource)
   if (after.is === 'unknown') throw stateUnknown(resource, after.why)
-  const left = resource.diff(after, nothing)
-  if (left.length > 0) throw notConverged(resource, left, output)
+  const remaining = resource.diff(after, noEarlierChanges)
+  if (remaining.length > 0) throw notConverged(resource, remaining, output)
   const warnings = resource.warnings?.(now, pending)
-  // It held at the start and holds again, as the health check of a service that was restarted.
+  // The condition held at the start and holds again, e.g. a health check after a restart, so nothing changed.
   if (isCondition(resource) && changes.length === 0) return { outcome: 'ok', changes, warnings }
   return { outcome: 'changed', changes: changes.length > 0 ? changes : pending, warnings, ...(output && { output }) }
 }
@@ -113,13 +113,13 @@ export async function convergeNested(
   on: unknown,
 ): Promise<boolean> {
   const hasChanges = differs(resource, current)
-  const failure = hasChanges && resource.refuse?.(current, nothing)
+  const failure = hasChanges && resource.refuse?.(current, noEarlierChanges)
   if (failure) throw new AndamioError(failure)
   await (hasChanges ? resource.apply(on, current) : resource.adopt?.(async () => on, current))
   return hasChanges
 }
 
-/** Throws if later resources of the host must not be applied. */
+/** Returns a failed verdict if the resource refuses the change, or throws if the host cannot continue. */
 function refusal(
   resource: AnyResource,
   current: Present<Json> | Absent,
@@ -131,7 +131,7 @@ function refusal(
   return failure && { outcome: 'failed', failure, changes: [] }
 }
 
-const labelled = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
+const attributeTo = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
   by && changes.length > 0 ? { by: `${by.kind} ${by.id}` } : {}
 
 interface ListTarget {
@@ -180,7 +180,7 @@ const refersTo = (refs: readonly Ref[] | undefined, { kind, id }: Ref): boolean 
   refs?.some(ref => ref.kind === kind && ref.id === id) ?? false
 
 const differs = (resource: AnyResource, current: Present<Json> | Absent): boolean =>
-  resource.diff(current, nothing).length > 0
+  resource.diff(current, noEarlierChanges).length > 0
 
 /** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
 const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
@@ -255,7 +255,7 @@ class ListRun {
     }
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
-    if (this.#hasApplied) await confirm(lasting, this.#target)
+    if (this.#hasApplied) await verifyAll(lasting, this.#target)
     await surroundings?.reach(undefined)
   }
 
@@ -331,7 +331,7 @@ class ListRun {
       again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
-        // The surrounding host may be this one.
+        // The `before` of an `around` may have changed this host too.
         if (await target.surroundings?.prepareChange(resource)) await this.#refresh(this.#list.slice(index + 1))
         bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#stateToChange(other))
         for (const companion of bundle) await target.claim?.(companion.resource)
@@ -352,7 +352,7 @@ class ListRun {
     for (const [offset, member] of members.entries()) await this.#currentAnswer(member, index + offset)
     const accepted = takeWhile(members, member => {
       const current = this.#answerOf(member)
-      return current.is !== 'unknown' && !member.refuse?.(current, nothing)
+      return current.is !== 'unknown' && !member.refuse?.(current, noEarlierChanges)
     })
     const changing = accepted.filter(member => this.#needsChange(member))
     const convergeMember = (member: AnyResource, probeAll: () => Promise<void>) =>
@@ -379,10 +379,10 @@ class ListRun {
   /** Passes the outcome of a resource on to those after it. */
   async #followUp(resource: AnyResource, index: number, { outcome }: Verdict): Promise<void> {
     const target = this.#target
-    const is = this.#answerOf(resource) as Present<Json> | Absent
+    const current = this.#answerOf(resource) as Present<Json> | Absent
     if (outcome === 'changed' || outcome === 'would-change') await this.#recordChange(resource, index)
-    else if (!target.check) await resource.adopt?.(() => target.writerFor(resource, []), is)
-    const children = resource.expand?.(is) ?? []
+    else if (!target.check) await resource.adopt?.(() => target.writerFor(resource, []), current)
+    const children = resource.expand?.(current) ?? []
     if (children.length > 0) await this.#insert(index + 1, target.admit?.(resource, children) ?? children)
   }
 
@@ -474,22 +474,22 @@ class ListRun {
 }
 
 /** Probes everything once more after the last apply, to detect resources that were broken by later ones. */
-async function confirm(list: readonly AnyResource[], target: ListTarget): Promise<void> {
-  const differing = await left(list, target)
+async function verifyAll(list: readonly AnyResource[], target: ListTarget): Promise<void> {
+  const differing = await findDiffs(list, target)
   for (const [resource, { answer, changes }] of differing) {
     if (!resource.waits) continue
     await target.consent?.(changes)
     await resource.apply((await target.writerFor(resource, [])) as never, answer)
   }
-  const still = [...differing.keys()].some(({ waits }) => waits) ? await left(list, target) : differing
+  const still = [...differing.keys()].some(({ waits }) => waits) ? await findDiffs(list, target) : differing
   for (const [resource, { changes }] of still) throw notConverged(resource, changes)
 }
 
-type Left = { readonly answer: Present<Json> | Absent; readonly changes: readonly Change[] }
+type Diff = { readonly answer: Present<Json> | Absent; readonly changes: readonly Change[] }
 
 /** Returns the resources that still differ from their desired state. */
-async function left(list: readonly AnyResource[], target: ListTarget): Promise<ReadonlyMap<AnyResource, Left>> {
-  const differing = new Map<AnyResource, Left>()
+async function findDiffs(list: readonly AnyResource[], target: ListTarget): Promise<ReadonlyMap<AnyResource, Diff>> {
+  const differing = new Map<AnyResource, Diff>()
   for (const [resource, answer] of await target.ask(list)) {
     if (answer.is === 'unknown') throw stateUnknown(resource, answer.why)
     const changes: readonly Change[] = resource.diff(answer, { change: () => false })

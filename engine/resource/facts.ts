@@ -27,10 +27,10 @@ echo "epoch=$(date +%s.%N)"
  * Parses the output of `factsScript`. `clock` and `up` are this machine's clock and uptime, in seconds, when the answer
  * arrived. Throws if a value is missing or malformed.
  */
-export function readFacts(answer: FragmentAnswer, clock = Date.now() / 1000, up = uptime()): HostFacts {
+export function readFacts(output: FragmentAnswer, clock = Date.now() / 1000, up = uptime()): HostFacts {
   const facts = new Map<string, string>()
   const addresses: { interface: string; address: string }[] = []
-  for (const line of answer.stdout.split('\n')) {
+  for (const line of output.stdout.split('\n')) {
     const [, name, address] = line.match(/^\d+: (\S+) +inet ([\d.]+)/) ?? []
     if (name !== undefined && address !== undefined) addresses.push({ interface: name, address })
     else facts.set(line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1))

@@ -76,12 +76,12 @@ fi
 
 /** Parses the facts' lines without their `cloudInit.` prefix. Throws if they are not from cloud-init. */
 export function readCloudInit(facts: ReadonlyMap<string, string>): CloudInit {
-  const status = partsOf(facts.get('cloudInit.status'))
-  const result = partsOf(facts.get('cloudInit.result'))
+  const status = parseV1(facts.get('cloudInit.status'))
+  const result = parseV1(facts.get('cloudInit.result'))
   const final = facts.get('cloudInit.final')
   if (!result && final === undefined) return { is: 'none' }
   const stages = Object.values(status ?? {}).filter(isObject)
-  const errors = listed([result, ...stages].map(part => part?.errors))
+  const errors = uniqueStrings([result, ...stages].map(part => part?.errors))
   if (!result && final !== undefined) {
     if (mayStillRun(final)) return { is: 'running', stage: stageOf(status) }
     // Cloud-init was killed: there is no result, and no process that would still write one.
@@ -90,7 +90,7 @@ export function readCloudInit(facts: ReadonlyMap<string, string>): CloudInit {
   if (errors.length > 0) return { is: 'failed', errors }
   const warnings = stages.flatMap(({ recoverable_errors: byLevel }) =>
     isObject(byLevel)
-      ? Object.entries(byLevel).flatMap(([level, list]) => listed([list]).map(t => `${level}: ${t}`))
+      ? Object.entries(byLevel).flatMap(([level, list]) => uniqueStrings([list]).map(t => `${level}: ${t}`))
       : [],
   )
   return { is: 'done', warnings: [...new Set(warnings)] }
@@ -101,7 +101,7 @@ const mayStillRun = (final: string): boolean =>
   /ActiveState=(activating|active|reloading)/.test(final) ||
   (/ActiveState=inactive/.test(final) && /Job=\d/.test(final))
 
-function stageOf(status: Parts | undefined): string {
+function stageOf(status: JsonObject | undefined): string {
   if (!status) return 'before its first stage'
   if (typeof status.stage === 'string') return `in its stage ${status.stage}`
   const ended = ['init-local', 'init', 'modules-config', 'modules-final'].findLast(name => {
@@ -111,9 +111,9 @@ function stageOf(status: Parts | undefined): string {
   return ended ? `after its stage ${ended}` : 'before its first stage'
 }
 
-type Parts = { readonly [key: string]: Json }
+type JsonObject = { readonly [key: string]: Json }
 
-function partsOf(text: string | undefined): Parts | undefined {
+function parseV1(text: string | undefined): JsonObject | undefined {
   if (text === undefined) return undefined
   const v1 = parseJson(text)?.v1
   if (!isObject(v1)) throw new Error(`not what cloud-init writes: ${text.slice(0, 80)}`)
@@ -128,9 +128,9 @@ function parseJson(text: string): { readonly v1?: Json } | null {
   }
 }
 
-const isObject = (value: Json | undefined): value is Parts =>
+const isObject = (value: Json | undefined): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-const listed = (lists: readonly (Json | undefined)[]): string[] => [
+const uniqueStrings = (lists: readonly (Json | undefined)[]): string[] => [
   ...new Set(lists.flatMap(list => (Array.isArray(list) ? list.map(String) : []))),
 ]

@@ -4,17 +4,17 @@ import type { Connection } from '../connection/connection.ts'
 import { quote } from '../shell/quote.ts'
 import type { FragmentOutput } from './probe.ts'
 
-/** One per fragment, in order; undefined if the answer was incomplete. */
-type Answers = readonly (FragmentAnswer | undefined)[]
+/** One per fragment, in order; undefined if the response was incomplete. */
+type Responses = readonly (FragmentAnswer | undefined)[]
 
-interface Question {
+interface PendingRequest {
   readonly fragments: readonly Fragment[]
-  readonly resolve: (answers: Answers) => void
+  readonly resolve: (responses: Responses) => void
   readonly reject: (error: unknown) => void
 }
 
 /** Requests to a host that have been collected in the current tick of the event loop. */
-const open = new WeakMap<Connection, Question[]>()
+const pending = new WeakMap<Connection, PendingRequest[]>()
 
 /**
  * Sends fragments to a host. Requests that are made in the same tick travel as one script, so that the host's facts and
@@ -22,13 +22,13 @@ const open = new WeakMap<Connection, Question[]>()
  *
  * Rejects with the connection's error.
  */
-export function askHost(connection: Connection, fragments: readonly Fragment[]): Promise<Answers> {
+export function askHost(connection: Connection, fragments: readonly Fragment[]): Promise<Responses> {
   return new Promise((resolve, reject) => {
-    const question = { fragments, resolve, reject }
-    const others = open.get(connection)
-    if (others) others.push(question)
+    const request = { fragments, resolve, reject }
+    const others = pending.get(connection)
+    if (others) others.push(request)
     else {
-      open.set(connection, [question])
+      pending.set(connection, [request])
       void send(connection)
     }
   })
@@ -36,38 +36,38 @@ export function askHost(connection: Connection, fragments: readonly Fragment[]):
 
 async function send(connection: Connection): Promise<void> {
   await setImmediate()
-  const questions = open.get(connection) ?? []
-  open.delete(connection)
+  const requests = pending.get(connection) ?? []
+  pending.delete(connection)
   try {
-    const answers = await answersTo(
-      questions.flatMap(({ fragments }) => fragments),
+    const responses = await runWithRetry(
+      requests.flatMap(({ fragments }) => fragments),
       connection,
     )
     let at = 0
-    for (const { fragments, resolve } of questions) {
-      resolve(answers.slice(at, at + fragments.length))
+    for (const { fragments, resolve } of requests) {
+      resolve(responses.slice(at, at + fragments.length))
       at += fragments.length
     }
   } catch (error) {
-    for (const { reject } of questions) reject(error)
+    for (const { reject } of requests) reject(error)
   }
 }
 
 /** A fragment that hangs or does not parse breaks the whole script, so the retry isolates each fragment. */
-async function answersTo(fragments: readonly Fragment[], connection: Connection): Promise<Answers> {
-  const answers = await runFragments(fragments, connection, false).catch((error): Answers => {
+async function runWithRetry(fragments: readonly Fragment[], connection: Connection): Promise<Responses> {
+  const responses = await runFragments(fragments, connection, false).catch((error): Responses => {
     if (!isTimeout(error)) throw error
     return []
   })
-  const whole = answers.length === fragments.length && !answers.includes(undefined)
-  return whole ? answers : runFragments(fragments, connection, true)
+  const isComplete = responses.length === fragments.length && !responses.includes(undefined)
+  return isComplete ? responses : runFragments(fragments, connection, true)
 }
 
 async function runFragments(
   fragments: readonly Fragment[],
   connection: Connection,
   guarded: boolean,
-): Promise<Answers> {
+): Promise<Responses> {
   const { script, nonce, timeoutSeconds, parse } = compose(fragments, guarded)
   const result = await connection.exec('sh -s', { reads: true, stdin: script, nonce, timeoutSeconds })
   return parse(result.stdout, result.stderr)
@@ -134,8 +134,8 @@ export function compose(
 }
 
 function parse(stdout: Buffer, stderr: string, nonce: string, count: number): readonly (FragmentAnswer | undefined)[] {
-  const complaints = stderrByFragment(stderr, nonce)
-  const answers: (FragmentAnswer | undefined)[] = new Array(count).fill(undefined)
+  const stderrOf = stderrByFragment(stderr, nonce)
+  const responses: (FragmentAnswer | undefined)[] = new Array(count).fill(undefined)
   let at = 0
   while (at < stdout.length) {
     const lineEnd = stdout.indexOf(0x0a, at)
@@ -145,14 +145,14 @@ function parse(stdout: Buffer, stderr: string, nonce: string, count: number): re
     const [number, status, length] = header.slice(2).map(Number) as [number, number, number]
     const bodyEnd = lineEnd + 1 + length
     if (bodyEnd >= stdout.length) break // truncated: a complete frame ends with a newline
-    answers[number] = {
+    responses[number] = {
       status,
       stdout: stdout.toString('utf8', lineEnd + 1, bodyEnd),
-      stderr: complaints.get(number) ?? '',
+      stderr: stderrOf.get(number) ?? '',
     }
     at = bodyEnd + 1
   }
-  return answers
+  return responses
 }
 
 function stderrByFragment(stderr: string, nonce: string): ReadonlyMap<number, string> {

@@ -138,7 +138,7 @@ export interface Surround {
   readonly afterwards: readonly AnyResource[]
 }
 
-/** Follows a list of resources, and applies their surrounds. */
+/** Follows a list of resources, and applies the `before` and `afterwards` of their `around`. */
 export interface Surroundings {
   /** The list has succeeded up to this resource, or to its end. */
   reach(resource: AnyResource | undefined): Promise<void>
@@ -163,8 +163,8 @@ export type ResourceList = readonly (AnyResource | ResourceList | false | undefi
 export function flatResources(given: unknown, owner: string): readonly AnyResource[] {
   if (!Array.isArray(given)) throw new TypeError(`${owner} does not return a list of resources`)
   const list = given.flat(Number.POSITIVE_INFINITY).filter(Boolean)
-  const odd = list.find(one => typeof one?.kind !== 'string' || typeof one.diff !== 'function')
-  if (odd !== undefined) throw new TypeError(`${owner} lists what is not a resource: ${JSON.stringify(odd)}`)
+  const invalid = list.find(one => typeof one?.kind !== 'string' || typeof one.diff !== 'function')
+  if (invalid !== undefined) throw new TypeError(`${owner} lists what is not a resource: ${JSON.stringify(invalid)}`)
   return list
 }
 
@@ -188,15 +188,15 @@ export const longestText = 128 * 1024
 
 /** Returns `text` if its size is within the limit and it is readable. */
 export function shownText(text: Uint8Array, size = text.length): TextState {
-  if (size > longestText) return { hidden: `too large (${sizeWords(size)})` }
+  if (size > longestText) return { hidden: `too large (${formatSize(size)})` }
   const decoded = Buffer.from(text).toString('utf8')
   // Invalid UTF-8 is decoded with replacement characters, which the text may not have contained.
   return decoded.includes('\0') || !Buffer.from(decoded).equals(Buffer.from(text))
-    ? { hidden: `binary, ${sizeWords(size)}` }
+    ? { hidden: `binary, ${formatSize(size)}` }
     : { text: decoded }
 }
 
-function sizeWords(bytes: number): string {
+function formatSize(bytes: number): string {
   if (bytes < 1000) return `${bytes} B`
   return bytes < 1_000_000 ? `${Math.round(bytes / 1000)} kB` : `${(bytes / 1_000_000).toFixed(1)} MB`
 }

@@ -10,8 +10,8 @@ type Read = (asked: readonly Asked[]) => Promise<ReadonlyMap<Asked, Answer<Json>
 /** Adds text diffs to the changes of one resource. */
 export type Explain = (resource: AnyResource, changes: readonly Change[]) => readonly Change[]
 
-const nothing = { change: () => false }
-const isShown = (wanted: unknown): boolean => wanted !== undefined && !(wanted instanceof Secret)
+const noEarlierChanges = { change: () => false }
+const isShown = (desired: unknown): boolean => desired !== undefined && !(desired instanceof Secret)
 
 /**
  * Reads the texts that will change, in one round trip, before anything changes. Without such texts, nothing is read.
@@ -45,7 +45,7 @@ function toRead(resource: AnyResource, answer: Answer<Json>): readonly Asked[] {
       : [],
   )
   if (probes.length === 0 || answer.is === 'unknown') return []
-  const changing = new Set(resource.diff(answer, nothing).map(({ attribute }) => attribute))
+  const changing = new Set(resource.diff(answer, noEarlierChanges).map(({ attribute }) => attribute))
   return probes.flatMap(({ attribute, asked }) => (changing.has(attribute) ? [asked] : []))
 }
 
@@ -54,13 +54,13 @@ function difference(
   read: Answer<TextState> | undefined,
   unifiedDiff: Compare,
 ): Pick<Change, 'text' | 'noText'> {
-  const wanted = known(after)
-  if (wanted === undefined) return { noText: `${(after as Late<unknown>).what} is known after create` }
-  if (wanted instanceof Secret) return { noText: 'a secret' }
-  const [old, young] = [textBefore(before, read), shownText(Buffer.from(wanted))]
-  if ('hidden' in old) return { noText: old.hidden }
-  if ('hidden' in young) return { noText: young.hidden }
-  const text = unifiedDiff(name, old.text, young.text)
+  const desired = known(after)
+  if (desired === undefined) return { noText: `${(after as Late<unknown>).what} is known after create` }
+  if (desired instanceof Secret) return { noText: 'a secret' }
+  const [oldText, newText] = [textBefore(before, read), shownText(Buffer.from(desired))]
+  if ('hidden' in oldText) return { noText: oldText.hidden }
+  if ('hidden' in newText) return { noText: newText.hidden }
+  const text = unifiedDiff(name, oldText.text, newText.text)
   return text === undefined ? { noText: 'nearly all of it differs' } : { text }
 }
 

@@ -14,8 +14,9 @@ export type Refs = readonly (Ref | Refs | false | undefined)[]
 
 export function flatRefs(refs: Refs = []): readonly Ref[] {
   const flat = (refs as readonly unknown[]).flat(Number.POSITIVE_INFINITY).filter(Boolean) as Ref[]
-  const odd = flat.find(({ kind, id }) => typeof kind !== 'string' || typeof id !== 'string')
-  if (odd !== undefined) throw new TypeError(`expected a resource, such as file({ ... }), not ${JSON.stringify(odd)}`)
+  const invalid = flat.find(({ kind, id }) => typeof kind !== 'string' || typeof id !== 'string')
+  if (invalid !== undefined)
+    throw new TypeError(`expected a resource, such as file({ ... }), not ${JSON.stringify(invalid)}`)
   return flat
 }
 
@@ -58,7 +59,7 @@ export function hasUndetectedChange(
   will: WillChange,
 ): boolean {
   if (!resource.watches || predicted.length === 0) return false
-  const [shown, due] = [resource.diff(now, { change: () => false }), resource.diff(now, will)]
+  const [detected, expected] = [resource.diff(now, { change: () => false }), resource.diff(now, will)]
   const has = (changes: readonly Change[], name: string) => changes.some(({ attribute }) => attribute === name)
-  return predicted.some(({ attribute }) => has(due, attribute) && !has(shown, attribute))
+  return predicted.some(({ attribute }) => has(expected, attribute) && !has(detected, attribute))
 }

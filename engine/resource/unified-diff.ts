@@ -12,8 +12,8 @@ const limitMilliseconds = 2000
 export function unifiedDiff(name: string, before: string | null, after: string): string | undefined {
   const options = { headerOptions: FILE_HEADERS_ONLY, context: 3, timeout: limitMilliseconds }
   const from = before === null ? '/dev/null' : name
-  const [old, young] = [elideArmour(before ?? ''), elideArmour(after)]
-  const patch = createTwoFilesPatch(from, name, old, young, undefined, undefined, options)
+  const [oldText, newText] = [elideArmour(before ?? ''), elideArmour(after)]
+  const patch = createTwoFilesPatch(from, name, oldText, newText, undefined, undefined, options)
   return patch === undefined ? undefined : redact(patch)
 }
 

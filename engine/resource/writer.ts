@@ -36,8 +36,8 @@ interface Parts {
 }
 
 const lockLimitSeconds = 900
-/** Limit for renewed permits. A command that is late even more often has another problem. */
-const mostLate = 5
+/** How often a command is retried after its permit expired in transit. More failures have another cause. */
+const maxLateAttempts = 5
 
 const limitsOf = ({ timeoutSeconds = 120, onStderrLine }: RunOptions) => ({
   timeoutSeconds: timeoutSeconds + lockTrySeconds,
@@ -65,11 +65,11 @@ export class HostWriterOverSsh implements HostWriter {
     const isLarge = file !== undefined && fitting([file]) === 0
     if (isLarge) await this.upload(file)
     const began = performance.now()
-    const ends = this.#parts.begins?.(what)
+    const onEnd = this.#parts.begins?.(what)
     const text = thenUnlock(script)
     const result = await this.#guarded<ExecResult & { readonly isInPlace?: boolean }>(guard =>
       file && !isLarge ? this.#putAndRun(file, text, guard, options) : this.#run(text, guard, options),
-    ).finally(ends)
+    ).finally(onEnd)
     if (file && result.isInPlace === false) throw uploadFailed(result, this.host, file.path)
     if (result.code !== 0) throw this.#failed(result, what, (performance.now() - began) / 1000)
     return result.stdout.toString('utf8').trimEnd()
@@ -83,12 +83,12 @@ export class HostWriterOverSsh implements HostWriter {
     if (stdin === undefined) return connection.exec('sh -s', { ...limits, stdin: `{ ${text}\n}\n` })
     // The first line makes the guard wait for stdin: it must check the time limit after the input has arrived.
     const command = `sh -c ${quote(`{ read -r _\n${text}\n}\n`)}`
-    if (typeof stdin === 'function') return this.#feed(command, stdin(), limits)
+    if (typeof stdin === 'function') return this.#runWithStream(command, stdin(), limits)
     return connection.exec(command, { ...limits, stdin: Buffer.concat([Buffer.from('\n'), bytesOf(stdin)]) })
   }
 
-  /** Throws the error of `input`: the command sees only the end of its input, and may take a part for the whole. */
-  async #feed(command: string, input: AsyncIterable<Uint8Array>, options: ExecOptions): Promise<ExecResult> {
+  /** Rethrows an error of `input`: the command sees only EOF, and may mistake truncated input for complete. */
+  async #runWithStream(command: string, input: AsyncIterable<Uint8Array>, options: ExecOptions): Promise<ExecResult> {
     const stdin = Readable.from(input, { objectMode: false })
     stdin.unshift('\n')
     try {
@@ -101,8 +101,8 @@ export class HostWriterOverSsh implements HostWriter {
   }
 
   #putAndRun(file: UploadFile, script: string, guard: string, options: RunOptions) {
-    const order = { file, script, ...limitsOf(options) }
-    return sendAndRun(this.#parts.connection, order, { script: guard, seconds: 0 })
+    const request = { file, script, ...limitsOf(options) }
+    return sendAndRun(this.#parts.connection, request, { script: guard, seconds: 0 })
   }
 
   async poll(script: string): Promise<string> {
@@ -158,7 +158,7 @@ export class HostWriterOverSsh implements HostWriter {
         continue
       }
       await permission?.verify()
-      if (refusal.is === 'fenced' || ++late > mostLate) throw this.#refused(refusal)
+      if (refusal.is === 'fenced' || ++late > maxLateAttempts) throw this.#refused(refusal)
       // Measured when the answer arrived, so it is never too high: a command is refused too early rather than too late.
       this.#uptimeAhead = refusal.uptime - uptime()
     }
@@ -268,7 +268,7 @@ andamio_status=$?; flock -u 9; exit $andamio_status`
 const waitForLock = { script: sh`flock -w 15 ${lockFile} true || :`, timeoutSeconds: 30 }
 
 /** Checks the fencing token while the lock is held, so that an accepted command runs alone until its end. */
-const askFence = ({ token, until }: HostPermit): string => sh`
+const checkFence = ({ token, until }: HostPermit): string => sh`
 read -r andamio_now _ </proc/uptime
 if [ "\${andamio_now%.*}" -ge ${until} ]; then echo "andamio: order too late at $andamio_now" >&2; exit 75; fi
 andamio_seen=0
@@ -285,19 +285,19 @@ fi`
  * do all its processes, so that the apt or kubeadm of a killed run is waited for. With a permit it also refuses commands
  * that are too late or come from a run that another has replaced.
  */
-export const guard = (permit: HostPermit | undefined): string => takeLock + (permit ? askFence(permit) : '')
+export const guard = (permit: HostPermit | undefined): string => takeLock + (permit ? checkFence(permit) : '')
 
 type Refusal =
   | { readonly is: 'locked'; readonly by: string }
   | { readonly is: 'late'; readonly uptime: number }
   | { readonly is: 'fenced'; readonly token: number }
 
-const mark =
+const refusalPattern =
   /^andamio: (?:host locked by (?<by>.*)|order too late at (?<uptime>[\d.]+)|host follows lease (?<token>\d+))$/m
 
 /** Returns why the guard refused the command; undefined if it did not. */
 function readRefusal(stderr: string): Refusal | undefined {
-  const found = stderr.match(mark)?.groups
+  const found = stderr.match(refusalPattern)?.groups
   if (!found) return undefined
   if (found.by !== undefined) return { is: 'locked', by: found.by }
   if (found.uptime !== undefined) return { is: 'late', uptime: Number(found.uptime) }

@@ -1,6 +1,6 @@
 import { raw, sh } from './sh.ts'
 
-/** The pattern does not match its own text, which `ps` prints. */
+/** The brackets keep the pattern from matching itself in the output of `ps`. */
 const [endLine, endPattern] = ['andamio: end of output $$', String.raw`andamio:[ ]end of output $$\$`]
 
 /**

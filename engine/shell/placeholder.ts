@@ -3,7 +3,7 @@
  * from reaching a host. In strict code the conversion itself throws. A playbook may print a masked secret, so there the
  * conversion is only noted, and text with its placeholder is refused when it is given to a resource.
  */
-const noted = new Map<string, string>()
+const produced = new Map<string, string>()
 let strict = false
 
 export const isStrict = (): boolean => strict
@@ -21,18 +21,18 @@ export function strictly<T>(work: () => T): T {
 
 /** Returns `text`, which stands for `what` in a string. Throws in strict code. */
 export function placeholder(text: string, what: string): string {
-  if (strict) throw converted(text, what)
-  noted.set(text, what)
+  if (strict) throw conversionError(text, what)
+  produced.set(text, what)
   return text
 }
 
 /** Throws if `text` contains a placeholder that this process has produced. */
 export function refusePlaceholders(text: string): void {
-  // A row of stars is a banner, not a mask.
-  for (const [mark, what] of noted) if (text.replace(/\*{7,}/g, '').includes(mark)) throw converted(mark, what)
+  // A long row of asterisks is decoration, not a masked secret.
+  for (const [mark, what] of produced) if (text.replace(/\*{7,}/g, '').includes(mark)) throw conversionError(mark, what)
 }
 
-const converted = (text: string, what: string): TypeError =>
+const conversionError = (text: string, what: string): TypeError =>
   Object.assign(new TypeError(`${what} was converted to a string, so the host would get ${text}`), {
     next: `Join it with the tag text, as in text\`password=\${value}\`, or pass it to a template or to the env of a command.`,
   })

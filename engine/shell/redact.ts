@@ -2,11 +2,11 @@ import { stripVTControlCharacters } from 'node:util'
 import { revealedSecrets } from './secret.ts'
 
 /** Shorter values are too common: masking them would make every log unreadable. */
-const shortest = 4
+const minSecretLength = 4
 
 /** Every encoding of every secret, indexed by prefix, so that one scan of a text finds all secrets. */
 type Forms = ReadonlyMap<string, readonly string[]>
-let ofRevealed: { readonly count: number; readonly forms: Forms } = { count: 0, forms: new Map() }
+let cache: { readonly count: number; readonly forms: Forms } = { count: 0, forms: new Map() }
 
 /**
  * Masks all revealed secrets in `text`: the values themselves, single lines of them, and their base64, hexadecimal, URL
@@ -18,8 +18,8 @@ export function redact(text: string, secrets?: Iterable<string>): string {
   let redacted = ''
   let copied = 0
   let hiddenTo = 0
-  for (let at = 0; at + shortest <= text.length; at++) {
-    const found = forms.get(text.slice(at, at + shortest))?.find(form => text.startsWith(form, at))
+  for (let at = 0; at + minSecretLength <= text.length; at++) {
+    const found = forms.get(text.slice(at, at + minSecretLength))?.find(form => text.startsWith(form, at))
     if (found === undefined) continue
     // Two overlapping secrets share one mask, so that no part of either stays visible.
     if (at >= hiddenTo) redacted += `${text.slice(copied, at)}***`
@@ -34,7 +34,7 @@ export function redact(text: string, secrets?: Iterable<string>): string {
  * host cannot control the screen, then masks secrets, which an escape sequence could have split.
  */
 export function forLog(text: string, secrets?: Iterable<string>): string {
-  return redact(plain(text), secrets)
+  return redact(stripControls(text), secrets)
 }
 
 /**
@@ -44,14 +44,14 @@ export function forLog(text: string, secrets?: Iterable<string>): string {
 export function redactKeepingControls(text: string, secrets?: Iterable<string>): string {
   const redacted = redact(text, secrets)
   if (!controlCharacters.test(redacted)) return redacted
-  const shown = plain(redacted)
+  const shown = stripControls(redacted)
   const clean = redact(shown, secrets)
   return clean === shown ? redacted : clean
 }
 
 const controlCharacters = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
 
-function plain(text: string): string {
+function stripControls(text: string): string {
   return stripVTControlCharacters(text)
     .replace(/\r\n?/g, '\n')
     .replace(/[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, '')
@@ -60,24 +60,24 @@ function plain(text: string): string {
 /** Rebuilt when another secret has been revealed; none is ever removed. */
 function formsOfRevealed(): Forms {
   const revealed = revealedSecrets()
-  if (revealed.size !== ofRevealed.count) ofRevealed = { count: revealed.size, forms: indexByPrefix(revealed) }
-  return ofRevealed.forms
+  if (revealed.size !== cache.count) cache = { count: revealed.size, forms: indexByPrefix(revealed) }
+  return cache.forms
 }
 
 function indexByPrefix(secrets: Iterable<string>): Forms {
   const forms = new Map<string, string[]>()
-  for (const form of new Set([...secrets].filter(({ length }) => length >= shortest).flatMap(formsOf))) {
-    const beginning = form.slice(0, shortest)
-    forms.set(beginning, [...(forms.get(beginning) ?? []), form])
+  for (const form of new Set([...secrets].filter(({ length }) => length >= minSecretLength).flatMap(formsOf))) {
+    const prefix = form.slice(0, minSecretLength)
+    forms.set(prefix, [...(forms.get(prefix) ?? []), form])
   }
-  for (const alike of forms.values()) alike.sort((a, b) => b.length - a.length)
+  for (const group of forms.values()) group.sort((a, b) => b.length - a.length)
   return forms
 }
 
 function formsOf(secret: string): readonly string[] {
   // A key of several lines is printed line by line; its armour is not secret.
   const lines = secret.split('\n').filter(line => line.length >= 16 && !line.startsWith('-----'))
-  return [...new Set([secret.trim(), ...lines])].flatMap(encodings).filter(form => form.length >= shortest)
+  return [...new Set([secret.trim(), ...lines])].flatMap(encodings).filter(form => form.length >= minSecretLength)
 }
 
 function encodings(value: string): readonly string[] {

@@ -73,14 +73,14 @@ export function inBytes(size: string): number {
 
 export const formatGiB = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
 
-/** The file that says whose state folder this is. */
+/** The identity record: it says which lab this state folder belongs to. */
 export const recordName = 'identity.json'
 
 /** The entries of a state folder, without its lock and its record. */
 export const listContents = (folder: string): readonly string[] =>
   foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== recordName)
 
-/** The record goes last, so that the folder of an interrupted `down` keeps its owner. */
+/** The record is removed last, so that the folder can still be identified after an interrupted `down`. */
 export function removeUnusedRecord(folder: string): void {
   if (listContents(folder).length === 0) rmSync(join(folder, recordName), { force: true })
 }

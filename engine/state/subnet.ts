@@ -53,18 +53,18 @@ export const switchNumber = 2
 export function assignAddresses(
   subnet: Cidr,
   hosts: readonly { readonly name: string; readonly address?: string }[],
-  had: Readonly<Record<string, string>>,
+  previous: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const allotted: Record<string, string> = {}
-  for (const { name, address = had[name] } of hosts) if (address) allotted[name] = address
-  const used = new Set([...Object.values(allotted), ...Object.values(had)])
+  const assigned: Record<string, string> = {}
+  for (const { name, address = previous[name] } of hosts) if (address) assigned[name] = address
+  const used = new Set([...Object.values(assigned), ...Object.values(previous)])
   const free = Array.from({ length: 244 }, (_, index) => addressIn(subnet, index + 10)).filter(one => !used.has(one))
   for (const { name } of hosts) {
-    const address = allotted[name] ?? free.shift()
+    const address = assigned[name] ?? free.shift()
     if (!address) throw new RangeError(`${subnet} has no address left for ${name}`)
-    allotted[name] = address
+    assigned[name] = address
   }
-  return { ...had, ...allotted }
+  return { ...previous, ...assigned }
 }
 
 type Range = readonly [first: number, last: number]
@@ -111,17 +111,17 @@ export async function subnetsOfOthers(file: string): Promise<string[]> {
 }
 
 /** A lab whose inventory names no subnet keeps the one that it has. */
-export const diffSubnet = (subnet: Cidr, wanted: Cidr | undefined): readonly Change[] =>
-  subnet === '' || wanted === undefined || wanted === subnet
+export const diffSubnet = (subnet: Cidr, desired: Cidr | undefined): readonly Change[] =>
+  subnet === '' || desired === undefined || desired === subnet
     ? []
-    : [{ attribute: 'subnet', before: subnet, after: wanted }]
+    : [{ attribute: 'subnet', before: subnet, after: desired }]
 
 /** Hosts keep their addresses, which are also in the cluster's certificates and in etcd. */
-export function findSubnetConflict(subnet: Cidr, wanted: Cidr | undefined): Failure | undefined {
-  if (diffSubnet(subnet, wanted).length === 0) return undefined
+export function findSubnetConflict(subnet: Cidr, desired: Cidr | undefined): Failure | undefined {
+  if (diffSubnet(subnet, desired).length === 0) return undefined
   return {
     code: 'subnet-differs',
-    message: `The lab's subnet is ${subnet}, and the inventory wants ${wanted}`,
+    message: `The lab's subnet is ${subnet}, and the inventory wants ${desired}`,
     cause: 'Hosts cannot move to another subnet.',
     next: `Remove \`subnet\` from the inventory, or set it to ${subnet}. To move the lab, run backup, down and restore.`,
   }

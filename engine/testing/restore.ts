@@ -5,7 +5,7 @@ import { beforeEach, vi } from 'vitest'
 let hasOuterStub = false
 
 beforeEach(({ onTestFinished }) => {
-  // A stub for the whole file would end with its first test, and the others would write into the user's real folders.
+  // A file-level stub would be undone after the first test, and later tests would write to the user's real folders.
   const stubbed = { ...process.env }
   vi.unstubAllEnvs()
   hasOuterStub ||= !isDeepStrictEqual(stubbed, { ...process.env })

@@ -6,7 +6,7 @@ export interface FaultyWire {
   readonly port: number
   /** Number of connections that it has cut. */
   readonly cuts: number
-  /** Number of packets from its near end that it has dropped since it fell silent. */
+  /** Number of client packets dropped since `fallSilent`. */
   readonly swallowed: number
   /** Cuts all connections once this many more bytes have passed, in both directions together. */
   cutAfter(bytes: number): void
@@ -18,34 +18,34 @@ export interface FaultyWire {
 /** A TCP relay on loopback that can be made to fail. */
 export async function startFaultyWire(target: number, port = 0): Promise<FaultyWire> {
   const sockets = new Set<Socket>()
-  let left = Number.POSITIVE_INFINITY
+  let bytesLeft = Number.POSITIVE_INFINITY
   let silent = false
   let cuts = 0
   let swallowed = 0
-  const server = createServer(near => {
-    const far = connect(target, '127.0.0.1')
-    for (const socket of [near, far]) {
+  const server = createServer(client => {
+    const upstream = connect(target, '127.0.0.1')
+    for (const socket of [client, upstream]) {
       sockets.add(socket)
       socket.setNoDelay(true)
       socket.on('error', () => undefined)
       socket.on('close', () => {
         sockets.delete(socket)
-        if (!silent) for (const other of [near, far]) other.destroy()
+        if (!silent) for (const other of [client, upstream]) other.destroy()
       })
     }
-    const carry = (from: Socket, to: Socket): void => {
+    const relay = (from: Socket, to: Socket): void => {
       from.on('data', data => {
-        if (silent && from === near) swallowed++
+        if (silent && from === client) swallowed++
         if (silent) return
-        to.write(data.subarray(0, Math.max(0, left)))
-        left -= data.length
-        if (left > 0) return
+        to.write(data.subarray(0, Math.max(0, bytesLeft)))
+        bytesLeft -= data.length
+        if (bytesLeft > 0) return
         cuts++
         to.destroySoon()
       })
     }
-    carry(near, far)
-    carry(far, near)
+    relay(client, upstream)
+    relay(upstream, client)
   })
   return {
     port: await bindPort(server, port),
@@ -56,7 +56,7 @@ export async function startFaultyWire(target: number, port = 0): Promise<FaultyW
       return swallowed
     },
     cutAfter: bytes => {
-      left = bytes
+      bytesLeft = bytes
     },
     fallSilent: () => {
       silent = true

@@ -31,7 +31,7 @@ export async function serve(respond: RequestListener, tls?: KeyPair): Promise<st
 
 export const proxyPassword = 'campus-secret'
 
-/** Starts tinyproxy, for the user `ana`. Behind it, `respond` answers under every name. */
+/** Starts tinyproxy, for the user `ana`. `respond` handles the proxied requests for every host name. */
 export async function startProxy(respond: RequestListener, tls?: KeyPair): Promise<{ host: string; log(): string }> {
   const { port: target } = new URL(await serve(respond, tls))
   const internet = createServer(respond).on('connect', (_, socket) => {

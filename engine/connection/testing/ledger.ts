@@ -17,7 +17,7 @@ export interface Entry {
 export class Ledger implements Connection {
   readonly host: string
   readonly #expected: Entry[]
-  readonly #surprises: string[] = []
+  readonly #mismatches: string[] = []
   roundTrips = 0
 
   constructor(host: string, expected: readonly Entry[]) {
@@ -29,11 +29,11 @@ export class Ledger implements Connection {
     const stdin =
       options.stdin instanceof Readable ? await readAll(options.stdin) : Buffer.from(options.stdin ?? '').toString()
     const entry = this.#expected.shift()
-    if (!entry || !fits(entry.command, command) || !fits(entry.stdin ?? '', stdin)) {
+    if (!entry || !matches(entry.command, command) || !matches(entry.stdin ?? '', stdin)) {
       const wanted = entry ? `${entry.command} with ${entry.stdin ?? 'no stdin'}` : 'no further command'
-      const surprise = `${this.host} expected ${wanted}, but got ${command} with ${stdin || 'no stdin'}`
-      this.#surprises.push(surprise)
-      throw new Error(surprise)
+      const mismatch = `${this.host} expected ${wanted}, but got ${command} with ${stdin || 'no stdin'}`
+      this.#mismatches.push(mismatch)
+      throw new Error(mismatch)
     }
     if (entry.answer instanceof Error) throw entry.answer
     this.roundTrips++
@@ -47,10 +47,10 @@ export class Ledger implements Connection {
   /** Throws unless exactly the expected commands came. */
   async close(): Promise<void> {
     const missing = this.#expected.map(({ command }) => `${this.host} never got ${command}`)
-    const problems = [...this.#surprises, ...missing]
+    const problems = [...this.#mismatches, ...missing]
     if (problems.length > 0) throw new Error(problems.join('\n'))
   }
 }
 
-const fits = (wanted: string | RegExp, got: string): boolean =>
+const matches = (wanted: string | RegExp, got: string): boolean =>
   typeof wanted === 'string' ? wanted === got : wanted.test(got)

@@ -13,7 +13,7 @@ export interface PythonSpec {
   readonly name: string
   /** With versions: `moto==5.2.1`. Another list makes another environment. */
   readonly packages: readonly string[]
-  /** Names what `finish` installs; other names make another environment, too. */
+  /** Names what `finish` installs. Part of the cache key, like `packages`. */
   readonly besides?: readonly string[]
   /** Installs more into it; `bin` has its programs. */
   finish?(folder: string, bin: string): Promise<void>
@@ -24,8 +24,8 @@ export async function pythonEnvironment({ name, packages, besides = [], finish }
   const wanted = JSON.stringify([packages, besides])
   const key = createHash('sha256').update(wanted).digest('hex').slice(0, 16)
   const folder = join(cacheFolder(), 'python', `${name}-${key}`)
-  const whole = join(folder, 'whole')
-  if (await isThere(whole)) return folder
+  const doneMarker = join(folder, 'whole')
+  if (await exists(doneMarker)) return folder
   process.stderr.write(`Installing the Python packages of ${name}.\n`)
   await rm(folder, { recursive: true, force: true })
   await mkdir(dirname(folder), { recursive: true })
@@ -33,12 +33,12 @@ export async function pythonEnvironment({ name, packages, besides = [], finish }
   await run('python3', ['-m', 'venv', folder], limit)
   await run(join(bin, 'pip'), ['install', '--quiet', ...packages], limit)
   await finish?.(folder, bin)
-  await writeFile(`${whole}.new`, '')
-  await rename(`${whole}.new`, whole)
+  await writeFile(`${doneMarker}.new`, '')
+  await rename(`${doneMarker}.new`, doneMarker)
   return folder
 }
 
-const isThere = (path: string): Promise<boolean> =>
+const exists = (path: string): Promise<boolean> =>
   access(path).then(
     () => true,
     () => false,

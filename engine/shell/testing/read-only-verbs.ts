@@ -9,7 +9,7 @@ const words = (text: string): readonly string[] => text.trim().split(/\s+/)
 /** An argument that is not an option, and cannot become one by expansion. */
 const isOperand = ({ text, head }: Word): boolean => (text ?? head) !== '' && !(text ?? head).startsWith('-')
 
-/** Allows only these options; `name=` also allows any value. Operands are free. */
+/** Allows only these options; `name=` also allows any value. Any operand is allowed. */
 const onlyOptions = (allowed: string): Verb => {
   const list = words(allowed)
   const isAllowed = ({ text, head }: Word): boolean =>
@@ -59,7 +59,7 @@ const setsVariables: Verb = args =>
 const literal = (args: readonly Word[]): boolean => args.every(({ text }) => text !== undefined)
 
 /** `ip [options] object [show|list|get ...]`. */
-const ipShows: Verb = args => {
+const ipOnlyReads: Verb = args => {
   const options = onlyOptions('-j -json -br -brief -4 -6 -o -oneline -d -details -s -stats -p -c=never')
   const [object, verb = 'show', ...rest] = args.filter(isOperand).map(({ text }) => text ?? '\0')
   return (
@@ -71,12 +71,13 @@ const ipShows: Verb = args => {
 }
 
 /** `date 11210000` sets the clock; only a format, and a time to print, are allowed. */
-const dateShows: Verb = args => args.every(({ head }) => /^(\+|-u$|-R$|-I|--utc$|--iso|--rfc|--date=|-r|\/)/.test(head))
+const dateOnlyReads: Verb = args =>
+  args.every(({ head }) => /^(\+|-u$|-R$|-I|--utc$|--iso|--rfc|--date=|-r|\/)/.test(head))
 
-/** PIDs are free: signal 0 only checks whether the processes exist. */
-const killAsks: Verb = args => args[0]?.text === '-0' || (args[0]?.text === '-s' && args[1]?.text === '0')
+/** Any PID is allowed: signal 0 only checks whether the processes exist. */
+const killOnlyProbes: Verb = args => args[0]?.text === '-0' || (args[0]?.text === '-s' && args[1]?.text === '0')
 
-const opensslShows: Verb = args =>
+const opensslOnlyReads: Verb = args =>
   subcommand('x509 crl req verify dgst asn1parse pkey version')(args) &&
   without(/^-(out|keyout|CAcreateserial|CAserial|writerand|engine|set_serial|newreq|CAkey|sigopt)/)(args)
 
@@ -109,8 +110,8 @@ export const verbs: ReadonlyMap<string, Verb> = new Map<string, Verb>([
     args =>
       literal(args.filter(arg => !arg.head.startsWith('/'))) && without(/^-(exec|ok|delete|fprint|fls|files0)/)(args),
   ],
-  ['date', dateShows],
-  ['kill', killAsks],
+  ['date', dateOnlyReads],
+  ['kill', killOnlyProbes],
   ['hostname', exactly('', '-f', '-s', '-d', '-A', '-i', '-I', '--fqdn', '--short')],
   ['hostnamectl', exactly('', 'status', '--static', 'hostname', '--json=short')],
   ['timedatectl', subcommand('show status')],
@@ -149,7 +150,7 @@ export const verbs: ReadonlyMap<string, Verb> = new Map<string, Verb>([
   ['apt-mark', subcommand('showhold showmanual showauto showinstall')],
   ['apt-config', subcommand('dump shell')],
   ['debconf-show', always],
-  ['ip', ipShows],
+  ['ip', ipOnlyReads],
   ['ss', args => without(/^-[a-zA-Z0-9]*[KD]/)(args) && withoutLong('kill diag')(args)],
   ['nft', args => subcommand('list')(args) && without(/^-(f|-file|i)/)(args)],
   ['iptables-save', exactly('')],
@@ -181,7 +182,7 @@ export const verbs: ReadonlyMap<string, Verb> = new Map<string, Verb>([
         '--show-keys --with-colons --with-fingerprint --batch --no-options --no-default-keyring --no-keyring --quiet --no-permission-warning --homedir --homedir=',
       )(args),
   ],
-  ['openssl', opensslShows],
+  ['openssl', opensslOnlyReads],
   ['sshd', exactly('-T', '-t')],
   ['passwd', args => args[0]?.text === '-S'],
   ['chage', args => args[0]?.text === '-l'],
@@ -193,7 +194,7 @@ export const verbs: ReadonlyMap<string, Verb> = new Map<string, Verb>([
 type Inner = { readonly words: readonly Word[] } | { readonly script: string } | undefined
 
 /** Skips literal options; those in `valued` have the next argument as their value. */
-function after(args: readonly Word[], valued: string, operands = 0): Inner {
+function skipOptions(args: readonly Word[], valued: string, operands = 0): Inner {
   let at = 0
   for (; args[at]?.head.startsWith('-'); at++) {
     const text = args[at]?.text
@@ -210,11 +211,11 @@ const shellRuns = (args: readonly Word[]): Inner => {
 
 /** Commands that run another one, which is checked in their place. Undefined if it cannot be determined. */
 export const runners: ReadonlyMap<string, (args: readonly Word[]) => Inner> = new Map([
-  ['timeout', args => after(args, '-k -s --kill-after --signal', 1)],
-  ['nice', args => after(args, '-n')],
-  ['ionice', args => after(args, '-c -n')],
-  ['exec', args => after(args, '')],
-  ['xargs', args => appended(after(args, '-n -I -d -P -L'))],
+  ['timeout', args => skipOptions(args, '-k -s --kill-after --signal', 1)],
+  ['nice', args => skipOptions(args, '-n')],
+  ['ionice', args => skipOptions(args, '-c -n')],
+  ['exec', args => skipOptions(args, '')],
+  ['xargs', args => appended(skipOptions(args, '-n -I -d -P -L'))],
   [
     'env',
     args => {
@@ -223,7 +224,7 @@ export const runners: ReadonlyMap<string, (args: readonly Word[]) => Inner> = ne
       return set.some(name => altersCommands.test(name)) ? undefined : { words: args.slice(Math.max(0, at)) }
     },
   ],
-  ['command', args => (/^-[vV]$/.test(args[0]?.text ?? '') ? { words: [] } : after(args, '-p'))],
+  ['command', args => (/^-[vV]$/.test(args[0]?.text ?? '') ? { words: [] } : skipOptions(args, '-p'))],
   ['sh', shellRuns],
   ['dash', shellRuns],
   ['bash', shellRuns],

@@ -28,12 +28,12 @@ abstract class ScriptReader {
     throw new ScriptError(`${what} at line ${this.source.slice(0, this.at).split('\n').length}`)
   }
 
-  sees(text: string): boolean {
+  lookingAt(text: string): boolean {
     return this.source.startsWith(text, this.at)
   }
 
   take(text: string): boolean {
-    if (!this.sees(text)) return false
+    if (!this.lookingAt(text)) return false
     this.at += text.length
     return true
   }
@@ -181,7 +181,7 @@ interface Script {
  */
 export function parseScript(source: string): Script {
   const found = { commands: [], functions: new Set<string>(), background: false }
-  new ScriptParser(source, found).whole()
+  new ScriptParser(source, found).parseAll()
   return found
 }
 
@@ -203,7 +203,7 @@ class ScriptParser extends ScriptReader {
     this.#found = found
   }
 
-  whole(): void {
+  parseAll(): void {
     this.#list()
     if (this.at < this.source.length)
       this.fail(`an unexpected ${JSON.stringify(this.source.slice(this.at, this.at + 10))}`)
@@ -214,7 +214,7 @@ class ScriptParser extends ScriptReader {
   }
 
   protected nested(source: string): void {
-    new ScriptParser(source, this.#found).whole()
+    new ScriptParser(source, this.#found).parseAll()
   }
 
   /** Reads commands up to a word or character that closes the surrounding one. */
@@ -232,7 +232,7 @@ class ScriptParser extends ScriptReader {
   }
 
   #atEnd(): boolean {
-    return this.at >= this.source.length || this.sees(')') || this.sees(';;')
+    return this.at >= this.source.length || this.lookingAt(')') || this.lookingAt(';;')
   }
 
   #skipLines(): void {
@@ -261,7 +261,7 @@ class ScriptParser extends ScriptReader {
       this.#skipLines()
       this.#command()
       this.skipBlanks()
-    } while (!this.sees('||') && this.take('|'))
+    } while (!this.lookingAt('||') && this.take('|'))
   }
 
   #command(): void {
