@@ -86,7 +86,7 @@ const excluded = {
   kubeconfig: ['inventory', 'disturb'],
 }
 
-/** A flag, and those of which it needs one. */
+/** Each row is a flag, followed by the flags of which it requires at least one. */
 const required = [
   ['context', 'kubeconfig'],
   ['roster', 'collect', 'submissions'],

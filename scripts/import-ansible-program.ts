@@ -48,11 +48,11 @@ export function importAnsibleProgram(args: readonly string[]): Promise<number> {
     const { lab, group = [], out } = program.opts<{ lab: string; group?: string[]; out?: string }>()
     if (!labName.pattern.test(lab)) throw usageError({ message: `--lab ${lab}: expected ${labName.what}` })
     const inventory = readAnsible(program.args)
-    const renamed = renamedBy(group, [...inventory.groups.keys()])
+    const renamed = parseRenames(group, [...inventory.groups.keys()])
     const settings = readSettings(program.args, { cwd: process.cwd(), env: process.env })
     const folder = dirname(resolve(out ?? 'inventory.yaml'))
     const converted = convert(inventory, { renamed, settings, folder })
-    if (converted.hosts.length === 0) throw noHost(program.args, converted.notes)
+    if (converted.hosts.length === 0) throw noHostError(program.args, converted.notes)
     const text = write(converted, { lab, from: program.args, settingsFrom: settings.from })
     if (out === undefined) process.stdout.write(text)
     else writeNew(out, text)
@@ -61,7 +61,7 @@ export function importAnsibleProgram(args: readonly string[]): Promise<number> {
   })
 }
 
-function noHost(from: readonly string[], notes: readonly string[]): AndamioError {
+function noHostError(from: readonly string[], notes: readonly string[]): AndamioError {
   const sources = from.map(path => `-i ${path}`).join(' ')
   return usageError({
     code: 'ansible-inventory-invalid',
@@ -73,10 +73,10 @@ function noHost(from: readonly string[], notes: readonly string[]): AndamioError
 
 /** Prints on stderr what the user should check next; stdout may be the inventory. */
 function report({ hosts, groups }: Converted, text: string, skipped: AnsibleInventory['skipped']): void {
-  const left = text.split('\n').filter(line => /^\s*# not carried over/i.test(line)).length
+  const omitted = text.split('\n').filter(line => /^\s*# not carried over/i.test(line)).length
   console.error(
     `${counted(hosts.length, 'host')}, ${counted(groups.length, 'group')}` +
-      (left === 0 ? '' : `; ${counted(left, 'comment')} on what is not carried over`),
+      (omitted === 0 ? '' : `; ${counted(omitted, 'comment')} on what is not carried over`),
   )
   for (const { place, text } of skipped) console.error(`Skipped ${place}: ${text}`)
   const missing = [...labGroups.keys()].filter(name => !groups.some(one => one.name === name))
@@ -85,12 +85,12 @@ function report({ hosts, groups }: Converted, text: string, skipped: AnsibleInve
     const from = groups.find(({ original }) => labGroups.get(name)?.includes(original))
     return from ? [`--group ${from.original}=${name}`] : []
   })
-  const how = known.length > 0 ? `try ${known.join(' ')}` : 'edit the file, or use --group FROM=TO'
-  console.error(`No host is in ${missing.join(', ')}, which a cluster needs: ${how}.`)
+  const advice = known.length > 0 ? `try ${known.join(' ')}` : 'edit the file, or use --group FROM=TO'
+  console.error(`No host is in ${missing.join(', ')}, which a cluster needs: ${advice}.`)
   console.error(resolveDocPaths('Without a cluster, the hosts need only your own `roles:` (docs/guides/roles.md).'))
 }
 
-function renamedBy(given: readonly string[], known: readonly string[]): ReadonlyMap<string, string> {
+function parseRenames(given: readonly string[], known: readonly string[]): ReadonlyMap<string, string> {
   return new Map(
     given.map(pair => {
       const [, from = '', to = ''] = /^([^=]+)=([^=]+)$/.exec(pair) ?? []

@@ -22,7 +22,7 @@ import { enlarge, findLeastSize, findWorkerSize, hasRoom, planNodes } from '../l
 
 const parse = (inventory: Document) => parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
 
-/** What the lab is to run. */
+/** The workloads and image builds that the lab must run. */
 type Load = Pick<Draft, 'objects' | 'hasBuilds'>
 
 /** Enlarges the workers until the pods fit: by their requests, or `byEstimate`. Returns the changed fields as text. */
@@ -30,10 +30,10 @@ export function sizeWorkers(inventory: Document, load: Load, byEstimate: boolean
   if (inventory.get('provider') === 'static') return ''
   const lab = parse(inventory)
   const size = byEstimate
-    ? findLeastSize(lab, (hosts, resource) => holds(hosts, load, [resource]))
+    ? findLeastSize(lab, (hosts, resource) => canSchedule(hosts, load, [resource]))
     : findWorkerSize(lab, load.objects)
   for (const [key, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts)) {
-    // A key such as worker[1:3] is no name of a host.
+    // A range such as worker[1:3] matches no host name.
     const host = lab.hosts.find(({ name }) => name === key)
     if (groups.includes('workers'))
       for (const [field, value] of Object.entries(size))
@@ -45,8 +45,9 @@ export function sizeWorkers(inventory: Document, load: Load, byEstimate: boolean
 }
 
 /**
- * The compact labs of each shipped inventory, the smallest first; `cp` is a worker, too. Docker cannot always end a
- * container that has both the NFS server and a client of it, and two workers beside `nfs` are the hosts of small.yaml.
+ * The hosts of the compact labs for each shipped inventory, the smallest first; `cp` is a worker, too. In Docker, `nfs`
+ * is separate, because a container with both the NFS server and a client cannot always be stopped. A Docker lab with
+ * two separate workers already exists as small.yaml.
  */
 const compactLabs: Readonly<Record<string, readonly (readonly string[])[]>> = {
   local: [['cp'], ['cp', 'worker1'], ['cp', 'worker1', 'worker2']],
@@ -74,13 +75,13 @@ export function makeCompact(inventory: Document, names: readonly string[]): void
   })
   const next = Math.max(0, ...names.map(name => Number(name.replace(/\D/g, '')))) + 1
   hosts.comment = ` To add a worker, uncomment the next line and run up.\n worker${next}: ${stringify(worker, { collectionStyle: 'flow' }).trim()}`
-  // It describes the shipped hosts.
+  // Remove the comment above `hosts`, which describes the original hosts.
   for (const { key } of inventory.contents.items) if (isScalar(key) && key.value === 'hosts') key.commentBefore = null
 }
 
 /**
- * The hosts of the smallest compact lab that holds the load, or else of the largest, whose workers can grow: five hosts
- * would have less room for pods and builds. Undefined if the pods need other nodes, or none is known.
+ * Returns the hosts of the smallest compact lab that fits the load, or else of the largest: enlarging its workers gives
+ * more capacity than five hosts. Undefined if there are no workloads, or if they need other nodes.
  */
 export function findCompactLab(inventory: Document, load: Load): readonly string[] | undefined {
   const workloads = load.objects.filter(podSpecOf)
@@ -92,12 +93,12 @@ export function findCompactLab(inventory: Document, load: Load): readonly string
       return { names, hosts: parse(trial).hosts }
     })
     .filter(({ hosts }) => workloads.every(workload => selectNodes(workload, planNodes(hosts)).length > 0))
-  return (labs.find(({ hosts }) => holds(hosts, load, ['memory', 'cpu'])) ?? labs.at(-1))?.names
+  return (labs.find(({ hosts }) => canSchedule(hosts, load, ['memory', 'cpu'])) ?? labs.at(-1))?.names
 }
 
 const mebibyte = 2 ** 20
 
-/** Estimates: of a pod that declares no memory, of a build, and of what a node needs for itself, the probe and the platform. */
+/** Estimated use of a pod without a memory request, of a build, and of each node's own system and add-ons. */
 const assumed = {
   pod: 384 * mebibyte,
   build: 512 * mebibyte,
@@ -146,8 +147,8 @@ const needsOwnNodes = (workload: AnyObject): boolean =>
     .flatMap(path => valuesAt(podSpecOf(workload), path))
     .some(Boolean)
 
-/** The extra pod of an update counts only with its requests: it is the scheduler that would keep it Pending. */
-function holds(hosts: readonly InventoryHost[], { objects, hasBuilds }: Load, resources: Resources): boolean {
+/** The surge pod of a rolling update counts with its declared requests only, because the scheduler uses those. */
+function canSchedule(hosts: readonly InventoryHost[], { objects, hasBuilds }: Load, resources: Resources): boolean {
   const onControlPlane = assumed.controlPlane + (hasBuilds ? assumed.build : 0)
   const nodes = planNodes(hosts).map(({ free, ...node }) => ({
     ...node,

@@ -37,9 +37,9 @@ const inventories = fileURLToPath(new URL('../inventory', import.meta.url))
 /** Main program of scripts/init.mjs. Returns its exit status. */
 export async function initProgram(args: readonly string[]): Promise<number> {
   const shipped = readdirSync(inventories).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
-  // As a plain `up` chooses.
+  // Choose the same default provider as `up` without flags.
   const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
-  const usual = whyUnsupported() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
+  const defaultFrom = whyUnsupported() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
   const program = scriptCommand(
     'init',
     "It finds the project's manifests and Dockerfiles, or converts its Compose file.",
@@ -47,9 +47,9 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     .argument('[folder]', 'the project', '.')
     .addOption(
       new Option('--from <inventory>', 'take the hosts of this inventory')
-        // That lab deploys no apps.
+        // The kubeadm inventory deploys no apps.
         .choices(shipped.filter(name => name !== 'kubeadm'))
-        .default(usual, 'as few hosts as the app needs: local ones as root on x86-64 Linux, else in Docker'),
+        .default(defaultFrom, 'as few hosts as the app needs: local ones as root on x86-64 Linux, else in Docker'),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
@@ -76,7 +76,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const apps = `${section('apps', lines).join('\n')}\n`
     writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
 
-    const asked = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
+    const labOptions = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
     const hosts = compact ? counted(compact.length, `${from} host`) : `the hosts of the inventory ${from}`
     console.log(`Wrote ${out}: the lab ${lab}, with ${hosts} and\n\n${apps}`)
     if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
@@ -89,8 +89,10 @@ export async function initProgram(args: readonly string[]): Promise<number> {
           : `The new file is for another lab. To use or remove the old one, delete the file and run ${calledAs('init')} --from ${stored.provider}`
       console.error(`warning: an earlier ${out} built the lab ${describeLab(stored)}, which still exists. ${advice}`)
     }
-    console.log(`See the plan:  ${commandFor(asked, 'up', '--check')}\nRun it:        ${commandFor(asked, 'up')}`)
-    if (forwards.length > 0) console.log(`On localhost:  ${commandFor(asked, 'forward', ...forwards)}`)
+    console.log(
+      `See the plan:  ${commandFor(labOptions, 'up', '--check')}\nRun it:        ${commandFor(labOptions, 'up')}`,
+    )
+    if (forwards.length > 0) console.log(`On localhost:  ${commandFor(labOptions, 'forward', ...forwards)}`)
     return exitCode.done
   })
 }
@@ -119,7 +121,7 @@ function readShipped(name: string, folder: string): Document {
   return document
 }
 
-/** The hosts of a compact lab that exists. With the shipped ones, its pods, storage and registry would move. */
+/** Returns the hosts of an existing compact lab. The default hosts would move its pods, storage and registry. */
 function findCompactHosts(lab: StoredLab | undefined, from: string): readonly string[] | undefined {
   if (!lab) return undefined
   const hosts = listHostFolders(stateFolder(lab.key))
@@ -128,7 +130,7 @@ function findCompactHosts(lab: StoredLab | undefined, from: string): readonly st
   return isCompact(from, hosts) ? hosts : undefined
 }
 
-/** A name that no lab of this user has, and that `init` has given to no other inventory, whose lab may not exist yet. */
+/** Reserves a lab name that is neither in use nor reserved for another inventory, whose lab may not exist yet. */
 function reserveLabName(name: string, inventory: string, shipped: readonly string[]): string {
   const folder = `${labsFolder()}-names`
   mkdirSync(folder, { recursive: true, mode: 0o700 })

@@ -53,17 +53,17 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     )
     .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: local)')
   return runScript(program, about, args, async () => {
-    const asked = program.opts<MirrorOptions>()
-    if (asked.export !== undefined) return transfer('exportMirror', asked.export, asked.inventory)
-    if (asked.import !== undefined) return transfer('importMirror', asked.import, asked.inventory)
-    if (asked.inventory !== undefined)
+    const options = program.opts<MirrorOptions>()
+    if (options.export !== undefined) return transfer('exportMirror', options.export, options.inventory)
+    if (options.import !== undefined) return transfer('importMirror', options.import, options.inventory)
+    if (options.inventory !== undefined)
       throw usageError({ message: '--inventory goes with --export or --import', next: 'up builds what a lab needs.' })
-    if (asked.prune) return prune(asked.check ?? false)
-    if (asked.source === 'upstream') {
+    if (options.prune) return prune(options.check ?? false)
+    if (options.source === 'upstream') {
       console.log('Packages and images come from pkgs.k8s.io, registry.k8s.io and ghcr.io: there is nothing to build.')
       return exitCode.done
     }
-    return asked.check ? reportMissing() : build()
+    return options.check ? reportMissing() : build()
   })
 }
 
@@ -87,14 +87,14 @@ async function reportMissing(): Promise<number> {
 
 async function prune(check: boolean): Promise<number> {
   const parts = await staleParts(cacheFolder(), everyStep)
-  const going = parts.filter(({ usedBy }) => usedBy === undefined)
-  if (!check) await removeParts(cacheFolder(), going, new AbortController().signal)
+  const unused = parts.filter(({ usedBy }) => usedBy === undefined)
+  if (!check) await removeParts(cacheFolder(), unused, new AbortController().signal)
   for (const part of parts) console.log(partLine(part, check ? 'would remove' : 'removed'))
-  const bytes = going.reduce((total, part) => total + part.bytes, 0)
+  const bytes = unused.reduce((total, part) => total + part.bytes, 0)
   console.log(
-    `${counted(going.length, 'part')} of earlier versions, ${megabytes(bytes)}${check ? ' to free' : ' freed'}`,
+    `${counted(unused.length, 'part')} of earlier versions, ${megabytes(bytes)}${check ? ' to free' : ' freed'}`,
   )
-  return check && going.length > 0 ? exitCode.changesFound : exitCode.done
+  return check && unused.length > 0 ? exitCode.changesFound : exitCode.done
 }
 
 async function build(): Promise<number> {

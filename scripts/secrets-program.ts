@@ -59,7 +59,7 @@ async function editSecrets(file: string): Promise<string> {
   const draft = `${file}.${version}.draft`
   if (existsSync(draft)) process.stderr.write(`Continuing the edit in ${draft}. Delete that file to discard it.\n`)
   const { text, failure } = await runEditor(editor, existsSync(draft) ? await decryptFile(draft) : saved)
-  const again = `${calledAs('secrets')} edit`
+  const editCommand = `${calledAs('secrets')} edit`
   const refuse = async (cause: string, next: string): Promise<AndamioError> => {
     const isWorthKeeping = text !== saved && text.trim() !== ''
     if (isWorthKeeping) await writeEncrypted(draft, text, recipients)
@@ -68,25 +68,26 @@ async function editSecrets(file: string): Promise<string> {
       message: `${file} was not changed`,
       place: file,
       cause,
-      next: isWorthKeeping ? `Your edit is kept, encrypted. ${next}` : `To start again: ${again} ${quote(file)}`,
+      next: isWorthKeeping ? `Your edit is kept, encrypted. ${next}` : `To start again: ${editCommand} ${quote(file)}`,
     })
   }
 
-  if (failure) throw await refuse(failure, `To continue it: ${again} ${quote(file)}`)
+  if (failure) throw await refuse(failure, `To continue it: ${editCommand} ${quote(file)}`)
   if (text === saved && (isNew || !existsSync(recipientsFile(file)))) {
     await rm(draft, { force: true })
     return 'Nothing was changed. An editor with its own window must wait, as with EDITOR="code --wait".'
   }
   if ((await versionOf(file)) !== version)
-    throw await refuse('something else has changed it meanwhile', `Copy from it: ${again} ${quote(draft)}`)
-  const slips: string[] = []
-  const values = parseSecrets(text, slip => slips.push(slip))
-  if (typeof values === 'string') throw await refuse(values, `${secretsForm} To correct it: ${again} ${quote(file)}`)
+    throw await refuse('something else has changed it meanwhile', `Copy from it: ${editCommand} ${quote(draft)}`)
+  const warnings: string[] = []
+  const values = parseSecrets(text, warning => warnings.push(warning))
+  if (typeof values === 'string')
+    throw await refuse(values, `${secretsForm} To correct it: ${editCommand} ${quote(file)}`)
   await writeEncrypted(target, text, recipients)
-  await listRecipients(file, recipients)
+  await appendRecipients(file, recipients)
   await rm(draft, { force: true })
-  if (slips.length > 0)
-    process.stderr.write(`warning: ${slips.join('\n')}\nPut such a value in quotes: ${again} ${quote(file)}\n`)
+  if (warnings.length > 0)
+    process.stderr.write(`warning: ${warnings.join('\n')}\nPut such a value in quotes: ${editCommand} ${quote(file)}\n`)
   return `Saved ${file} for ${counted(recipients.length, 'key')}, with ${[...values.keys()].join(', ')}.`
 }
 
@@ -102,7 +103,7 @@ async function chooseEditor(): Promise<string> {
   return (await findProgram('nano', [])) ? 'nano' : 'vi'
 }
 
-/** A key is created only for a new file: it could not open any other. */
+/** Creates a missing key. That happens only for a new file, because a new key cannot decrypt an existing one. */
 async function prepareNew(file: string): Promise<void> {
   if (!file.endsWith('.age'))
     throw usageError({ message: `There is no file ${file}`, next: 'The name of a new one must end in .age.' })
@@ -137,7 +138,7 @@ async function recipientsOf(file: string): Promise<readonly string[]> {
 }
 
 /** Adds the user's own keys to the list, or the next colleague who saves the file would shut them out. */
-async function listRecipients(file: string, recipients: readonly string[]): Promise<void> {
+async function appendRecipients(file: string, recipients: readonly string[]): Promise<void> {
   const list = recipientsFile(file)
   if (!existsSync(list)) return
   const text = await readFile(list, 'utf8')
@@ -157,7 +158,7 @@ function isRecipient(key: string): boolean {
 }
 
 async function ownRecipients(): Promise<readonly string[]> {
-  // The library's message quotes the key.
+  // Discard the library's error, because it contains the private key.
   const keys = await Promise.all(readIdentities().map(key => identityToRecipient(key).catch(() => '')))
   if (keys.length > 0 && !keys.includes('')) return keys
   throw usageError({
@@ -186,7 +187,7 @@ async function refuseLockout(file: string): Promise<void> {
     })
 }
 
-/** The plain text is in a private folder, in memory if possible, which goes with all swap files of the editor. */
+/** The plain text is in a private folder, in memory if possible, which is deleted with the editor's swap files. */
 async function runEditor(editor: string, text: string): Promise<{ readonly text: string; readonly failure?: string }> {
   const folder = await mkdtemp('/dev/shm/andamio-').catch(() => mkdtemp(join(tmpdir(), 'andamio-')))
   const file = join(folder, 'secrets.yaml')

@@ -54,11 +54,11 @@ export function testRoleProgram(args: readonly string[]): Promise<number> {
   return runScript(program, about, args, () => testRole(program.args[0] ?? '', program.opts<Flags>()))
 }
 
-async function testRole(given: string, { provider: asked, var: variables = [], keep }: Flags): Promise<number> {
+async function testRole(given: string, { provider: chosen, var: variables = [], keep }: Flags): Promise<number> {
   const name = existsSync(join('roles', given)) ? join('roles', given) : given
   const { role, file } = await loadRole(name, process.cwd(), given)
   const lab = `test-${createHash('sha256').update(file).digest('hex').slice(0, 8)}`
-  const provider = asked ?? (await defaultProvider())
+  const provider = chosen ?? (await defaultProvider())
   const blank = { lab, provider, hosts: { scratch: { memory: '1G', cpus: 1 } }, roles: [] }
   const withRole = stringify({
     ...blank,
@@ -72,13 +72,13 @@ async function testRole(given: string, { provider: asked, var: variables = [], k
     throw error instanceof AndamioError ? usageError({ ...error.failure, place: '--var' }) : error
   }
 
-  // Without an engine, `down` would fail too, and leave an inventory that stops every later test.
+  // Without Docker or Podman, `down` would fail too, and leave an inventory that blocks every later test.
   if (provider === 'docker') await usableEngine()
 
   const inventory = join(cacheFolder(), 'role-tests', `${lab}.yaml`)
   const up = (title: string, ...flags: string[]) => runPlaybook(title, 'up', inventory, flags)
   const down = async (title: string) => {
-    // The role may have lost a variable since, or no longer load.
+    // Leave the role out: since the last test, it may have dropped a variable or stopped loading.
     writeFileSync(inventory, stringify({ ...blank, provider: parse(readFileSync(inventory, 'utf8')).provider }))
     await runPlaybook(title, 'down', inventory, ['--yes'])
     rmSync(inventory)
@@ -96,7 +96,7 @@ async function testRole(given: string, { provider: asked, var: variables = [], k
     if (!keep) await down('Remove the host').catch(() => undefined)
     throw error
   } finally {
-    const command = (...words: [string, ...string[]]) => commandFor({ asked: { inventory } }, ...words)
+    const command = (...args: [string, ...string[]]) => commandFor({ asked: { inventory } }, ...args)
     if (keep)
       process.stderr.write(`\nThe host is kept:\n  ${command('ssh', 'scratch')}\n  ${command('down', '--yes')}\n`)
   }

@@ -10,7 +10,7 @@ import { runScript } from './program.ts'
 
 const project = fileURLToPath(new URL('..', import.meta.url))
 
-const acts: readonly (readonly [title: string, playbook: string, args: readonly string[]])[] = [
+const steps: readonly (readonly [title: string, playbook: string, args: readonly string[]])[] = [
   ['Build the lab', 'up', []],
   ['Again: nothing to do', 'up', []],
   ['Check says so, too', 'up', ['--check']],
@@ -19,7 +19,7 @@ const acts: readonly (readonly [title: string, playbook: string, args: readonly 
 ]
 
 /** Longer outputs are cut in the middle, where lines repeat for every host. */
-const mostLines = 90
+const maxLines = 90
 
 const about = { examples: ['  as root, after changes to the output'], exits: [0, 64, 70] } as const
 
@@ -38,7 +38,7 @@ async function writeTranscript(): Promise<number> {
     const inventory = join(scratch, 'lab.yaml')
     const text = await readFile(join(project, 'inventory', 'local.yaml'), 'utf8')
     await writeFile(inventory, text.replace(/^lab: .*$/m, 'lab: transcript'))
-    const page = await live(inventory, join(scratch, 'state'))
+    const page = await recordSteps(inventory, join(scratch, 'state'))
     if (!page) return exitCode.failed
     await writeFile(join(project, 'docs/reference/transcript.md'), page)
     return exitCode.done
@@ -48,16 +48,16 @@ async function writeTranscript(): Promise<number> {
 }
 
 /** Undefined if a step failed; the lab is removed in any case. */
-async function live(inventory: string, state: string): Promise<string | undefined> {
+async function recordSteps(inventory: string, state: string): Promise<string | undefined> {
   const page = ['# A transcript', 'Written by `npx zx scripts/transcript.mjs`; long outputs are cut in the middle.', '']
-  for (const [title, playbook, args] of acts) {
+  for (const [title, playbook, args] of steps) {
     const { output, exit } = await run(playbook, ['--inventory', inventory, ...args], state)
     if (exit !== exitCode.done) {
       if (playbook !== 'down') await run('down', ['--inventory', inventory, '--yes'], state)
       return undefined
     }
     const command = ['npx zx', `playbooks/${playbook}.mjs`, '--inventory lab.yaml', ...args].join(' ')
-    page.push(`## ${title}`, '```', `$ ${command}`, ...shortened(output), '$ echo $?', String(exit), '```', '')
+    page.push(`## ${title}`, '```', `$ ${command}`, ...shorten(output), '$ echo $?', String(exit), '```', '')
   }
   return page.join('\n')
 }
@@ -83,12 +83,12 @@ function run(
   })
 }
 
-function shortened(output: string): readonly string[] {
+function shorten(output: string): readonly string[] {
   const lines = output
     .replaceAll(/\S*andamio-transcript-\S*lab\.yaml/g, 'lab.yaml')
     .trimEnd()
     .split('\n')
-  if (lines.length <= mostLines) return lines
-  const half = mostLines / 2
-  return [...lines.slice(0, half), `... ${lines.length - mostLines} lines more ...`, ...lines.slice(-half)]
+  if (lines.length <= maxLines) return lines
+  const half = maxLines / 2
+  return [...lines.slice(0, half), `... ${lines.length - maxLines} lines more ...`, ...lines.slice(-half)]
 }

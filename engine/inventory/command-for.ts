@@ -2,7 +2,7 @@ import type { NewestBackup } from '../report/events.ts'
 import { quote } from '../shell/quote.ts'
 import { calledAs } from './called-as.mjs'
 
-/** Used if neither the command line, nor the working folder, nor this machine calls for another. */
+/** Used unless the command line, the working folder or this machine's platform selects another inventory. */
 export const defaultInventory = 'local'
 
 /** Options of a command that select the lab and a part of it. */
@@ -17,9 +17,9 @@ export interface Asked {
   readonly pruneData?: boolean
 }
 
-/** Returns the same as arguments: `['--inventory', 'my.yaml', '--limit', 'workers']`. */
-export function flagsOf(asked: Asked): string[] {
-  const { inventory, limit, only, skip, var: variables = [], source, takeOver = [], pruneData } = asked
+/** Converts the options to arguments: `['--inventory', 'my.yaml', '--limit', 'workers']`. */
+export function flagsOf(options: Asked): string[] {
+  const { inventory, limit, only, skip, var: variables = [], source, takeOver = [], pruneData } = options
   return [
     ...(inventory === undefined ? [] : ['--inventory', inventory]),
     ...(limit === undefined ? [] : ['--limit', limit]),
@@ -39,12 +39,12 @@ export function flagsOf(asked: Asked): string[] {
 export function commandFor(
   { asked = {} }: { readonly asked?: Asked },
   playbook: string,
-  ...more: readonly string[]
+  ...extraArgs: readonly string[]
 ): string {
-  const { source, ...named } = asked
+  const { source, ...withoutSource } = asked
   // Only `up` has `--source`.
-  const args = flagsOf(playbook === 'up' ? asked : named)
-  return [calledAs(playbook), ...[...args, ...more].map(quote)].join(' ')
+  const args = flagsOf(playbook === 'up' ? asked : withoutSource)
+  return [calledAs(playbook), ...[...args, ...extraArgs].map(quote)].join(' ')
 }
 
 /** A line of advice with the command that restores what is lost. Volumes that are intact are newer than any backup. */

@@ -52,23 +52,23 @@ export class InventoryDocument {
     this.file = file
     this.#lines = new LineCounter()
     if (text.length > MAX_CHARACTERS)
-      throw this.#whole(`larger than ${MAX_CHARACTERS / 1024 / 1024} MiB, the limit for inventories`)
-    const other = otherFormat(file, text)
-    if (other) throw this.#whole(other.message, other.next)
+      throw this.#fileError(`larger than ${MAX_CHARACTERS / 1024 / 1024} MiB, the limit for inventories`)
+    const other = detectOtherFormat(file, text)
+    if (other) throw this.#fileError(other.message, other.next)
     try {
-      this.#refuseBombs(text)
-      const asIs = { lineCounter: this.#lines, prettyErrors: false, version: '1.2', uniqueKeys: false } as const
-      this.#document = parseDocument(text, { ...asIs, merge: true })
+      this.#refuseYamlBombs(text)
+      const parseOptions = { lineCounter: this.#lines, prettyErrors: false, version: '1.2', uniqueKeys: false } as const
+      this.#document = parseDocument(text, { ...parseOptions, merge: true })
       this.#refuseBadSyntax(text)
-      this.#refuseOddNodes()
-      this.#gatherTwins()
+      this.#refuseInvalidNodes()
+      this.#reportDuplicateKeys()
       this.value = this.#document.toJS({ maxAliasCount: MAX_ALIASES }) as Json
     } catch (error) {
       if (error instanceof InventoryError) throw error
       // The parser recurses, and counts expanded aliases: both limits end in exceptions.
-      if (!(error instanceof ReferenceError)) throw this.#whole(tooDeep)
+      if (!(error instanceof ReferenceError)) throw this.#fileError(tooDeep)
       const bomb = error.message.startsWith('Excessive')
-      throw this.#whole(bomb ? 'its aliases expand to too much' : error.message)
+      throw this.#fileError(bomb ? 'its aliases expand to too much' : error.message)
     }
   }
 
@@ -80,7 +80,7 @@ export class InventoryDocument {
     if (this.#problems.length >= MAX_PROBLEMS) this.throwIfAny()
   }
 
-  /** Warnings about numbers under these keys that do not arrive as they are written. */
+  /** Returns warnings about numbers under these keys that YAML parsing changes, such as `1.10`. */
   changedNumbers(keys: readonly string[]): readonly string[] {
     return describeChangedNumbers(this.#document, keys).map(({ offset, message }) => `${this.#at(offset)}: ${message}`)
   }
@@ -97,10 +97,10 @@ export class InventoryDocument {
 
   /** Returns a function that tests whether a path, and everything within it, had no problem until now. */
   soundness(): (path: Path) => boolean {
-    const odd = this.#problems.map(({ path }) => path)
+    const invalidPaths = this.#problems.map(({ path }) => path)
     return path => {
       const at = path.map(shown).join('.')
-      return !odd.some(one => one === at || one.startsWith(`${at}.`))
+      return !invalidPaths.some(one => one === at || one.startsWith(`${at}.`))
     }
   }
 
@@ -133,7 +133,7 @@ export class InventoryDocument {
     return { node: isAlias(node) ? (node.resolve(this.#document) ?? null) : node, offset }
   }
 
-  /** The entry whose value counts: the last with that name, or else the first that a merge key brings. */
+  /** Returns the effective entry: the last with that name, or else the first from a merge key. */
   #entry(map: YAMLMap, name: string): Pair | undefined {
     const own = map.items.findLast(({ key }) => isScalar(key) && String(key.value) === name)
     if (own) return own
@@ -153,12 +153,12 @@ export class InventoryDocument {
     return `${this.file}:${Math.max(1, line)}:${Math.max(1, col)}`
   }
 
-  #whole(message: string, next?: string): InventoryError {
+  #fileError(message: string, next?: string): InventoryError {
     return new InventoryError(this.file, [{ place: `${this.file}:1:1`, path: '', message, ...(next && { next }) }])
   }
 
-  /** Checked before parsing, because the parser would take very long to refuse either of these. */
-  #refuseBombs(text: string): void {
+  /** Limits aliases and nesting before parsing, because the parser would take very long to reject them. */
+  #refuseYamlBombs(text: string): void {
     let [aliases, brackets, before] = [0, 0, '']
     for (const token of new Lexer().lex(text)) {
       if (before !== SCALAR_FOLLOWS) {
@@ -166,29 +166,29 @@ export class InventoryDocument {
         else if (token === '[' || token === '{') brackets += 1
         else if (token === ']' || token === '}') brackets -= 1
       }
-      if (aliases > MAX_ALIASES) throw this.#whole(`has more than ${MAX_ALIASES} aliases`)
-      if (brackets > MAX_DEPTH) throw this.#whole(tooDeep)
+      if (aliases > MAX_ALIASES) throw this.#fileError(`has more than ${MAX_ALIASES} aliases`)
+      if (brackets > MAX_DEPTH) throw this.#fileError(tooDeep)
       before = token
     }
   }
 
   #refuseBadSyntax(text: string): void {
     const version = this.#document.directives?.yaml
-    if (version?.explicit && version.version !== '1.2') throw this.#whole(`is YAML ${version.version}, not 1.2`)
-    if (this.#document.errors.some(({ code }) => code === 'RESOURCE_EXHAUSTION')) throw this.#whole(tooDeep)
+    if (version?.explicit && version.version !== '1.2') throw this.#fileError(`is YAML ${version.version}, not 1.2`)
+    if (this.#document.errors.some(({ code }) => code === 'RESOURCE_EXHAUSTION')) throw this.#fileError(tooDeep)
     const reported = new Set<number>()
-    let named = false
+    let hasFoundTypo = false
     const lineOf = (offset: number) => this.#lines.linePos(offset).line
     for (const { code, message, pos } of [...this.#document.errors, ...this.#document.warnings]) {
       // One mistake often causes several parser errors in the same line: the first is the nearest to it.
       if (reported.has(lineOf(pos[0]))) continue
       reported.add(lineOf(pos[0]))
-      // The search for the cause takes time; of more problems than these only the number is shown.
-      const typo = this.#problems.length < LISTED ? findTypoInSyntax(text, pos[0], message) : undefined
+      // Searching for a typo is slow, so skip it for problems that are counted but not listed.
+      const typo = this.#problems.length < MAX_LISTED ? findTypoInSyntax(text, pos[0], message) : undefined
       const { offset = pos[0], ...explanation } = typo ?? explainSyntaxError(message)
       // After a mistake, the parser also reports correct lines.
-      if (named && !typo) continue
-      named ||= typo !== undefined
+      if (hasFoundTypo && !typo) continue
+      hasFoundTypo ||= typo !== undefined
       if (lineOf(offset) !== lineOf(pos[0]) && reported.has(lineOf(offset))) continue
       reported.add(lineOf(offset))
       this.#problems.push({
@@ -200,42 +200,42 @@ export class InventoryDocument {
     this.throwIfAny()
   }
 
-  #refuseOddNodes(): void {
+  #refuseInvalidNodes(): void {
     visit(this.#document, {
       Collection: (_, node, parents) => {
         if (parents.length / 2 <= MAX_DEPTH) return undefined
-        this.#odd(node, 'nested too deeply', `no inventory needs more than ${MAX_DEPTH} levels`)
+        this.#reportNode(node, 'nested too deeply', `no inventory needs more than ${MAX_DEPTH} levels`)
         return visit.BREAK
       },
       Pair: (_, { key, value }, parents) => {
         if (isMergeKey(key)) {
           if (!this.#mergedBy(value).every(source => isMap(source) && !parents.includes(source)))
-            this.#odd(key as Node, 'a merge key takes earlier maps', 'write <<: *name, after a map marked &name')
+            this.#reportNode(key as Node, 'a merge key takes earlier maps', 'write <<: *name, after a map marked &name')
           return
         }
         if (isScalar(key) && typeof key.value === 'string' && key.value !== '__proto__') return
-        this.#odd(key as Node | null, 'a key must be a name', 'quote it if it is meant to be text')
+        this.#reportNode(key as Node | null, 'a key must be a name', 'quote it if it is meant to be text')
       },
       Scalar: (_, node) => {
         const { value } = node
-        if (typeof value === 'number' && !Number.isFinite(value)) this.#odd(node, 'not a finite number')
+        if (typeof value === 'number' && !Number.isFinite(value)) this.#reportNode(node, 'not a finite number')
         if (typeof value !== 'string') return
         if (value.includes('\0'))
-          this.#odd(
+          this.#reportNode(
             node,
             'contains a zero byte: a part of the file is in another encoding',
             'save the whole file as UTF-8',
           )
-        else if (controlCharacter.test(value)) this.#odd(node, 'contains a control character')
+        else if (controlCharacter.test(value)) this.#reportNode(node, 'contains a control character')
         else if (value.includes('\uFFFD'))
-          this.#odd(node, 'contains a character that is not UTF-8', 'save the file as UTF-8')
+          this.#reportNode(node, 'contains a character that is not UTF-8', 'save the file as UTF-8')
       },
     })
     this.throwIfAny()
   }
 
   /** Finds duplicate names in maps. The last one counts, so that the rest can be checked. */
-  #gatherTwins(): void {
+  #reportDuplicateKeys(): void {
     visit(this.#document, {
       Map: (_, map, parents) => {
         const lines = new Map<string, number>()
@@ -252,12 +252,12 @@ export class InventoryDocument {
     })
   }
 
-  #odd(node: Node | null, message: string, next = 'write plain text, a number, true or false'): void {
+  #reportNode(node: Node | null, message: string, next = 'write plain text, a number, true or false'): void {
     this.#problems.push({ place: this.#at(node?.range?.[0] ?? 0), path: '', message, next })
   }
 }
 
-/** Finds the first numbers that print otherwise than they are written: `1.10`, `0640`. With `keys`, only under those. */
+/** Finds the first numbers whose notation is lost in parsing: `1.10`, `0640`. With `keys`, only under those. */
 export function describeChangedNumbers(
   document: Document,
   keys?: readonly string[],
@@ -268,7 +268,7 @@ export function describeChangedNumbers(
       if (typeof value !== 'number' || source === String(value)) return undefined
       if (keys && !parents.some(node => isPair(node) && keys.includes(String(node.key)))) return undefined
       const message = `YAML reads ${source} as the number ${value}. Write "${source}" if it is text, or else ${value}`
-      return found.push({ offset: range?.[0] ?? 0, message }) < LISTED ? undefined : visit.BREAK
+      return found.push({ offset: range?.[0] ?? 0, message }) < MAX_LISTED ? undefined : visit.BREAK
     },
   })
   return found
@@ -290,7 +290,7 @@ const plainStep = /^[^.:\s[\]"]*(\[\d+:\d+\][^.:\s[\]"]*)?$/
 /** One part of a path, in quotes if its end would be ambiguous. */
 const shown = (step: string | number): string => (plainStep.test(`${step}`) ? `${step}` : JSON.stringify(step))
 
-const ansible = (file: string): Problem => ({
+const ansibleAdvice = (file: string): Problem => ({
   message: 'this is an inventory of Ansible',
   next: `convert it for andamio: ${calledAs('import-ansible')} ${quote(file)} --out my.yaml`,
 })
@@ -299,14 +299,14 @@ const ansible = (file: string): Problem => ({
  * Files that users mistake for inventories because they describe the same hosts, each with a pattern that only it
  * matches.
  */
-const formats: readonly (readonly [sign: RegExp, (file: string) => Problem])[] = [
+const formats: readonly (readonly [pattern: RegExp, (file: string) => Problem])[] = [
   [
     /"format":\s*"andamio-plan\//,
     file => ({ message: 'this is a plan that `--check --out` has saved', next: `apply it with --plan ${quote(file)}` }),
   ],
-  [/^\[[\w.-]+(?::\w+)?\][ \t]*(?:[#;].*)?$/m, ansible],
-  [/^['"]?[\w.-]+['"]?:\s*(?:\{\s*)?['"]?(?:hosts|children|vars)['"]?:/m, ansible],
-  [/^\s*\{\s*"(?:_meta|all)":/, ansible],
+  [/^\[[\w.-]+(?::\w+)?\][ \t]*(?:[#;].*)?$/m, ansibleAdvice],
+  [/^['"]?[\w.-]+['"]?:\s*(?:\{\s*)?['"]?(?:hosts|children|vars)['"]?:/m, ansibleAdvice],
+  [/^\s*\{\s*"(?:_meta|all)":/, ansibleAdvice],
   [
     /^Host[ \t=]+[^:\n]+$/im,
     () => ({
@@ -327,13 +327,13 @@ const formats: readonly (readonly [sign: RegExp, (file: string) => Problem])[] =
   ],
 ]
 
-const ours = /^(?:\{\s*)?['"]?(?:lab|provider)['"]?[ \t]*:[ \t]*['"\w]/m
+const inventoryPattern = /^(?:\{\s*)?['"]?(?:lab|provider)['"]?[ \t]*:[ \t]*['"\w]/m
 
 /** Identifies a text that is not an andamio inventory, and what to do with it; undefined if it may be one. */
-function otherFormat(file: string, text: string): Problem | undefined {
+function detectOtherFormat(file: string, text: string): Problem | undefined {
   const plain = text.replace(/^[ \t]*#.*$/gm, '')
-  if (ours.test(plain)) return undefined
-  return formats.find(([sign]) => sign.test(plain))?.[1](file)
+  if (inventoryPattern.test(plain)) return undefined
+  return formats.find(([pattern]) => pattern.test(plain))?.[1](file)
 }
 
 export interface InventoryProblem extends Pick<Failure, 'message' | 'next'> {
@@ -344,7 +344,7 @@ export interface InventoryProblem extends Pick<Failure, 'message' | 'next'> {
 }
 
 /** Number of problems to list; further ones are only counted. */
-const LISTED = 20
+const MAX_LISTED = 20
 
 /** All problems of an inventory. No host has been contacted yet. */
 export class InventoryError extends AndamioError {
@@ -354,16 +354,17 @@ export class InventoryError extends AndamioError {
     const problems = [...found].sort(byPlace)
     const [first] = problems
     if (first === undefined) throw new Error('an inventory error needs a problem')
-    const alone = problems.length === 1
+    const isSingle = problems.length === 1
     const atLeast = problems.length >= MAX_PROBLEMS ? 'at least ' : ''
     super(
       {
         code: 'inventory-invalid',
-        message: alone ? sentence(first) : `${file} has ${atLeast}${problems.length} errors`,
+        message: isSingle ? describe(first) : `${file} has ${atLeast}${problems.length} errors`,
         place: first.place,
-        ...(alone ? {} : { cause: listing(problems) }),
+        ...(isSingle ? {} : { cause: formatProblems(problems) }),
         next:
-          (alone && first.next) || 'Fix the inventory and run again; docs/reference/inventory.md describes the format.',
+          (isSingle && first.next) ||
+          'Fix the inventory and run again; docs/reference/inventory.md describes the format.',
       },
       exitCode.usage,
     )
@@ -373,19 +374,19 @@ export class InventoryError extends AndamioError {
 
 /** Sorts by line. */
 function byPlace(one: InventoryProblem, other: InventoryProblem): number {
-  const [line = 0, column = 0] = numbersOf(one)
-  const [otherLine = 0, otherColumn = 0] = numbersOf(other)
+  const [line = 0, column = 0] = lineAndColumnOf(one)
+  const [otherLine = 0, otherColumn = 0] = lineAndColumnOf(other)
   return line - otherLine || column - otherColumn
 }
 
-const numbersOf = ({ place }: InventoryProblem): readonly number[] => place.split(':').slice(-2).map(Number)
+const lineAndColumnOf = ({ place }: InventoryProblem): readonly number[] => place.split(':').slice(-2).map(Number)
 
-const sentence = ({ path, message }: InventoryProblem) => (path === '' ? message : `${path}: ${message}`)
+const describe = ({ path, message }: InventoryProblem) => (path === '' ? message : `${path}: ${message}`)
 
-function listing(problems: readonly InventoryProblem[]): string {
+function formatProblems(problems: readonly InventoryProblem[]): string {
   const lines = problems
-    .slice(0, LISTED)
-    .map(problem => `${problem.place} ${sentence(problem)}${problem.next === undefined ? '' : `; ${problem.next}`}`)
-  if (problems.length > LISTED) lines.push(`and ${problems.length - LISTED} more`)
+    .slice(0, MAX_LISTED)
+    .map(problem => `${problem.place} ${describe(problem)}${problem.next === undefined ? '' : `; ${problem.next}`}`)
+  if (problems.length > MAX_LISTED) lines.push(`and ${problems.length - MAX_LISTED} more`)
   return lines.join('\n')
 }

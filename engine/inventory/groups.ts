@@ -23,10 +23,10 @@ export function membership(
   known: readonly string[] = [],
   any = known.length === 0,
 ): Membership {
-  const sayHosts = [...direct.values()].flatMap(host => host.groups)
-  const named = new Set([...Object.keys(declared), ...known, ...(any ? sayHosts : [])])
-  checkNames(document, declared, direct, named)
-  const holders = holdersOf(declared)
+  const listedByHosts = [...direct.values()].flatMap(host => host.groups)
+  const groupNames = new Set([...Object.keys(declared), ...known, ...(any ? listedByHosts : [])])
+  checkNames(document, declared, direct, groupNames)
+  const parents = parentsOf(declared)
   const cycle = findCycle(declared)
   if (cycle !== undefined) {
     const [group = ''] = cycle
@@ -35,17 +35,17 @@ export function membership(
 
   const groupsOf = new Map<string, string[]>()
   const hostsOf = new Map<string, string[]>([['all', []]])
-  for (const group of named) hostsOf.set(group, [])
+  for (const group of groupNames) hostsOf.set(group, [])
   for (const [host, { groups }] of direct) {
     const found = new Set(['all'])
     const seen = new Set<string>()
-    const enter = (group: string) => {
+    const visit = (group: string) => {
       if (seen.has(group)) return
       seen.add(group)
-      for (const holder of holders.get(group) ?? []) enter(holder)
+      for (const parent of parents.get(group) ?? []) visit(parent)
       found.add(group)
     }
-    groups.forEach(enter)
+    groups.forEach(visit)
     groupsOf.set(host, [...found])
     for (const group of found) hostsOf.get(group)?.push(host)
   }
@@ -56,7 +56,7 @@ function checkNames(
   document: InventoryDocument,
   declared: Shaped['groups'],
   direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
-  named: ReadonlySet<string>,
+  groupNames: ReadonlySet<string>,
 ): void {
   for (const [group, { children }] of Object.entries(declared)) {
     if (!groupName.pattern.test(group))
@@ -64,7 +64,7 @@ function checkNames(
     if (direct.has(group))
       document.problem(['groups', group], 'is also the name of a host', 'rename one of them', 'key')
     children.forEach((child, i) => {
-      if (!named.has(child)) unknownGroup(document, ['groups', group, 'children', i], child, named)
+      if (!groupNames.has(child)) reportUnknownGroup(document, ['groups', group, 'children', i], child, groupNames)
     })
   }
   const seen = new Set<string>()
@@ -76,49 +76,49 @@ function checkNames(
       if (!groupName.pattern.test(group))
         document.problem(path, `expected ${groupName.what}`, allowedName(group, groupName))
       else if (direct.has(group)) document.problem(path, `${group} is also the name of a host`, 'rename one of them')
-      else if (!named.has(group)) unknownGroup(document, path, group, named)
+      else if (!groupNames.has(group)) reportUnknownGroup(document, path, group, groupNames)
     })
   }
 }
 
-function unknownGroup(
+function reportUnknownGroup(
   document: InventoryDocument,
   path: (string | number)[],
   group: string,
-  named: Iterable<string>,
+  groupNames: Iterable<string>,
 ): void {
-  const near = didYouMean(group, named, 'there are')
-  const next = `${near}${near.endsWith('?') ? ' A' : '; a'} group of your own is declared under groups`
+  const suggestion = didYouMean(group, groupNames, 'there are')
+  const next = `${suggestion}${suggestion.endsWith('?') ? ' A' : '; a'} group of your own is declared under groups`
   document.problem(path, `unknown group ${group}`, next)
 }
 
-function holdersOf(declared: Shaped['groups']): ReadonlyMap<string, readonly string[]> {
-  const holders = new Map<string, string[]>()
+function parentsOf(declared: Shaped['groups']): ReadonlyMap<string, readonly string[]> {
+  const parents = new Map<string, string[]>()
   for (const [group, { children }] of Object.entries(declared)) {
-    for (const child of children) holders.set(child, [...(holders.get(child) ?? []), group])
+    for (const child of children) parents.set(child, [...(parents.get(child) ?? []), group])
   }
-  return holders
+  return parents
 }
 
 /** Returns a cycle such as `a > b > a`, or undefined. */
 function findCycle(declared: Shaped['groups']): string[] | undefined {
   const finished = new Set<string>()
-  const trail: string[] = []
-  const enter = (group: string): string[] | undefined => {
-    const met = trail.indexOf(group)
-    if (met >= 0) return [...trail.slice(met), group]
+  const path: string[] = []
+  const visit = (group: string): string[] | undefined => {
+    const cycleStart = path.indexOf(group)
+    if (cycleStart >= 0) return [...path.slice(cycleStart), group]
     if (finished.has(group) || !Object.hasOwn(declared, group)) return undefined
-    trail.push(group)
+    path.push(group)
     for (const child of declared[group]?.children ?? []) {
-      const cycle = enter(child)
+      const cycle = visit(child)
       if (cycle !== undefined) return cycle
     }
-    trail.pop()
+    path.pop()
     finished.add(group)
     return undefined
   }
   for (const group of Object.keys(declared)) {
-    const cycle = enter(group)
+    const cycle = visit(group)
     if (cycle !== undefined) return cycle
   }
   return undefined
@@ -138,13 +138,13 @@ export function limitTo(pattern: string, hosts: readonly string[], groups: Group
   const terms = pattern.match(termPattern) ?? []
   const plain = terms.filter(term => !/^[!&]/.test(term))
   const marked = (mark: string) => terms.filter(term => term.startsWith(mark)).map(term => term.slice(1))
-  const find = (term: string) => matching(term, hosts, groups)
+  const find = (term: string) => findMatchingHosts(term, hosts, groups)
 
-  let left = new Set(plain.length === 0 ? hosts : plain.flatMap(find))
-  for (const term of marked('&')) left = new Set(find(term).filter(host => left.has(host)))
-  for (const term of marked('!')) for (const host of find(term)) left.delete(host)
+  let selected = new Set(plain.length === 0 ? hosts : plain.flatMap(find))
+  for (const term of marked('&')) selected = new Set(find(term).filter(host => selected.has(host)))
+  for (const term of marked('!')) for (const host of find(term)) selected.delete(host)
 
-  if (terms.length === 0 || left.size === 0) {
+  if (terms.length === 0 || selected.size === 0) {
     throw usageError({
       code: 'limit-matches-nothing',
       message: `--limit ${JSON.stringify(pattern)} leaves no host`,
@@ -152,28 +152,28 @@ export function limitTo(pattern: string, hosts: readonly string[], groups: Group
       next: `Use hosts or groups; there are ${[...hosts, ...groups.keys()].join(', ')}`,
     })
   }
-  return hosts.filter(host => left.has(host))
+  return hosts.filter(host => selected.has(host))
 }
 
-function matching(term: string, hosts: readonly string[], groups: Groups): readonly string[] {
+function findMatchingHosts(term: string, hosts: readonly string[], groups: Groups): readonly string[] {
   const range = expandRange(term)
   if (typeof range !== 'string' && range.every(name => hosts.includes(name))) return range
   const [, base, first, last] = /^(.+)\[(-?\d+|\d+(?=:))(:\d*)?\]$/.exec(term) ?? []
   if (base !== undefined) {
-    const found = matching(base, hosts, groups)
+    const found = findMatchingHosts(base, hosts, groups)
     const from = Number(first)
     // The end is inclusive, as in Ansible.
     if (last !== undefined) return found.slice(from, last === ':' ? undefined : Number(last.slice(1)) + 1)
     return found.slice(from, from === -1 ? undefined : from + 1)
   }
-  const fits = matcher(term)
-  const byGroup = [...groups].filter(([group]) => fits(group)).flatMap(([, members]) => members)
-  const byName = hosts.filter(fits)
-  if (byName.length > 0 || [...groups.keys()].some(fits)) return [...byName, ...byGroup]
-  throw unknown(term, didYouMean(term, [...hosts, ...groups.keys()], 'there are'))
+  const matches = matcher(term)
+  const byGroup = [...groups].filter(([group]) => matches(group)).flatMap(([, members]) => members)
+  const byName = hosts.filter(matches)
+  if (byName.length > 0 || [...groups.keys()].some(matches)) return [...byName, ...byGroup]
+  throw unknownLimitError(term, didYouMean(term, [...hosts, ...groups.keys()], 'there are'))
 }
 
-const unknown = (term: string, next: string) =>
+const unknownLimitError = (term: string, next: string) =>
   usageError({
     code: 'limit-unknown',
     message: `--limit: there is no host or group ${JSON.stringify(term)}`,
@@ -184,7 +184,7 @@ const unknown = (term: string, next: string) =>
 /** `*` matches any text, `?` any character, `[ab]` one of these, everything else itself. */
 function matcher(term: string): (name: string) => boolean {
   if (term.startsWith('@'))
-    throw unknown(
+    throw unknownLimitError(
       term,
       `Files are not supported here; give their lines: --limit "$(paste -sd, ${quote(term.slice(1))})"`,
     )
@@ -198,6 +198,6 @@ function matcher(term: string): (name: string) => boolean {
     const pattern = new RegExp(`^(?:${source})`)
     return name => pattern.test(name)
   } catch (error) {
-    throw unknown(term, `${(error as Error).message}. Use hosts, groups or globs such as work*`)
+    throw unknownLimitError(term, `${(error as Error).message}. Use hosts, groups or globs such as work*`)
   }
 }

@@ -33,7 +33,7 @@ export async function openInventory(nameOrPath: string, options: OpenOptions): P
   const file = isPath ? nameOrPath : join(options.builtinFolder, `${nameOrPath}.yaml`)
   // Load parsers on demand: neither `--help` nor a wrong flag needs them.
   const [bytes, { parseInventory }] = await Promise.all([
-    readBytes(resolve(options.cwd, file)).catch(error => refuse(error, nameOrPath, isPath, options)),
+    readBytes(resolve(options.cwd, file)).catch(error => throwReadError(error, nameOrPath, isPath, options)),
     import('./parse.ts'),
   ])
   const text = textOfFile(bytes)
@@ -49,20 +49,20 @@ async function readBytes(path: string): Promise<Buffer> {
   return bytes
 }
 
-async function refuse(
+async function throwReadError(
   error: NodeJS.ErrnoException,
   given: string,
   isPath: boolean,
   { builtinFolder, cwd, namedBy: place = '--inventory' }: OpenOptions,
 ): Promise<never> {
-  const names = (await filesIn(builtinFolder)).map(file => file.replace(hasEnding, ''))
-  const comes = `use one that comes with the project: ${names.join(', ')}`
+  const names = (await filesIn(builtinFolder)).map(file => file.replace(inventoryExtension, ''))
+  const builtinAdvice = `use one that comes with the project: ${names.join(', ')}`
   if (error.code === 'EISDIR') {
     throw usageError({
       code: 'inventory-unreadable',
       message: `${given} is a folder, not an inventory`,
       place,
-      next: await adviceForFolder(given, cwd, comes),
+      next: await adviceForFolder(given, cwd, builtinAdvice),
     })
   }
   if (!['ENOENT', 'ENOTDIR'].includes(error.code ?? '')) {
@@ -71,28 +71,28 @@ async function refuse(
       message: `Cannot read the inventory ${given}`,
       place,
       cause: error.message,
-      next: `Make it readable for this user, or ${comes}`,
+      next: `Make it readable for this user, or ${builtinAdvice}`,
     })
   }
-  const meant = await nearPath(given, isPath, cwd)
+  const suggestion = await findSimilarPath(given, isPath, cwd)
   throw usageError({
     code: 'inventory-not-found',
     message: `There is no inventory ${given}`,
     place,
-    next: meant
-      ? `There is ${meant}: did you mean that?`
+    next: suggestion
+      ? `There is ${suggestion}: did you mean that?`
       : isPath
-        ? `Check the path, or ${comes}`
+        ? `Check the path, or ${builtinAdvice}`
         : didYouMean(given, names, 'there are'),
   })
 }
 
-const hasEnding = /\.(ya?ml|json)$/i
+const inventoryExtension = /\.(ya?ml|json)$/i
 
 /** Names of possible inventories in a folder; empty if it cannot be read. */
 const filesIn = async (folder: string): Promise<readonly string[]> =>
   (await readdir(folder, { withFileTypes: true }).catch(() => []))
-    .filter(entry => !entry.isDirectory() && hasEnding.test(entry.name))
+    .filter(entry => !entry.isDirectory() && inventoryExtension.test(entry.name))
     .map(({ name }) => name)
     .sort()
 
@@ -109,23 +109,23 @@ async function adviceForFolder(given: string, cwd: string, otherwise: string): P
 }
 
 /** Returns an existing file that was probably meant: `./prod` for `prod`, `lab.yml` for `lab.yaml` or `Lab.yaml`. */
-async function nearPath(given: string, isPath: boolean, cwd: string): Promise<string | undefined> {
+async function findSimilarPath(given: string, isPath: boolean, cwd: string): Promise<string | undefined> {
   const folder = dirname(given)
   const entries = await readdir(resolve(cwd, folder), { withFileTypes: true }).catch(() => [])
   const names = entries.filter(entry => !entry.isDirectory()).map(({ name }) => name)
   const name = basename(given)
-  const stem = (file: string) => file.replace(hasEnding, '').toLowerCase()
+  const stem = (file: string) => file.replace(inventoryExtension, '').toLowerCase()
   const found = names.find(file => file === name) ?? names.find(file => stem(file) === stem(name))
-  const meant =
+  const suggestion =
     found ??
     (isPath
       ? closest(
           name,
-          names.filter(file => hasEnding.test(file)),
+          names.filter(file => inventoryExtension.test(file)),
           2,
         )
       : undefined)
-  if (meant === undefined) return undefined
-  const path = join(folder, meant)
+  if (suggestion === undefined) return undefined
+  const path = join(folder, suggestion)
   return path.includes('/') ? path : `./${path}`
 }

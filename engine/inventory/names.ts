@@ -23,13 +23,13 @@ export const groupName: NameRule = {
 
 /** Returns the nearest name that `rule` allows, as a hint: `control-plane` for `Control_Plane`. */
 export function allowedName(name: string, rule: NameRule): string | undefined {
-  const near = name.toLowerCase().replace(/[_.\s]+/g, '-')
-  return near !== name && rule.pattern.test(near) ? `such as ${near}` : undefined
+  const normalized = name.toLowerCase().replace(/[_.\s]+/g, '-')
+  return normalized !== name && rule.pattern.test(normalized) ? `such as ${normalized}` : undefined
 }
 
 /** A typical lab has five hosts, a large one fifty. More is probably a typo, and expensive in a cloud. */
 export const MAX_HOSTS = 250
-/** Limit for existing hosts, up to which `npm run bench:scale` has measured. */
+/** Limit for existing hosts (the provider static): the largest number that `npm run bench:scale` has measured. */
 export const MAX_STANDING_HOSTS = 1000
 
 /** Whether a key under `hosts:` can be a host name or a range. */
@@ -45,9 +45,9 @@ export function namesHosts(key: string): boolean {
  */
 export function expandRange(text: string): readonly string[] | string {
   if (text.length > 1024 && text.includes('[')) return 'too long for a range'
-  const [, before = '', inside, behind = ''] = /^([^[\]]*)\[([^[\]]*)\](.*)$/s.exec(text) ?? []
+  const [, before = '', inside, after = ''] = /^([^[\]]*)\[([^[\]]*)\](.*)$/s.exec(text) ?? []
   if (inside === undefined) return /[[\]]/.test(text) ? 'a range is written name[1:3]' : [text]
-  const [steps, rest] = [stepsOf(inside), expandRange(behind)]
+  const [steps, rest] = [stepsOf(inside), expandRange(after)]
   if (typeof steps === 'string') return steps
   if (typeof rest === 'string') return rest
   if (steps.length * rest.length > MAX_STANDING_HOSTS) return tooMany
@@ -58,15 +58,15 @@ export function expandRange(text: string): readonly string[] | string {
 const tooMany = `more than ${MAX_STANDING_HOSTS} hosts`
 
 function stepsOf(range: string): readonly string[] | string {
-  const [, from = '', to = '', by = '1'] =
+  const [, from = '', to = '', step = '1'] =
     /^(\d{1,9}|[a-z]|[A-Z]):(\d{1,9}|[a-z]|[A-Z])(?::(\d{1,9}))?$/.exec(range) ?? []
   const inLetters = /^[a-z]+$/i.test(from)
-  if (from === '' || inLetters !== /^[a-z]$/i.test(to) || Number(by) === 0) return 'a range is written name[1:3]'
+  if (from === '' || inLetters !== /^[a-z]$/i.test(to) || Number(step) === 0) return 'a range is written name[1:3]'
   const [first, last] = inLetters ? [from.charCodeAt(0), to.charCodeAt(0)] : [Number(from), Number(to)]
   if (last < first) return `the range runs backwards: ${from} is more than ${to}`
-  const length = Math.floor((last - first) / Number(by)) + 1
+  const length = Math.floor((last - first) / Number(step)) + 1
   if (length > MAX_STANDING_HOSTS) return tooMany
   const width = from.startsWith('0') ? from.length : 0
-  const shown = (n: number) => (inLetters ? String.fromCharCode(n) : String(n).padStart(width, '0'))
-  return Array.from({ length }, (_, i) => shown(first + i * Number(by)))
+  const format = (n: number) => (inLetters ? String.fromCharCode(n) : String(n).padStart(width, '0'))
+  return Array.from({ length }, (_, i) => format(first + i * Number(step)))
 }

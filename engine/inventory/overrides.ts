@@ -25,7 +25,7 @@ export function parseOverride(argument: string): Override {
   })
 }
 
-/** Unlike those of an inventory, these variables cannot be meant for another playbook. */
+/** An inventory may have variables for roles of other playbooks, but `--var` must name a role of this one. */
 export function refuseUnknownRoles(overrides: readonly Override[], roleVars: RoleVars): void {
   const unknown = overrides.find(({ role }) => !Object.hasOwn(roleVars, role))
   if (unknown)
@@ -59,10 +59,10 @@ export function applyOverrides(lab: LabHosts, overrides: readonly Override[], op
 function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): Json {
   const { role, name } = override
   const place = `--var ${role}.${name}`
-  const sample = options.roleVars[role]?.[name]
-  const value = readValue(override, sample, options.warn)
+  const defaultValue = options.roleVars[role]?.[name]
+  const value = readValue(override, defaultValue, options.warn)
   const isSecret =
-    sample instanceof Secret ||
+    defaultValue instanceof Secret ||
     allVarsOf(lab, role, options.entryRoles).some(vars => secretsIn(vars[name] ?? null).length > 0)
   if (isSecret && secretsIn(value).length === 0)
     throw usageError({
@@ -85,9 +85,9 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
  * The value is YAML. But a variable whose default is text takes it as typed (`1.10`, `a #b`), unless it is in quotes or
  * names a secret.
  */
-export function readValue({ role, name, text }: Override, sample: unknown, warn?: (text: string) => void): Json {
+export function readValue({ role, name, text }: Override, defaultValue: unknown, warn?: (text: string) => void): Json {
   const place = `--var ${role}.${name}`
-  const isYaml = typeof sample !== 'string' || /^(["']).*\1$|^\{\s*secret:/s.test(text)
+  const isYaml = typeof defaultValue !== 'string' || /^(["']).*\1$|^\{\s*secret:/s.test(text)
   if (text === '' || !isYaml) return text
   const document = parseDocument(text, { logLevel: 'silent' })
   try {

@@ -31,14 +31,14 @@ export type RefuseHost = (
 export interface ParseOptions extends VarsOptions {
   /** Groups that plays use; a host's group must be one of these or be declared. Without it, every group exists. */
   readonly knownGroups?: readonly string[]
-  /** What other plays run on: each name is a group like those, or else a host. */
+  /** The targets of other plays. Each is a host, or else is treated like a group of `knownGroups`. */
   readonly playTargets?: readonly string[]
   /** No play uses groups, so a host may be in any: for playbooks that do not know the groups of others. */
   readonly anyGroup?: boolean
   /** Providers that this version supports; default: all that inventories may use. */
   readonly providers?: readonly ProviderName[]
   readonly limit?: string
-  /** Those of roles that are not in `roleVars` are left out. */
+  /** Values of `--var`. Those for roles that are not in `roleVars` are ignored. */
   readonly overrides?: readonly Override[]
   /** Checks of the lab as a whole, by the code that uses it. */
   readonly needs?: (lab: LabHosts, refuse: RefuseHost) => void
@@ -57,7 +57,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   const { knownGroups = [], playTargets = [], anyGroup = knownGroups.length === 0 } = options
   const roleGroups = roles?.flatMap(({ on }) => on).filter(name => name !== 'all' && !entries.has(name)) ?? []
   const listed = new Set([...entries.values()].flatMap(({ groups }) => groups))
-  // An empty group of a host's name would hide that host.
+  // An empty group with the same name as a host would hide that host.
   const playGroups = playTargets.filter(name => !entries.has(name) || listed.has(name))
   const { groupsOf, hostsOf } = membership(
     document,
@@ -87,9 +87,9 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   refuseUnreadUserData(document, entries)
 
   // Later checks run only on valid parts.
-  const sound = document.soundness()
+  const isValid = document.soundness()
   const fieldsOf = (at: Path, written: unknown): Record<string, unknown> =>
-    Object.fromEntries(Object.entries(written ?? {}).filter(([field]) => sound([...at, field])))
+    Object.fromEntries(Object.entries(written ?? {}).filter(([field]) => isValid([...at, field])))
   const hosts = [...entries].map(([name, { groups: _, vars, writtenAs, ...size }]): InventoryHost => {
     const groups = groupsOf.get(name) ?? []
     const groupVars = groups.map(group => inventory.groups[group]?.vars ?? {})
@@ -122,10 +122,10 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   for (const warning of document.changedNumbers(['vars', 'apps'])) options.warn?.(warning)
   const lab = applyOverrides(asWritten, options.overrides ?? [], options)
   // Checks of the whole lab make sense only if its groups and provider are valid.
-  const meant = document.soundAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
-  if (namedProvider !== undefined && meant && document.soundAt(new RegExp(`^${provider}$`)))
+  const hasValidGroups = document.soundAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
+  if (namedProvider !== undefined && hasValidGroups && document.soundAt(new RegExp(`^${provider}$`)))
     try {
-      options.needs?.(lab, refusal(document, entries, { ...lab, settings: written }, inventory.groups))
+      options.needs?.(lab, createProblemReporter(document, entries, { ...lab, settings: written }, inventory.groups))
     } catch (error) {
       // Report the inventory's own problems completely, before those of a file beside it.
       document.throwIfAny()
@@ -158,15 +158,15 @@ function checkEntries(document: InventoryDocument, entries: readonly RoleEntry[]
     checkRoleVars(entryRoles[index] ?? '', vars, options, sourceAt(document, ['roles', index, 'vars']))
 }
 
-const refusal = (
+const createProblemReporter = (
   document: InventoryDocument,
   entries: ReadonlyMap<string, HostEntry>,
   { provider, settings, hosts, vars }: Pick<LabHosts, 'provider' | 'hosts' | 'vars'> & { readonly settings: object },
   groups: Shaped['groups'],
 ): RefuseHost => {
   // Invalid fields have been reported already.
-  const sound = document.soundness()
-  const written = (host: string | undefined, entry: HostEntry | undefined, { role, variable }: VariableOf) => {
+  const isValid = document.soundness()
+  const findVariablePath = (host: string | undefined, entry: HostEntry | undefined, { role, variable }: VariableOf) => {
     const of = hosts.find(({ name }) => name === host)?.groups.toReversed() ?? []
     const places: (readonly [Path, unknown])[] = [
       [['hosts', entry?.writtenAs ?? ''], entry?.vars],
@@ -183,19 +183,19 @@ const refusal = (
     const inHost = ['hosts', ...(host === undefined ? [] : [entry?.writtenAs ?? host])]
     const fieldAt = (field: string): Path | undefined =>
       entry && field in entry ? [...inHost, field] : !entry || field in settings ? [provider, field] : undefined
-    const path = at === undefined ? undefined : typeof at === 'string' ? fieldAt(at) : written(host, entry, at)
+    const path = at === undefined ? undefined : typeof at === 'string' ? fieldAt(at) : findVariablePath(host, entry, at)
     if (path !== undefined) {
-      if (sound(path)) document.problem(path, message, next)
+      if (isValid(path)) document.problem(path, message, next)
     }
     // A check of a whole host may fail only because one of its fields is invalid.
-    else if (entry === undefined || sound(inHost)) document.problem(inHost, message, next, 'key')
+    else if (entry === undefined || isValid(inHost)) document.problem(inHost, message, next, 'key')
   }
 }
 
 function expandHosts(
   document: InventoryDocument,
   written: Shaped['hosts'],
-  most: number,
+  maxHosts: number,
 ): ReadonlyMap<string, HostEntry> {
   const entries = new Map<string, HostEntry>()
   for (const [writtenAs, host] of Object.entries(written)) {
@@ -217,13 +217,13 @@ function expandHosts(
       if (!hostName.pattern.test(name)) break
     }
   }
-  const none = Object.keys(written).length === 0 && document.soundAt(/^hosts$/)
-  if (none) document.problem(['hosts'], 'has no hosts', 'a lab needs at least one')
-  if (entries.size > most) document.problem(['hosts'], `has ${entries.size} hosts, more than ${most}`)
+  const isEmpty = Object.keys(written).length === 0 && document.soundAt(/^hosts$/)
+  if (isEmpty) document.problem(['hosts'], 'has no hosts', 'a lab needs at least one')
+  if (entries.size > maxHosts) document.problem(['hosts'], `has ${entries.size} hosts, more than ${maxHosts}`)
   return entries
 }
 
-/** Returns the host's own part of the fields with addresses: `10.20.0.[11:13]` has one for each host of a range. */
+/** Returns a function that gives host `i` of a range its addresses from a range such as `10.20.0.[11:13]`. */
 function ownAddresses(
   document: InventoryDocument,
   writtenAs: string,
@@ -243,16 +243,16 @@ function ownAddresses(
 }
 
 /**
- * Refuses two names for one machine, which would get two roles at once and two hostnames in turn; and two machines with
- * the same internal address, as VirtualBox gives all machines behind its NAT, which cannot form a cluster.
+ * Refuses two names for one machine, because their roles and hostnames would conflict. Also refuses two machines with
+ * the same internal address, as behind VirtualBox's NAT, because they cannot form a cluster.
  */
 function refuseSharedAddresses(
   document: InventoryDocument,
   entries: ReadonlyMap<string, HostEntry>,
   settings: { readonly port?: unknown; readonly jump?: unknown },
 ): void {
-  const outer = new Map<string, string>()
-  const among = new Map<string, { readonly name: string; readonly isInternal: boolean }>()
+  const bySshEndpoint = new Map<string, string>()
+  const byInternalAddress = new Map<string, { readonly name: string; readonly isInternal: boolean }>()
   for (const [name, entry] of entries) {
     const login = { port: 22, jump: [], ...settings, ...entry } as Readonly<Record<string, unknown>>
     const [address, internal] = [login.address, login.internal].map(canonical)
@@ -260,13 +260,14 @@ function refuseSharedAddresses(
       document.problem(['hosts', entry.writtenAs, field], message, `${name} needs one of its own`)
     if (address !== undefined) {
       const key = JSON.stringify([address, login.port, login.jump])
-      const other = outer.get(key)
-      if (other === undefined) outer.set(key, name)
+      const other = bySshEndpoint.get(key)
+      if (other === undefined) bySshEndpoint.set(key, name)
       else refuse('address', `is the address of ${other}, too`)
     }
-    const inner = internal ?? address
-    const other = inner === undefined ? undefined : among.get(inner)
-    if (inner !== undefined && other === undefined) among.set(inner, { name, isInternal: internal !== undefined })
+    const internalAddress = internal ?? address
+    const other = internalAddress === undefined ? undefined : byInternalAddress.get(internalAddress)
+    if (internalAddress !== undefined && other === undefined)
+      byInternalAddress.set(internalAddress, { name, isInternal: internal !== undefined })
     else if (other && (internal !== undefined || other.isInternal))
       refuse(internal === undefined ? 'address' : 'internal', `is also the address of ${other.name} among the hosts`)
   }

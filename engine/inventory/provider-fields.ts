@@ -21,13 +21,13 @@ export const oneOf = <const Names extends readonly string[]>(names: Names) =>
 
 /** `512M`, `3G`: a format that Linux, Multipass and User Mode Linux all accept. */
 const memory = matching('a size in M or G such as 512M or 3G', /^[1-9]\d{0,5}[MG]$/)
-const whole = (what: string, least: number, most: number) => {
-  const error = `${what}, a whole number from ${least} to ${most}`
-  return z.int({ error }).min(least, { error }).max(most, { error })
+const integer = (what: string, min: number, max: number) => {
+  const error = `${what}, a whole number from ${min} to ${max}`
+  return z.int({ error }).min(min, { error }).max(max, { error })
 }
 const usd = z.number({ error: 'an amount of USD such as 0.5' }).positive({ error: 'an amount of USD such as 0.5' })
-const cpus = whole('a number of CPUs', 1, 128)
-const port = whole('a TCP port', 1, 65535)
+const cpus = integer('a number of CPUs', 1, 128)
+const port = integer('a TCP port', 1, 65535)
 const yesOrNo = z.boolean({ error: 'true or false' })
 
 /**
@@ -35,23 +35,23 @@ const yesOrNo = z.boolean({ error: 'true or false' })
  * option.
  */
 const hostname = /^[\p{L}\p{N}_][\p{L}\p{N}._+/-]{0,252}$/u
-const addressWhat = 'an IP address or DNS name, with neither user nor port'
+const expectedAddress = 'an IP address or DNS name, with neither user nor port'
 /** A text of only digits and dots is a mistyped address. */
 const isAddress = (text: string): boolean => isIP(text) !== 0 || (hostname.test(text) && !/^[\d./]+$/.test(text))
 /** IPv4, IPv6 or a name. */
-const address = z.string({ error: addressWhat }).refine(isAddress, { error: addressWhat })
+const address = z.string({ error: expectedAddress }).refine(isAddress, { error: expectedAddress })
 const ipv4 = z.ipv4({ error: 'an IPv4 address such as 10.20.0.11' })
-/** One for each host of a range: `10.20.0.[11:13]`. */
-const each = (what: string, one: z.ZodType) =>
+/** Accepts a single value, or a range with a value for each host: `10.20.0.[11:13]`. */
+const rangeOf = (what: string, schema: z.ZodType) =>
   z.string({ error: what }).refine(
     text => {
       const all = expandRange(text)
-      return typeof all !== 'string' && all.every(item => one.safeParse(item).success)
+      return typeof all !== 'string' && all.every(item => schema.safeParse(item).success)
     },
     { error: what },
   )
-const addresses = each(addressWhat, address)
-const ipv4s = each('an IPv4 address such as 10.20.0.11', ipv4)
+const addresses = rangeOf(expectedAddress, address)
+const ipv4s = rangeOf('an IPv4 address such as 10.20.0.11', ipv4)
 const cidr = z.cidrv4({
   error: ({ input }) =>
     z.ipv4().safeParse(input).success
@@ -63,7 +63,7 @@ const loginName = /^[^\s\p{Cc}-][^\s\p{Cc}]{0,255}$/u
 const user = matching('a login name', loginName)
 /** A path on this machine; the provider resolves `~/` and relative ones. */
 const file = matching('a path', /^(?!-)[^\n\t]{1,1024}$/)
-const word = matching(
+const identifier = matching(
   'a name of letters, digits, dots and hyphens, in quotes where it is a number',
   /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/,
 )
@@ -71,7 +71,7 @@ const box = matching(
   'a box such as debian/bookworm64, or the URL or path of a .box file',
   /^(?:[a-zA-Z0-9][\w.-]{0,62}(?:\/[\w.-]{1,63})?|https?:\/\/[^\s@/]+\/\S+|[\w.~/][^\n:]*\.box)$/,
 )
-const jumpWhat = 'a jump host such as admin@bastion.example:22'
+const expectedJump = 'a jump host such as admin@bastion.example:22'
 const isJump = (text: string): boolean => {
   const hop = readJump(text)
   return (
@@ -81,7 +81,7 @@ const isJump = (text: string): boolean => {
 /** `user@bastion:22`, outermost first. */
 const jump = listOf(
   'jump hosts such as [admin@bastion.example], outermost first',
-  z.string({ error: jumpWhat }).refine(isJump, { error: jumpWhat }),
+  z.string({ error: expectedJump }).refine(isJump, { error: expectedJump }),
 )
 
 const passwordSource = 'ask, or a file such as ~/.sudo-password or secrets.age#sudo'
@@ -106,8 +106,8 @@ const login = {
   jump: jump.optional(),
 }
 
-const imageWhat = 'the name of an image such as registry.example/host:12'
-const publishWhat = 'ports such as "8080:30080": one of the machine that runs the containers, and one of the host'
+const expectedImage = 'the name of an image such as registry.example/host:12'
+const expectedPorts = 'ports such as "8080:30080": one of the machine that runs the containers, and one of the host'
 
 /**
  * Fields of each provider: its own settings, under its name, and fields of every host. Others are refused, so that a
@@ -144,20 +144,20 @@ export const providerFields = {
       /** Can be left out if ~/.ssh/config has the host's name. */
       address: addresses.optional(),
       ...login,
-      /** Address among the hosts, if it is a different one. */
+      /** Address at which the other hosts reach it, if that differs from `address`. */
       internal: ipv4s.optional(),
     },
   },
   ec2: {
     settings: {
-      region: word,
-      image: word.optional(),
+      region: identifier,
+      image: identifier.optional(),
       /** Network that is created only for the lab. */
       network: cidr.optional(),
-      vpc: word.optional(),
-      subnet: word.optional(),
+      vpc: identifier.optional(),
+      subnet: identifier.optional(),
       /** Zones for new hosts, in order of preference; by default any of the region. */
-      zones: listOf('zones such as eu-west-1a', word).optional(),
+      zones: listOf('zones such as eu-west-1a', identifier).optional(),
       /** Network that may reach the hosts' sshd and the API; default: only this machine. */
       operators: cidr.optional(),
       /** Network that may use the services on the lab; default: the operators. */
@@ -169,16 +169,16 @@ export const providerFields = {
       hostKeys: oneOf(['delivered', 'console']).optional(),
       /** Existing jump hosts: then the lab's hosts have no public address. */
       jump: jump.optional(),
-      hours: whole('hours after which the hosts end themselves', 1, 720).optional(),
+      hours: integer('hours after which the hosts end themselves', 1, 720).optional(),
       /** Higher prices are refused. */
       mostPerHour: usd.optional(),
       /** The account is a Learner Lab of AWS Academy, whose limits are checked first. */
       academy: yesOrNo.optional(),
     },
     host: {
-      type: word,
+      type: identifier,
       /** Types to use if AWS has no capacity for the first. */
-      otherTypes: listOf('types such as t3a.medium', word).optional(),
+      otherTypes: listOf('types such as t3a.medium', identifier).optional(),
       disk: memory.optional(),
     },
   },
@@ -186,16 +186,16 @@ export const providerFields = {
     settings: {
       /** Folder of the user's own Vagrantfile; by default andamio writes one. */
       folder: file.optional(),
-      hypervisor: word.optional(),
+      hypervisor: identifier.optional(),
       box: box.optional(),
       /** Required for a URL or a file. */
       boxSha256: matching('a SHA-256 checksum of 64 hex digits', /^[0-9a-fA-F]{64}$/).optional(),
-      /** Network of the hosts' second network cards. */
+      /** Network of the hosts' second network interfaces. */
       network: cidr.optional(),
     },
     host: {
       /** Its name in the user's own Vagrantfile; default: the host's name. */
-      machine: word.optional(),
+      machine: identifier.optional(),
       memory: memory.optional(),
       cpus: cpus.optional(),
       address: ipv4s.optional(),
@@ -203,7 +203,7 @@ export const providerFields = {
   },
   multipass: {
     settings: {
-      release: word.optional(),
+      release: identifier.optional(),
       /** Selects one of an instance's addresses; default: the first. */
       network: cidr.optional(),
     },
@@ -215,8 +215,8 @@ export const providerFields = {
       engine: oneOf(['docker', 'podman']).optional(),
       /** Image of the hosts; by default built from our Dockerfile. */
       image: z
-        .string({ error: imageWhat })
-        .regex(/^[a-z0-9][\w.:/@-]*$/, { error: imageWhat })
+        .string({ error: expectedImage })
+        .regex(/^[a-z0-9][\w.:/@-]*$/, { error: expectedImage })
         .optional(),
       subnet: cidr.optional(),
     },
@@ -224,7 +224,7 @@ export const providerFields = {
       memory: memory.optional(),
       cpus: cpus.optional(),
       /** Ports for other programs of the operator, such as a browser. */
-      publish: listOf(publishWhat, matching(publishWhat, /^[1-9]\d{0,4}:[1-9]\d{0,4}$/)).optional(),
+      publish: listOf(expectedPorts, matching(expectedPorts, /^[1-9]\d{0,4}:[1-9]\d{0,4}$/)).optional(),
     },
   },
 } as const satisfies Record<LabHosts['provider'], { settings: z.ZodRawShape; host: z.ZodRawShape }>

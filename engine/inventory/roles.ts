@@ -1,4 +1,4 @@
-/** The key `roles:` of an inventory: the user's own roles, and where they are played. */
+/** The key `roles:` of an inventory: the user's own roles, and the hosts that they run on. */
 import * as z from 'zod'
 import { didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
@@ -34,7 +34,7 @@ export function roleEntries(document: InventoryDocument): readonly RoleEntry[] |
   return success ? data?.map((entry, index) => ({ ...entry, place: document.placeOf(['roles', index, 'role']) })) : []
 }
 
-/** A role for a misspelt group would run on no host, and succeed. */
+/** Reports unknown targets: otherwise a role for a misspelt group would run on no host, and succeed. */
 export function checkRoleTargets(
   document: InventoryDocument,
   entries: readonly RoleEntry[],
@@ -49,7 +49,7 @@ export function checkRoleTargets(
       )
 }
 
-/** An entry waits only for those that are played before it, so there can be no cycle. `names` has each one's role. */
+/** Checks that `after` names only earlier roles, which rules out cycles. `names` has the role of each entry. */
 export function checkWaits(document: InventoryDocument, entries: readonly RoleEntry[], names: readonly string[]): void {
   const inOrder = [...entries.entries()].toSorted(
     ([, one], [, other]) => Number(one.stage === 'after-cluster') - Number(other.stage === 'after-cluster'),

@@ -88,7 +88,7 @@ export function shaped(
   const result = shapeOf(provider).safeParse({ ...(value as object), provider })
   if (result.success) return { provider, inventory: result.data }
   for (const issue of result.error.issues) reportIssue(document, issue)
-  return { provider, inventory: legible(value) as Shaped }
+  return { provider, inventory: extractValidParts(value) as Shaped }
 }
 
 /** Returns undefined, and reports it, if the name is neither a provider nor similar to one. */
@@ -135,14 +135,14 @@ export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue
     document.problem(path, `is missing, expected ${issue.message}`)
     return
   }
-  const { message, next } = slipInValue(got, issue) ?? {
+  const { message, next } = explainValue(got, issue) ?? {
     message: `expected ${issue.message}, got ${describeValue(got)}`,
   }
   document.problem(path, message, next)
 }
 
 /** Explains a value of another type if the intention is clear. */
-function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { next?: string }) | undefined {
+function explainValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { next?: string }) | undefined {
   const expected = issue.code === 'invalid_type' ? issue.expected : ''
   const message = `expected ${issue.message}, got ${describeValue(got)}`
   const isMap = expected === 'record' || expected === 'object'
@@ -151,8 +151,8 @@ function slipInValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'messag
   if (isMap && (expected === 'record' || /[:=]/.test(got))) return findTypoInMap(got)
   if (expected === 'array') return { message, next: `write [${got.split(/[\s,]+/).join(', ')}]` }
   if (/^(number|int)$/.test(expected) && /^[\d.]+$/.test(got)) return { message, next: 'leave out the quotes' }
-  const odd = lookalike(got)
-  return odd && { message, next: `${odd.message}: ${odd.next}` }
+  const typo = lookalike(got)
+  return typo && { message, next: `${typo.message}: ${typo.next}` }
 }
 
 /** Returns a short form of a value for messages. */
@@ -168,19 +168,19 @@ export function describeValue(value: unknown): string {
  * Returns the readable part of an inventory with an invalid structure, so that its other problems can be reported at
  * once: hosts, members of groups, variables. Unreadable parts have been reported already and count as missing.
  */
-function legible(value: Json): Legible {
+function extractValidParts(value: Json): ValidParts {
   const { lab, hosts, groups, vars, apps: _, ...rest } = mapOf(value)
   return {
     ...rest,
     lab: String(lab),
     source: 'upstream',
-    hosts: each(hosts, host => ({ ...host, groups: namesOf(host.groups), vars: varsOf(host.vars) })),
-    groups: each(groups, group => ({ children: namesOf(group.children), vars: varsOf(group.vars) })),
+    hosts: mapValues(hosts, host => ({ ...host, groups: namesOf(host.groups), vars: varsOf(host.vars) })),
+    groups: mapValues(groups, group => ({ children: namesOf(group.children), vars: varsOf(group.vars) })),
     vars: varsOf(vars),
   }
 }
 
-interface Legible {
+interface ValidParts {
   readonly lab: string
   readonly source: 'upstream'
   readonly hosts: Readonly<Record<string, { readonly groups: string[]; readonly vars: Vars }>>
@@ -193,10 +193,10 @@ type JsonMap = { readonly [key: string]: Json }
 const isMap = (value: unknown): value is JsonMap => value !== null && typeof value === 'object' && !Array.isArray(value)
 const mapOf = (value: unknown): JsonMap => (isMap(value) ? value : {})
 
-const each = <T>(value: unknown, read: (member: JsonMap) => T): Record<string, T> =>
+const mapValues = <T>(value: unknown, read: (member: JsonMap) => T): Record<string, T> =>
   Object.fromEntries(Object.entries(mapOf(value)).map(([name, member]) => [name, read(mapOf(member))]))
 
-/** All or none, because problems refer to the index of a name in its list. */
+/** Drops the whole list if an item is invalid: filtering would shift the indexes that problems refer to. */
 const namesOf = (value: unknown): string[] =>
   Array.isArray(value) && value.every(name => typeof name === 'string') ? value : []
 

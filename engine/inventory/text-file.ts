@@ -33,7 +33,8 @@ function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16
 
 /** Shortens a path for people: relative if it is in the current folder, else as it was given. */
 export function shownPath(given: string, cwd: string): string {
-  const way = relative(cwd, resolve(cwd, given))
-  const leaves = way === '' || way === '..' || way.startsWith(`..${sep}`) || isAbsolute(way)
-  return leaves ? given : way
+  const relativePath = relative(cwd, resolve(cwd, given))
+  const isOutside =
+    relativePath === '' || relativePath === '..' || relativePath.startsWith(`..${sep}`) || isAbsolute(relativePath)
+  return isOutside ? given : relativePath
 }

@@ -45,14 +45,14 @@ export function lookalike(text: string): (Typo & { readonly offset: number }) | 
 
 /** Explains an invalid key: a value joined to it, a character that looks like another one, or Ansible's name for it. */
 export function findTypoInKey(key: string, known: readonly string[] = []): Typo | undefined {
-  const [, name, sign, value = ''] = /^([\w-]+)\s*([:=])\s*(\S*)/.exec(key) ?? []
+  const [, name, separator, value = ''] = /^([\w-]+)\s*([:=])\s*(\S*)/.exec(key) ?? []
   const next = `write ${name}: ${/^[{[]/.test(value) ? '...' : value}`
-  if (sign === '=') return { message: 'a colon is missing', next }
-  const odd = lookalike(key)
-  if (odd) return { message: odd.message, next: odd.next }
-  if (sign === ':') return { message: 'a space is missing after the colon', next }
-  const ours = Object.hasOwn(ansibleNames, key) ? ansibleNames[key] : undefined
-  return ours && known.includes(ours) ? { message: 'unknown key', next: `it is called ${ours} here` } : undefined
+  if (separator === '=') return { message: 'a colon is missing', next }
+  const typo = lookalike(key)
+  if (typo) return { message: typo.message, next: typo.next }
+  if (separator === ':') return { message: 'a space is missing after the colon', next }
+  const field = Object.hasOwn(ansibleNames, key) ? ansibleNames[key] : undefined
+  return field && known.includes(field) ? { message: 'unknown key', next: `it is called ${field} here` } : undefined
 }
 
 /** Explains a text in place of a map: `cp w1` for two lines without their colons. */
@@ -71,21 +71,21 @@ export function findTypoInSyntax(text: string, offset: number, error: string): T
   const start = text.lastIndexOf('\n', offset - 1) + 1
   const line = /^.*/.exec(text.slice(start))?.[0] ?? ''
   const code = line.replace(/(^|\s)#.*$/, '')
-  const odd = lookalike(code)
-  if (odd) return { ...odd, offset: start + odd.offset }
+  const typo = lookalike(code)
+  if (typo) return { ...typo, offset: start + typo.offset }
 
-  const open = openBefore(text, offset)
+  const open = findUnclosed(text, offset)
   if (open && (/^Missing closing|must be sufficiently indented|and end with a/.test(error) || open.quote))
     return { message: `this ${text[open.offset]} is not closed`, next: 'close it, or remove it', offset: open.offset }
-  const at = (pattern: RegExp) => {
+  const findKey = (pattern: RegExp) => {
     const match = [...code.matchAll(pattern)].find(([, key = '']) => keys.has(key))
     return match && { key: match[1], offset: start + match.index + match[0].indexOf(match[1] ?? '') }
   }
-  const glued = at(/(?:^\s*|[{,]\s*)([a-zA-Z]+):(?=[^\s,}\]])/g)
-  if (glued)
-    return { message: 'a space is missing after the colon', next: `write ${glued.key}: ...`, offset: glued.offset }
-  const follows = open && at(/[^\s{,:]\s+([a-zA-Z]+):(?=\s)/g)
-  if (follows) return { message: `a comma is missing before ${follows.key}`, next: 'add it', offset: follows.offset }
+  const noSpace = findKey(/(?:^\s*|[{,]\s*)([a-zA-Z]+):(?=[^\s,}\]])/g)
+  if (noSpace)
+    return { message: 'a space is missing after the colon', next: `write ${noSpace.key}: ...`, offset: noSpace.offset }
+  const noComma = open && findKey(/[^\s{,:]\s+([a-zA-Z]+):(?=\s)/g)
+  if (noComma) return { message: `a comma is missing before ${noComma.key}`, next: 'add it', offset: noComma.offset }
   const range = [...code.matchAll(/[\w.-]+\[\w+:\w+(:\w+)?\][\w.-]*/g)].find(
     ({ index, 0: { length } }) => start + index <= offset && offset < start + index + length,
   )
@@ -99,23 +99,23 @@ export function findTypoInSyntax(text: string, offset: number, error: string): T
 /** Rephrases the YAML parser's errors for users. */
 export function explainSyntaxError(error: string): Typo {
   const [, message = error, next = 'check indentation, colons and quotes here'] =
-    syntaxErrors.find(([sign]) => sign.test(error)) ?? []
+    syntaxErrors.find(([pattern]) => pattern.test(error)) ?? []
   return { message, next }
 }
 
-const syntaxErrors: readonly (readonly [sign: RegExp, message: string, next: string])[] = [
+const syntaxErrors: readonly (readonly [pattern: RegExp, message: string, next: string])[] = [
   [/start at the same column/, 'this line is indented differently from those before it', 'align them'],
   [/^Unexpected flow-(map|seq)-end/, 'this bracket has no opening one', 'remove it, or add the one that it closes'],
 ]
 
 /** Returns the last bracket or quotation mark before `end` that is not closed. */
-function openBefore(text: string, end: number): { readonly offset: number; readonly quote: boolean } | undefined {
+function findUnclosed(text: string, end: number): { readonly offset: number; readonly quote: boolean } | undefined {
   const brackets: number[] = []
   for (let i = 0; i < end; i++) {
     const char = text[i] as string
-    const begins = i === 0 || /[\s[{,:]/.test(text[i - 1] as string)
-    if (char === '#' && begins) i = nextOr(text.indexOf('\n', i), end)
-    else if ((char === '"' || char === "'") && begins) {
+    const startsToken = i === 0 || /[\s[{,:]/.test(text[i - 1] as string)
+    if (char === '#' && startsToken) i = nextOr(text.indexOf('\n', i), end)
+    else if ((char === '"' || char === "'") && startsToken) {
       const from = i
       do i = nextOr(text.indexOf(char, i + 1), end)
       while (i < end && char === '"' && text[i - 1] === '\\')

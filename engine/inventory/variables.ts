@@ -7,8 +7,8 @@ import { AddressesOf, type RoleEntry } from './lab.ts'
 import { describeValue } from './shape.ts'
 
 /** Defaults by role and variable, which define the variables that an inventory may set, and their types. */
-export type RoleVars = Readonly<Record<string, Readonly<Record<string, Sample>>>>
-type Sample = Json | AddressesOf | Secret
+export type RoleVars = Readonly<Record<string, Readonly<Record<string, DefaultValue>>>>
+type DefaultValue = Json | AddressesOf | Secret
 /**
  * Names that users may look for among a role's variables, but that are set elsewhere: `{ role: { name: 'where' } }`.
  */
@@ -42,14 +42,15 @@ export function checkVars(
       checkRoleVars(role, vars, options, sourceAt(document, [...path, role]))
       continue
     }
-    const meant = roleMeant(role, vars, declared)
-    const near =
-      options.entryRoles?.[entries.findIndex(entry => isNamedIn(entry, role))] ?? nearRole(role, vars, declared)
-    if (meant) document.problem([...path, role], `unknown role ${role}`, `did you mean ${meant}?`, 'key')
-    else if (near)
+    const intended = findMisspelledRole(role, vars, declared)
+    const similar =
+      options.entryRoles?.[entries.findIndex(entry => isNamedIn(entry, role))] ??
+      findAbbreviatedRole(role, vars, declared)
+    if (intended) document.problem([...path, role], `unknown role ${role}`, `did you mean ${intended}?`, 'key')
+    else if (similar)
       warn?.(
         `${document.placeOf([...path, role], 'key')}: variables of ${role} are ignored, because this playbook has no such role. ` +
-          `Did you mean ${near}?`,
+          `Did you mean ${similar}?`,
       )
   }
 }
@@ -78,8 +79,8 @@ export function checkRoleVars(
   for (const [name, value] of Object.entries(vars)) {
     if (!Object.hasOwn(known, name)) {
       const names = Object.keys(known)
-      const without = names.length === 0 ? `${role} has no variables` : didYouMean(name, names, `${role} has`)
-      problem([name], `${role} has no variable ${name}`, setElsewhere[role]?.[name] ?? without, 'key')
+      const hint = names.length === 0 ? `${role} has no variables` : didYouMean(name, names, `${role} has`)
+      problem([name], `${role} has no variable ${name}`, setElsewhere[role]?.[name] ?? hint, 'key')
       continue
     }
     if (!secretRoles.includes(role) && secretsIn(value).length > 0) {
@@ -87,14 +88,14 @@ export function checkRoleVars(
       continue
     }
     for (const text of secretRoles.includes(role) ? textsIn(value, known[name], [name]) : []) {
-      const slip = describeSlip(text, isUnquoted)
-      if (slip) warn?.(`${placeOf(text.path)}: ${slip}`)
+      const mistake = describeMistake(text, isUnquoted)
+      if (mistake) warn?.(`${placeOf(text.path)}: ${mistake}`)
     }
-    const misfit = mismatch(value, known[name] as Sample)
-    if (misfit === undefined) continue
-    const at = [name, ...misfit.path]
-    if ('key' in misfit) problem(at, 'unknown key', `did you mean ${misfit.meant}?`, 'key')
-    else problem(at, `expected ${misfit.expected}, got ${misfit.got}`, misfit.next)
+    const mismatch = findMismatch(value, known[name] as DefaultValue)
+    if (mismatch === undefined) continue
+    const at = [name, ...mismatch.path]
+    if ('key' in mismatch) problem(at, 'unknown key', `did you mean ${mismatch.intended}?`, 'key')
+    else problem(at, `expected ${mismatch.expected}, got ${mismatch.got}`, mismatch.next)
   }
 }
 
@@ -105,20 +106,20 @@ interface Text {
   readonly isTyped: boolean
 }
 
-function textsIn(value: Json, sample: unknown, path: Path): readonly Text[] {
-  if (typeof value === 'string') return [{ path, value, isTyped: sample !== undefined && sample !== null }]
-  if (Array.isArray(value)) return value.flatMap((item, i) => textsIn(item, Object(sample)[0], [...path, i]))
+function textsIn(value: Json, defaultValue: unknown, path: Path): readonly Text[] {
+  if (typeof value === 'string') return [{ path, value, isTyped: defaultValue !== undefined && defaultValue !== null }]
+  if (Array.isArray(value)) return value.flatMap((item, i) => textsIn(item, Object(defaultValue)[0], [...path, i]))
   if (!isMap(value) || secretNamedBy(value)) return []
-  return Object.entries(value).flatMap(([key, item]) => textsIn(item, Object(sample)[key], [...path, key]))
+  return Object.entries(value).flatMap(([key, item]) => textsIn(item, Object(defaultValue)[key], [...path, key]))
 }
 
 /** Recognises text that was meant as something else: a boolean of YAML 1.1, which Ansible reads, or a secret. */
-function describeSlip({ path, value, isTyped }: Text, isUnquoted: VarsSource['isUnquoted']): string | undefined {
+function describeMistake({ path, value, isTyped }: Text, isUnquoted: VarsSource['isUnquoted']): string | undefined {
   if (/^\S+\.age#\S+$/.test(value))
     return `${value} is taken as plain text. For the secret of that name, write { secret: ${value} }`
   if (isTyped || !/^(yes|no|on|off)$/i.test(value) || !isUnquoted(path)) return undefined
-  const meant = /^(yes|on)$/i.test(value)
-  return `YAML reads ${value} as text, which a condition takes as true. Write ${meant}, or "${value}" if it is text`
+  const intended = /^(yes|on)$/i.test(value)
+  return `YAML reads ${value} as text, which a condition takes as true. Write ${intended}, or "${value}" if it is text`
 }
 
 export interface SecretName {
@@ -154,18 +155,18 @@ export function secretsIn(value: Json): readonly SecretName[] {
 }
 
 /** Finds a role whose name has one or two typos, or other separators: `nfs_server`, `nfsServer`. */
-function roleMeant(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
+function findMisspelledRole(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
   const plain = (name: string) => name.toLowerCase().replace(/[^a-z0-9]/g, '')
   const names = Object.keys(declared)
-  const meant = names.find(name => plain(name) === plain(role)) ?? closest(role, names, 2)
-  if (meant === undefined) return undefined
-  const [given, known] = [Object.keys(vars), Object.keys(declared[meant] ?? {})]
+  const intended = names.find(name => plain(name) === plain(role)) ?? closest(role, names, 2)
+  if (intended === undefined) return undefined
+  const [given, known] = [Object.keys(vars), Object.keys(declared[intended] ?? {})]
   const fits = given.some(name => known.includes(name) || closest(name, known) !== undefined)
-  return given.length === 0 || known.length === 0 || fits ? meant : undefined
+  return given.length === 0 || known.length === 0 || fits ? intended : undefined
 }
 
 /** `nfs` may mean `nfs-server`, or a role of the user's own: the user has to decide. */
-function nearRole(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
+function findAbbreviatedRole(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
   const given = Object.keys(vars)
   const has = (known: object) => given.length > 0 && given.every(name => Object.hasOwn(known, name))
   return Object.keys(declared).find(name => name.split('-').includes(role) && has(declared[name] ?? {}))
@@ -180,59 +181,64 @@ export function mergeVars(...layers: readonly GivenVars[]): GivenVars {
   return merged
 }
 
-type Misfit = { readonly path: Path } & (
+type Mismatch = { readonly path: Path } & (
   | { readonly expected: string; readonly got: string; readonly next?: string | undefined }
-  | { readonly key: string; readonly meant: string }
+  | { readonly key: string; readonly intended: string }
 )
 
 /**
  * Compares a value with the default, which defines the type: a list's first element stands for all of them, null for
  * anything.
  */
-function mismatch(value: Json, sample: Sample): Misfit | undefined {
-  if (sample === null) return undefined
+function findMismatch(value: Json, defaultValue: DefaultValue): Mismatch | undefined {
+  if (defaultValue === null) return undefined
   const isSecret = secretNamedBy(value) !== undefined
-  if (isSecret && (typeof sample === 'string' || sample instanceof Secret)) return undefined
-  if (sample instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', next: secretForm }
+  if (isSecret && (typeof defaultValue === 'string' || defaultValue instanceof Secret)) return undefined
+  if (defaultValue instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', next: secretForm }
   const got = isSecret ? 'a secret, which is text' : describeValue(value)
-  if (sample instanceof AddressesOf) return mismatch(value, ['10.20.0.11'])
-  if (Array.isArray(sample)) {
-    const [first] = sample as readonly Json[]
+  if (defaultValue instanceof AddressesOf) return findMismatch(value, ['10.20.0.11'])
+  if (Array.isArray(defaultValue)) {
+    const [first] = defaultValue as readonly Json[]
     if (!Array.isArray(value))
       return {
         path: [],
-        expected: `a list${first === undefined ? '' : ` such as ${JSON.stringify(sample)}`}`,
+        expected: `a list${first === undefined ? '' : ` such as ${JSON.stringify(defaultValue)}`}`,
         got,
       }
     if (first === undefined) return undefined
-    return firstMisfit(value.map((item, i) => [i, mismatch(item, first)]))
+    return firstMismatch(value.map((item, i) => [i, findMismatch(item, first)]))
   }
-  if (typeof sample === 'object') {
+  if (typeof defaultValue === 'object') {
     if (!isMap(value) || isSecret) return { path: [], expected: 'a map', got }
     const fields = value
-    const samples = sample as { readonly [key: string]: Json }
+    const defaults = defaultValue as { readonly [key: string]: Json }
     // New keys are allowed, as in a map of labels; but one that is similar to a missing key of the default is a typo.
-    const missing = Object.keys(samples).filter(key => !Object.hasOwn(fields, key))
+    const missing = Object.keys(defaults).filter(key => !Object.hasOwn(fields, key))
     for (const key of Object.keys(fields)) {
-      const meant = Object.hasOwn(samples, key) || key.length < 4 ? undefined : closest(key, missing)
-      if (meant !== undefined) return { path: [key], key, meant }
+      const intended = Object.hasOwn(defaults, key) || key.length < 4 ? undefined : closest(key, missing)
+      if (intended !== undefined) return { path: [key], key, intended }
     }
-    return firstMisfit(
+    return firstMismatch(
       Object.entries(fields).map(([key, field]) => [
         key,
-        Object.hasOwn(samples, key) ? mismatch(field, samples[key] as Json) : undefined,
+        Object.hasOwn(defaults, key) ? findMismatch(field, defaults[key] as Json) : undefined,
       ]),
     )
   }
-  if (typeof value === typeof sample) return undefined
+  if (typeof value === typeof defaultValue) return undefined
   const kind = { string: 'text', number: 'a number', boolean: 'true or false' }[
-    typeof sample as 'string' | 'number' | 'boolean'
+    typeof defaultValue as 'string' | 'number' | 'boolean'
   ]
   const next = !isSecret && isMap(value) && 'secret' in value ? secretForm : undefined
-  return { path: [], expected: sample === '' ? kind : `${kind} such as ${JSON.stringify(sample)}`, got, next }
+  return {
+    path: [],
+    expected: defaultValue === '' ? kind : `${kind} such as ${JSON.stringify(defaultValue)}`,
+    got,
+    next,
+  }
 }
 
-function firstMisfit(parts: readonly (readonly [string | number, Misfit | undefined])[]): Misfit | undefined {
-  for (const [step, misfit] of parts) if (misfit) return { ...misfit, path: [step, ...misfit.path] }
+function firstMismatch(parts: readonly (readonly [string | number, Mismatch | undefined])[]): Mismatch | undefined {
+  for (const [step, mismatch] of parts) if (mismatch) return { ...mismatch, path: [step, ...mismatch.path] }
   return undefined
 }

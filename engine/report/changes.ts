@@ -7,7 +7,7 @@ const isLate = (value: Value): value is { readonly late: string } =>
   value !== null && typeof value === 'object' && !Array.isArray(value) && 'late' in value
 
 /** Returns a value that is short enough for a line; undefined if its text would not help: a hash, a file, a map. */
-function short(value: Json): string | undefined {
+function formatShort(value: Json): string | undefined {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
   if (text === '') return '""'
   if (/^(sha256:|hmac-sha256:[0-9a-f]{8}:)?[0-9a-f]{40,}$/.test(text) || text.includes('\n') || text.length > 48)
@@ -18,10 +18,12 @@ function short(value: Json): string | undefined {
 /** `mode 0644 → 0600`, `+owner root:root`, `content changed`. */
 function describeChange({ attribute, before, after, deletes }: Change, arrow: string): string {
   if (deletes) return `delete ${attribute}`
-  const [was, becomes] = [short(before), isLate(after) ? undefined : short(after)]
-  if (before === null) return `+${attribute}${becomes === undefined ? '' : ` ${becomes}`}`
-  if (after === null) return `-${attribute}${was === undefined ? '' : ` ${was}`}`
-  return was === undefined || becomes === undefined ? `${attribute} changed` : `${attribute} ${was} ${arrow} ${becomes}`
+  const [oldText, newText] = [formatShort(before), isLate(after) ? undefined : formatShort(after)]
+  if (before === null) return `+${attribute}${newText === undefined ? '' : ` ${newText}`}`
+  if (after === null) return `-${attribute}${oldText === undefined ? '' : ` ${oldText}`}`
+  return oldText === undefined || newText === undefined
+    ? `${attribute} changed`
+    : `${attribute} ${oldText} ${arrow} ${newText}`
 }
 
 /**

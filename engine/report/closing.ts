@@ -13,12 +13,12 @@ const LABEL = 8
 const STDERR_LINES = 12
 
 /**
- * Returns the last lines of a run: the recap, warnings, losses, addresses, what will not work, the verdict. A failure
- * follows what will not work, because its next step comes first.
+ * Returns the last lines of a run: the recap, warnings, data losses, addresses, the section WILL NOT WORK, and the
+ * result. Failures are printed below that section, because the user must fix them first.
  */
 export function closing(event: RunEnd, tally: Tally, display: Display): readonly string[] {
   const { style } = display
-  const warnings = listRepeated(event, tally)
+  const warnings = warningsToRepeat(event, tally)
   const lines = [...recap(event, tally, display), ...adviceLines(warnings, display)]
   const hasFailed = tally.failures.length > 0
   if (hasFailed) {
@@ -34,19 +34,19 @@ export function closing(event: RunEnd, tally: Tally, display: Display): readonly
   }
   const fatal = textsOf(tally.notices.filter(isFatal)).length
   const verdict = describeVerdict(event, total, tally) + (fatal > 0 ? `; ${counted(fatal, 'thing')} will not work` : '')
-  // On a narrow terminal, the statistics would take the last line from that count.
+  // Omit the statistics after fatal warnings, so that their count stays in the last line of a narrow terminal.
   const stats =
     fatal > 0 ? [] : [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
-  const ofExit = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
-  const paint = fatal > 0 ? style.bad : ofExit
+  const exitColour = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
+  const paint = fatal > 0 ? style.bad : exitColour
   const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...stats], display.columns(), style)
   lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
   if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
   return lines
 }
 
-/** The warnings that plays have scrolled away, unless the user has interrupted the run. */
-const listRepeated = ({ exit }: RunEnd, { notices, hasPlayed }: Tally): readonly UnsentNotice[] =>
+/** Returns the warnings that have scrolled out of view during plays, unless the user has interrupted the run. */
+const warningsToRepeat = ({ exit }: RunEnd, { notices, hasPlayed }: Tally): readonly UnsentNotice[] =>
   notices
     .filter(({ level, closing }) => level === 'warning' && (closing || (hasPlayed && exit !== 130)))
     .filter(({ transient }) => !transient || exit !== 0)
@@ -89,7 +89,7 @@ function hintLines({ notices }: Tally, { columns }: Display): readonly string[] 
   return rows.length === 0 ? [] : ['', ...rows]
 }
 
-/** Never shortened, and after the recap, where it does not scroll away. */
+/** Lists all data losses in full. They follow the recap, so that they stay in view. */
 function lossLines(event: RunEnd, tally: Tally, display: Display): readonly string[] {
   if (tally.losses.length === 0) return []
   const verbWidth = Math.max(...tally.losses.map(loss => lossVerb(loss, tally, event).length))
@@ -119,8 +119,8 @@ function describeVerdict({ exit }: RunEnd, total: HostCount, { check, checks }: 
   if (checks.passed === 1) return '1 check passed'
   if (checks.passed > 0) return `All ${counted(checks.passed, 'check')} passed`
   if (none) return check ? 'Nothing to do' : 'Done'
-  const open = total.changed + total.unknown + (total.assumed ?? 0) + (total.ignored ?? 0)
-  return open === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
+  const notOk = total.changed + total.unknown + (total.assumed ?? 0) + (total.ignored ?? 0)
+  return notOk === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
 }
 
 /** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
@@ -145,10 +145,10 @@ export function failureBlock({ where, failure }: FailedAt, { style, columns }: D
 }
 
 function lastLines({ stderr = [] }: Failure): string {
-  const left = stderr.slice(-STDERR_LINES)
+  const tail = stderr.slice(-STDERR_LINES)
   return [
-    ...(left.length < stderr.length ? [`(${stderr.length - left.length} earlier lines left out)`] : []),
-    ...left,
+    ...(tail.length < stderr.length ? [`(${stderr.length - tail.length} earlier lines left out)`] : []),
+    ...tail,
   ].join('\n')
 }
 
@@ -168,22 +168,22 @@ function recap(
   if (counts.length === 0) return []
   const { style } = display
   const used = (column: Column) => counts.some(([, count]) => count[column])
-  const wordOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
-  const roomOf = (column: Column) => wordOf(column).length + 4
+  const labelOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
+  const widthOf = (column: Column) => labelOf(column).length + 4
   const width = Math.max(...counts.map(([name]) => name.length), 8)
   const full = [...standard, ...(['assumed', 'ignored'] as const).filter(used)]
-  const fits = full.reduce((sum, column) => sum + 1 + roomOf(column), width + 2) <= display.columns()
+  const fits = full.reduce((sum, column) => sum + 1 + widthOf(column), width + 2) <= display.columns()
   const shown = fits ? full : full.filter(column => always.includes(column) || used(column))
 
   const rows = counts.flatMap(([name, count]) => {
     const lines = [`${name.padEnd(width)} :`]
-    let left = display.columns() - width - 2
+    let remaining = display.columns() - width - 2
     for (const column of shown) {
       const number = count[column] ?? 0
-      const text = `${wordOf(column)}=${number}`
-      if (text.length >= left) {
+      const text = `${labelOf(column)}=${number}`
+      if (text.length >= remaining) {
         lines.push(' '.repeat(width + 2))
-        left = display.columns() - width - 2
+        remaining = display.columns() - width - 2
       }
       const paint = (part: string) =>
         number === 0
@@ -191,8 +191,8 @@ function recap(
           : column === 'unreachable' || column === 'ignored'
             ? style.bad(part)
             : style.outcome(column, part)
-      lines.push(`${lines.pop()} ${paint(text.padEnd(roomOf(column)))}`)
-      left -= roomOf(column) + 1
+      lines.push(`${lines.pop()} ${paint(text.padEnd(widthOf(column)))}`)
+      remaining -= widthOf(column) + 1
     }
     return lines.map(line => line.trimEnd())
   })
@@ -204,28 +204,28 @@ function recap(
  * unchanged, and the order is that of the first failures; `order` is that of the lab's hosts.
  */
 export function failuresTogether(failures: readonly FailedAt[], order: readonly string[]): readonly FailedAt[] {
-  const groups = new Map<string, { readonly all: FailedAt[]; readonly alike: FailedAt }>()
+  const groups = new Map<string, { readonly all: FailedAt[]; readonly generic: FailedAt }>()
   for (const failed of failures) {
-    const alike = nameless(failed)
-    const key = JSON.stringify(alike)
+    const generic = withoutHostName(failed)
+    const key = JSON.stringify(generic)
     const group = groups.get(key)
     if (group) group.all.push(failed)
-    else groups.set(key, { all: [failed], alike })
+    else groups.set(key, { all: [failed], generic })
   }
-  return [...groups.values()].flatMap(({ all, alike }) => {
+  return [...groups.values()].flatMap(({ all, generic }) => {
     const hosts = all.flatMap(({ host }) => host ?? [])
     if (all.length === 1 || hosts.length < all.length) return all
     const names = foldNames([...hosts].sort((one, other) => order.indexOf(one) - order.indexOf(other)))
-    return [{ ...alike, where: alike.where.replace('<host>', names) }]
+    return [{ ...generic, where: generic.where.replace('<host>', names) }]
   })
 }
 
 /** Returns the failure with its host's name replaced. */
-function nameless({ where, failure, host }: FailedAt): FailedAt {
+function withoutHostName({ where, failure, host }: FailedAt): FailedAt {
   if (host === undefined) return { where, failure }
   const text = <T extends string | undefined>(value: T): T => (value && withoutName(value, host)) as T
   const { code, message, place, cause, next, stderr } = failure
-  const said: Failure = {
+  const generic: Failure = {
     code,
     message: text(message),
     ...(place === undefined || place === host ? {} : { place: text(place) }),
@@ -233,5 +233,5 @@ function nameless({ where, failure, host }: FailedAt): FailedAt {
     ...(next === undefined ? {} : { next: text(next) }),
     ...(stderr === undefined ? {} : { stderr: stderr.map(text) }),
   }
-  return { where: text(where), failure: said }
+  return { where: text(where), failure: generic }
 }

@@ -27,8 +27,8 @@ interface Line {
   readonly text: string
 }
 
-/** The legend above the differences: they are someone's changes, so an arrow could be read either way. */
-const direction = 'is -> should be, + missing, - too much'
+/** Explains the arrow, which could mean either the change that someone made or its correction. */
+const legend = 'is -> should be, + missing, - too much'
 
 /** Returns one line for each difference, and one line for all unknown resources of a host with the same cause. */
 function linesOf(found: readonly ResourceEnd[]): readonly Line[] {
@@ -48,14 +48,14 @@ function linesOf(found: readonly ResourceEnd[]): readonly Line[] {
 export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Reporter {
   const found: ResourceEnd[] = []
   const failures: Failed[] = []
-  const held: string[] = []
-  let [head, checked] = ['', 0]
-  const say = (line: string): void => void stream.write(`${line}\n`)
+  const lockNotices: string[] = []
+  let [title, checked] = ['', 0]
+  const print = (line: string): void => void stream.write(`${line}\n`)
   return {
     on(raw: Event): void {
       const event = harmless(raw)
-      if (event.type === 'run.start') head = `drift  lab ${event.lab} - ${event.inventory}`
-      if (event.type === 'notice' && event.data?.heldBy) held.push(event.text)
+      if (event.type === 'run.start') title = `drift  lab ${event.lab} - ${event.inventory}`
+      if (event.type === 'notice' && event.data?.heldBy) lockNotices.push(event.text)
       if (event.type === 'host.unreachable') failures.push({ place: event.host, ...event.failure })
       if (event.type === 'resource.end') {
         checked += 1
@@ -66,16 +66,17 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (event.type !== 'run.end') return
       if (event.failure) failures.push(event.failure)
       if (quiet && event.exit === 0) return
-      for (const line of [head, ...held]) say(line)
+      for (const line of [title, ...lockNotices]) print(line)
       const width = Math.max(...found.map(({ host }) => host.length), 4)
       const lines = linesOf(found).map(({ host, text }) => `${host.padEnd(width)}  ${text}`)
-      if (found.some(({ outcome }) => outcome !== 'unknown')) say(`  ${'host'.padEnd(width)}  what: ${direction}`)
-      for (const line of shortened(lines, MAX_LISTED)) say(`  ${line}`)
+      if (found.some(({ outcome }) => outcome !== 'unknown')) print(`  ${'host'.padEnd(width)}  what: ${legend}`)
+      for (const line of shortened(lines, MAX_LISTED)) print(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
-      say(summary(found, { checked, failures, interrupted }, event.seconds))
-      if (found.length > 0) say(`To see more: ${fix} --check --diff\nTo bring it back: ${fix}`)
-      if (env.GITHUB_STEP_SUMMARY) appendFileSync(env.GITHUB_STEP_SUMMARY, markdown(head, found, failures, interrupted))
+      print(summary(found, { checked, failures, interrupted }, event.seconds))
+      if (found.length > 0) print(`To see more: ${fix} --check --diff\nTo bring it back: ${fix}`)
+      if (env.GITHUB_STEP_SUMMARY)
+        appendFileSync(env.GITHUB_STEP_SUMMARY, markdown(title, found, failures, interrupted))
     },
     close(): void {},
   }
@@ -111,13 +112,13 @@ function summary(found: readonly ResourceEnd[], { checked, failures, interrupted
     (unknown === 0 ? '' : `, ${counted(unknown, 'resource')} not known`)
   const after = failures.every(({ goesOn }) => goesOn) ? '' : ', so not everything was checked'
   const failed = failures.length === 0 ? '' : `; ${counted(failures.length, 'failure')}${after}`
-  const cut = interrupted ? 'Interrupted: not everything was checked; ' : ''
-  return `${cut}${verdict}: ${counted(checked, 'resource')} checked in ${duration(seconds)}${failed}.`
+  const interruption = interrupted ? 'Interrupted: not everything was checked; ' : ''
+  return `${interruption}${verdict}: ${counted(checked, 'resource')} checked in ${duration(seconds)}${failed}.`
 }
 
 /** For the summary page of a GitHub workflow. */
 function markdown(
-  head: string,
+  title: string,
   found: readonly ResourceEnd[],
   failures: readonly Failure[],
   interrupted: boolean,
@@ -126,12 +127,12 @@ function markdown(
   const rows = found
     .slice(0, MAX_LISTED)
     .map(each => `| ${cell(each.host)} | ${cell(`${each.kind} ${each.id}`)} | ${cell(describeDrift(each))} |`)
-  const table = rows.length === 0 ? [] : [`| Host | What | Differs: ${direction} |`, '|---|---|---|', ...rows, '']
+  const table = rows.length === 0 ? [] : [`| Host | What | Differs: ${legend} |`, '|---|---|---|', ...rows, '']
   const failed = failures.map(({ code, message }) => `- ${cell(`${code}: ${message}`)}`)
   const more = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`, ''] : []
-  const cut = interrupted ? ['Interrupted: not everything was checked.', ''] : []
-  const none = found.length + failures.length + cut.length === 0 ? ['Nothing differs.', ''] : []
-  return [`### ${cell(head)}`, '', ...cut, ...none, ...table, ...more, ...failed, ''].join('\n')
+  const interruption = interrupted ? ['Interrupted: not everything was checked.', ''] : []
+  const none = found.length + failures.length + interruption.length === 0 ? ['Nothing differs.', ''] : []
+  return [`### ${cell(title)}`, '', ...interruption, ...none, ...table, ...more, ...failed, ''].join('\n')
 }
 
 /** Escapes text for a table cell. */

@@ -171,7 +171,7 @@ export type Notice = Stamped<
     shown?: true
     /** Printed at the end of the run, below the recap. */
     closing?: true
-    /** Describes what a wait has seen. It is over if the run succeeds, so only a failed run repeats it at the end. */
+    /** A problem seen during a wait. Only a failed run repeats it at the end, because success resolves it. */
     transient?: true
     /** The class of a warning about an app. `will-not-work` is certain, as the files and the network are now. */
     finding?: 'will-not-work' | 'advice'

@@ -47,14 +47,14 @@ export function annotation(level: 'error' | 'warning', failure: Failure): string
 
 /** Reports failures and warnings as annotations; for runs in GitHub Actions, in addition to the reporter for people. */
 export function githubReporter({ stream }: { readonly stream: NodeJS.WritableStream }): Reporter {
-  const say = (line: string) => void stream.write(`${line}\n`)
+  const print = (line: string) => void stream.write(`${line}\n`)
   return {
     on(event: Event): void {
       if (event.type === 'notice' && event.level === 'warning') {
-        say(annotation('warning', { code: event.level, message: event.text }))
+        print(annotation('warning', { code: event.level, message: event.text }))
       }
       if (event.type === 'check.end' && !event.passed) {
-        say(
+        print(
           annotation('error', {
             code: event.id,
             message: event.title,
@@ -65,57 +65,55 @@ export function githubReporter({ stream }: { readonly stream: NodeJS.WritableStr
       }
       if ('failure' in event && event.failure) {
         const place = event.failure.place ?? ('host' in event ? event.host : undefined)
-        say(annotation('error', { ...event.failure, ...(place === undefined ? {} : { place }) }))
+        print(annotation('error', { ...event.failure, ...(place === undefined ? {} : { place }) }))
       }
     },
     close(): void {},
   }
 }
 
-/**
- * Reports one line for each check, and for each problem what to do about it; the plays behind them only if they fail.
- */
+/** Reports one line for each check, and a fix for each problem. Resources appear only if they fail. */
 export function findingsReporter({ stream }: { readonly stream: Output }): Reporter {
   const style = styleOf(stream, Boolean(stream.isTTY))
-  let [passed, found] = [0, 0]
-  const say = (line: string): void => void stream.write(`${line}\n`)
-  const lines = (label: string, text: string): void => {
+  let [passed, failed] = [0, 0]
+  const print = (line: string): void => void stream.write(`${line}\n`)
+  const printWrapped = (label: string, text: string): void => {
     const width = Math.max(40, Math.min(stream.columns || 120, 120) - 11)
-    for (const [i, line] of wrap(text, width).entries()) say(`  ${(i === 0 ? label : '').padEnd(8)} ${line}`)
+    for (const [i, line] of wrap(text, width).entries()) print(`  ${(i === 0 ? label : '').padEnd(8)} ${line}`)
   }
-  const finding = (title: string, saw: string, next: string | undefined): void => {
-    found += 1
-    say(`  ${style.bad('stops up'.padEnd(8))} ${style.bold(title)}`)
-    lines('', saw)
-    if (next !== undefined) lines('fix', next)
+  const printProblem = (title: string, observed: string, next: string | undefined): void => {
+    failed += 1
+    print(`  ${style.bad('stops up'.padEnd(8))} ${style.bold(title)}`)
+    printWrapped('', observed)
+    if (next !== undefined) printWrapped('fix', next)
   }
-  const failure = (place: string, { message, cause, next }: Failure): void =>
-    finding(place, cause === undefined ? message : `${message.replace(/\.$/, '')}: ${cause}`, next)
+  const printFailure = (place: string, { message, cause, next }: Failure): void =>
+    printProblem(place, cause === undefined ? message : `${message.replace(/\.$/, '')}: ${cause}`, next)
   return {
     on(raw: Event): void {
       const event = harmless(raw)
-      if (event.type === 'run.start') say(`${event.playbook}  lab ${event.lab} - ${event.inventory}`)
-      if (event.type === 'notice' && (event.data?.heldBy || event.data?.notAsked)) say(event.text)
-      if (event.type === 'notice' && event.data?.check) lines('warning', event.text)
-      if (event.type === 'host.unreachable') failure(event.host, event.failure)
-      if (event.type === 'resource.end' && event.failure) failure(event.host, event.failure)
-      if (event.type === 'check.end' && !event.passed) finding(event.title, event.saw, event.next)
+      if (event.type === 'run.start') print(`${event.playbook}  lab ${event.lab} - ${event.inventory}`)
+      if (event.type === 'notice' && (event.data?.heldBy || event.data?.notAsked)) print(event.text)
+      if (event.type === 'notice' && event.data?.check) printWrapped('warning', event.text)
+      if (event.type === 'host.unreachable') printFailure(event.host, event.failure)
+      if (event.type === 'resource.end' && event.failure) printFailure(event.host, event.failure)
+      if (event.type === 'check.end' && !event.passed) printProblem(event.title, event.saw, event.next)
       if (event.type === 'check.end' && event.passed) {
         passed += 1
-        say(`  ${style.good('ok'.padEnd(8))} ${event.title}: ${event.saw}`)
+        print(`  ${style.good('ok'.padEnd(8))} ${event.title}: ${event.saw}`)
       }
       if (event.type !== 'run.end') return
-      if (event.failure) failure(event.failure.place ?? 'this run', event.failure)
-      say(`${verdict(event.exit === exitCode.interrupted, found, passed)}, ${duration(event.seconds)}.`)
+      if (event.failure) printFailure(event.failure.place ?? 'this run', event.failure)
+      print(`${summarize(event.exit === exitCode.interrupted, failed, passed)}, ${duration(event.seconds)}.`)
     },
     close(): void {},
   }
 }
 
-/** Checks that did not run may have found a problem. */
-function verdict(interrupted: boolean, found: number, passed: number): string {
-  if (interrupted && found + passed === 0) return 'Interrupted: nothing was checked'
+/** An interrupted run is marked as incomplete, because the remaining checks might have found a problem. */
+function summarize(interrupted: boolean, failed: number, passed: number): string {
+  if (interrupted && failed + passed === 0) return 'Interrupted: nothing was checked'
   const none = interrupted ? 'nothing so far' : 'Nothing'
-  const all = `${found === 0 ? none : counted(found, 'thing')} would stop an up; ${counted(passed, 'check')} passed`
+  const all = `${failed === 0 ? none : counted(failed, 'thing')} would stop an up; ${counted(passed, 'check')} passed`
   return interrupted ? `Interrupted: not everything was checked; ${all}` : all
 }

@@ -4,7 +4,7 @@ import type { Style } from './layout.ts'
 import { placeIn } from './tally.ts'
 import { duration, oneLine, withoutName } from './text.ts'
 
-/** The permanent part of a host's event: a line, and what follows it. */
+/** The output for a host's event: one line, followed by its diffs and command output. */
 export interface HostLine extends Foldable {
   /** First word of the line: `changed`. */
   readonly word: string
@@ -19,7 +19,7 @@ export interface HostLine extends Foldable {
   readonly output: string
 }
 
-const wordOf: Record<Outcome, string> = {
+const outcomeLabels: Record<Outcome, string> = {
   ok: 'ok',
   assumed: 'assumed',
   changed: 'changed',
@@ -34,9 +34,9 @@ type Paint = HostLine['paint']
 type Rest = Partial<Pick<HostLine, 'details' | 'seconds' | 'changes' | 'id' | 'output'>>
 
 function lineBuilder(event: { readonly host: string; readonly at: string }, word: string, paint: Paint, what: string) {
-  return ({ details: every = [], seconds = 0, changes = [], id = '', output = '' }: Rest = {}): HostLine => {
+  return ({ details: allDetails = [], seconds = 0, changes = [], id = '', output = '' }: Rest = {}): HostLine => {
     const { host } = event
-    const details = every.filter(detail => detail !== '')
+    const details = allDetails.filter(detail => detail !== '')
     const texts = changes.map(change => `${change.text ?? ''}\0${change.noText ?? ''}`)
     const key = [word, what, ...details, ...texts].map(text => withoutName(text, host)).join('\0\0')
     return { host, at: Date.parse(event.at), key, word, paint, what, details, seconds, changes, id, output }
@@ -70,7 +70,7 @@ export function hostLineOf(
 
 function resourceLine(event: ResourceEnd, style: Style): HostLine {
   const { outcome, changes, id, output = '' } = event
-  const start = lineBuilder(event, wordOf[outcome], text => style.outcome(outcome, text), placeIn(event))
+  const start = lineBuilder(event, outcomeLabels[outcome], text => style.outcome(outcome, text), placeIn(event))
   if (isOk(outcome)) return start()
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
@@ -88,9 +88,9 @@ function resourceLine(event: ResourceEnd, style: Style): HostLine {
 /** `4.1 s`, `4.1 s to 22 s`: range of the times of a group. Empty below a second. */
 export function formatTimes(group: readonly HostLine[]): string {
   const seconds = group.map(each => each.seconds).sort((a, b) => a - b)
-  const [least = 0, most = 0] = [seconds[0], seconds.at(-1)]
-  if (most < 1) return ''
-  const [from, to] = [duration(least), duration(most)]
+  const [min = 0, max = 0] = [seconds[0], seconds.at(-1)]
+  if (max < 1) return ''
+  const [from, to] = [duration(min), duration(max)]
   return from === to ? to : `${from} to ${to}`
 }
 
@@ -102,7 +102,7 @@ export interface Foldable {
   readonly at: number
 }
 
-interface Takeable {
+interface TakeOptions {
   /** Hosts that may still report the same event; once all have, the line is printed without waiting. */
   readonly everyone: readonly string[]
   /** Events up to this time have waited long enough. Milliseconds since the epoch. */
@@ -115,34 +115,34 @@ interface Takeable {
  */
 export class Folding<T extends Foldable> {
   readonly #queues = new Map<string, T[]>()
-  readonly #left = new Map<string, number>()
+  readonly #pendingCounts = new Map<string, number>()
 
   add(line: T): void {
     const queue = this.#queues.get(line.host) ?? []
     this.#queues.set(line.host, queue)
     queue.push(line)
-    this.#left.set(line.key, (this.#left.get(line.key) ?? 0) + 1)
+    this.#pendingCounts.set(line.key, (this.#pendingCounts.get(line.key) ?? 0) + 1)
   }
 
   /** Returns groups of equal events, in order. */
-  take({ everyone, until }: Takeable): readonly (readonly T[])[] {
+  take({ everyone, until }: TakeOptions): readonly (readonly T[])[] {
     const groups: (readonly T[])[] = []
     for (;;) {
       const heads = [...this.#queues.values()].map(([head]) => head as T).sort((a, b) => a.at - b.at)
       const [oldest] = heads
       if (oldest === undefined) return groups
-      const due = this.#flushDue(heads)
-      const group = until === Infinity ? due[0] : due.find(each => isWhole(each, everyone))
+      const due = this.#findReadyGroups(heads)
+      const group = until === Infinity ? due[0] : due.find(each => isComplete(each, everyone))
       if (group === undefined && oldest.at > until) return groups
       groups.push(this.#shift(group ?? heads.filter(({ key }) => key === oldest.key)))
     }
   }
 
   /** Returns the complete groups: every host that has the event has it first in its queue. */
-  #flushDue(heads: readonly T[]): readonly (readonly T[])[] {
+  #findReadyGroups(heads: readonly T[]): readonly (readonly T[])[] {
     const next = new Map<string, T[]>()
     for (const head of heads) next.set(head.key, [...(next.get(head.key) ?? []), head])
-    return [...next].filter(([key, group]) => group.length === this.#left.get(key)).map(([, group]) => group)
+    return [...next].filter(([key, group]) => group.length === this.#pendingCounts.get(key)).map(([, group]) => group)
   }
 
   #shift(group: readonly T[]): readonly T[] {
@@ -150,12 +150,12 @@ export class Folding<T extends Foldable> {
       const queue = this.#queues.get(host) ?? []
       queue.shift()
       if (queue.length === 0) this.#queues.delete(host)
-      this.#left.set(key, (this.#left.get(key) ?? 1) - 1)
+      this.#pendingCounts.set(key, (this.#pendingCounts.get(key) ?? 1) - 1)
     }
     return group
   }
 }
 
 /** Whether no other host could still have the same event; a target that is not a host of the play counts alone. */
-const isWhole = (group: readonly Foldable[], everyone: readonly string[]): boolean =>
+const isComplete = (group: readonly Foldable[], everyone: readonly string[]): boolean =>
   group.length >= everyone.length || group.some(({ host }) => !everyone.includes(host))

@@ -11,7 +11,7 @@ type Case = ResourceEnd | HostLost | CheckEnd
  */
 export function junitReporter({ file }: { readonly file: string }): Reporter {
   const suites = new Map<string, Case[]>()
-  const orphans: Failure[] = []
+  const runFailures: Failure[] = []
   let title = ''
   let play = 'run'
   let seconds = 0
@@ -20,18 +20,18 @@ export function junitReporter({ file }: { readonly file: string }): Reporter {
       if (event.type === 'run.start') title = `${event.playbook} ${event.lab}`
       if (event.type === 'play.start') play = event.play
       if (event.type === 'run.end') seconds = event.seconds
-      if (event.type === 'run.end' && event.failure) orphans.push(event.failure)
+      if (event.type === 'run.end' && event.failure) runFailures.push(event.failure)
       if (event.type !== 'resource.end' && event.type !== 'host.unreachable' && event.type !== 'check.end') return
       const name = event.type === 'resource.end' ? event.play : event.type === 'check.end' ? 'checks' : play
       suites.set(name, [...(suites.get(name) ?? []), event])
     },
     async close(): Promise<void> {
       const body = [...suites].map(([name, cases]) => suite(name, cases.map(testCase)))
-      if (orphans.length > 0)
+      if (runFailures.length > 0)
         body.push(
           suite(
             'run',
-            orphans.map(failure => element('run', failure.code, 0, failed(failure))),
+            runFailures.map(failure => element('run', failure.code, 0, failureElement(failure))),
           ),
         )
       const attributes = `name="${escapeMarkup(title)}" time="${seconds.toFixed(3)}"`
@@ -50,17 +50,17 @@ function suite(name: string, cases: readonly string[]): string {
 }
 
 function testCase(event: Case): string {
-  if (event.type === 'host.unreachable') return element(event.host, 'reachable', 0, failed(event.failure))
+  if (event.type === 'host.unreachable') return element(event.host, 'reachable', 0, failureElement(event.failure))
   if (event.type === 'check.end') {
     if (event.skipped)
       return element('checks', `${event.id} ${event.title}`, 0, `<skipped message="${escapeMarkup(event.saw)}"/>`)
-    const saw = event.passed
+    const content = event.passed
       ? ''
       : `<failure message="${escapeMarkup(`saw: ${event.saw}`)}" type="${escapeMarkup(event.id)}"${event.next === undefined ? '/>' : `>${escapeMarkup(printable(event.next))}</failure>`}`
-    return element('checks', `${event.id} ${event.title}`, 0, saw)
+    return element('checks', `${event.id} ${event.title}`, 0, content)
   }
   const name = `${event.role}: ${event.kind} ${event.id}`
-  if (event.failure) return element(event.host, name, event.seconds, failed(event.failure))
+  if (event.failure) return element(event.host, name, event.seconds, failureElement(event.failure))
   if (event.outcome === 'unknown') {
     return element(event.host, name, event.seconds, `<skipped message="${escapeMarkup(event.why ?? 'unknown')}"/>`)
   }
@@ -79,7 +79,7 @@ function element(className: string, name: string, seconds: number, content: stri
   return `    <testcase ${attributes}${content === '' ? '/>' : `>${content}</testcase>`}\n`
 }
 
-function failed({ code, message, place, cause, stderr = [], next }: Failure): string {
+function failureElement({ code, message, place, cause, stderr = [], next }: Failure): string {
   const text = [place, cause, ...stderr, next].filter(part => part !== undefined).join('\n')
   return `<failure message="${escapeMarkup(printable(message))}" type="${escapeMarkup(code)}">${escapeMarkup(printable(text))}</failure>`
 }

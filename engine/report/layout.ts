@@ -73,7 +73,7 @@ interface Line {
   readonly details: readonly string[]
 }
 
-interface Room {
+interface Layout {
   readonly style: Style
   readonly columns: number
   /** Width of the column of labels. */
@@ -85,28 +85,28 @@ interface Room {
  * Returns one line if everything fits. Otherwise the details follow on their own lines, and if necessary the subject,
  * too, below its host. Lines are never longer than the terminal, which would break them within a name.
  */
-export function layOut({ word, paint, label, what, details }: Line, room: Room): readonly string[] {
-  const { style, columns } = room
+export function layOut({ word, paint, label, what, details }: Line, layout: Layout): readonly string[] {
+  const { style, columns } = layout
   const start = (text: string) => `${INDENT}${paint(word.padEnd(WORD))}  ${text}`
   const list = details.filter(detail => detail !== '')
-  const beside = HANG + Math.max(label.length, room.labels) + 2
+  const subjectColumn = HANG + Math.max(label.length, layout.labels) + 2
   const all = list.join(', ')
-  const labelled = label.padEnd(room.labels)
-  if (beside + what.length + (all === '' ? 0 : 2 + all.length) <= columns)
+  const labelled = label.padEnd(layout.labels)
+  if (subjectColumn + what.length + (all === '' ? 0 : 2 + all.length) <= columns)
     return [start(`${labelled}  ${what}${all === '' ? '' : `  ${style.dim(all)}`}`)]
-  if (beside + what.length <= columns) {
-    return [start(`${labelled}  ${what}`), ...below(list, indentFor(list, columns), room)]
+  if (subjectColumn + what.length <= columns) {
+    return [start(`${labelled}  ${what}`), ...detailLines(list, indentFor(list, columns), layout)]
   }
   const names = wrap(label, columns - HANG)
   const indent = indentFor([what], columns)
   return [
     ...names.map((line, i) => (i === 0 ? start(line) : `${' '.repeat(HANG)}${line}`)),
     ...wrap(what, columns - indent).map(line => `${' '.repeat(indent)}${line}`),
-    ...below(list, indentFor([what, ...list], columns), room),
+    ...detailLines(list, indentFor([what, ...list], columns), layout),
   ]
 }
 
-function below(list: readonly string[], indent: number, { style, columns, verbose }: Room): readonly string[] {
+function detailLines(list: readonly string[], indent: number, { style, columns, verbose }: Layout): readonly string[] {
   if (list.length === 0) return []
   const lines = foldList(list, columns - indent)
   const shown =
@@ -123,11 +123,11 @@ export function indentFor(texts: readonly string[], columns: number): number {
 /** `PLAY [Join the workers] ────────── 9 of 14`, up to the width of the terminal, within a limit. */
 export function heading(text: string, { style, columns }: { style: Style; columns: () => number }, place = ''): string {
   const [last = '', ...before] = wrap(text, columns()).reverse()
-  const room = Math.min(columns(), 100) - last.length - 1
+  const freeWidth = Math.min(columns(), 100) - last.length - 1
   // If space is short, drop the rule.
-  const beside = place !== '' && place.length <= room ? place : ''
-  const rule = style.rule.repeat(Math.max(0, beside === '' ? room : room - beside.length - 1))
-  const rest = [rule, beside].filter(part => part !== '').join(' ')
+  const suffix = place !== '' && place.length <= freeWidth ? place : ''
+  const rule = style.rule.repeat(Math.max(0, suffix === '' ? freeWidth : freeWidth - suffix.length - 1))
+  const rest = [rule, suffix].filter(part => part !== '').join(' ')
   const line = rest === '' ? style.bold(last) : `${style.bold(last)} ${style.dim(rest)}`
   return [...before.reverse().map(style.bold), line].join('\n')
 }

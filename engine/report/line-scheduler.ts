@@ -33,7 +33,7 @@ export class LineScheduler {
   readonly #options: SchedulerOptions
   /** Running, or ended and waiting for earlier ones. */
   readonly #plays = new Map<string, Play>()
-  #headed: readonly string[] = []
+  #titlesInHeading: readonly string[] = []
 
   /** Each event must be passed to this object before `tally`. */
   constructor(lines: Lines, tally: Tally, options: SchedulerOptions) {
@@ -84,9 +84,9 @@ export class LineScheduler {
 
   /** Returns all remaining lines when a run ends. */
   rest(): readonly string[] {
-    const said = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
+    const lines = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
     this.#plays.clear()
-    return said
+    return lines
   }
 
   #onHostEvent(event: Parameters<typeof hostLineOf>[0]): readonly string[] {
@@ -96,9 +96,9 @@ export class LineScheduler {
       'play' in event ? event.play : [...this.#plays].find(([, { hosts }]) => hosts.includes(hostLine.host))?.[0]
     const play = title === undefined ? undefined : this.#plays.get(title)
     if (title === undefined || !play) return this.#underHeading(() => this.#lines.groups([[hostLine]]))
-    // A host outside the play surrounds the changes of the others, so no line may be held past its own.
-    const isSurrounding = !this.#tally.check && !play.hosts.includes(hostLine.host)
-    const before = [...this.flushDue(hostLine.at), ...(isSurrounding ? this.#take(title, Infinity) : [])]
+    // A host outside the play acts before or after the others (`around`), so flush their lines to keep the order.
+    const isOutsidePlay = !this.#tally.check && !play.hosts.includes(hostLine.host)
+    const before = [...this.flushDue(hostLine.at), ...(isOutsidePlay ? this.#take(title, Infinity) : [])]
     play.folding.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
     if (this.#tally.check) return []
     const atOnce = this.#options.verbose || hostLine.word === 'failed' || hostLine.word === 'unreachable'
@@ -115,28 +115,28 @@ export class LineScheduler {
     const play = this.#plays.get(title)
     if (!play) return []
     const count = this.#tally.plays.get(title)?.count ?? zero()
-    const none = Object.values(count).every(number => number === 0)
+    const isEmpty = Object.values(count).every(number => number === 0)
     if (this.#tally.check) {
-      play.ended = none ? [] : this.#lines.playEnd([count, true], undefined, seconds)
+      play.ended = isEmpty ? [] : this.#lines.playEnd([count, true], undefined, seconds)
       return this.#flushEnded()
     }
-    const named = this.#headed.length > 1 ? title : undefined
-    const said = this.#take(title, Infinity)
-    const sum = none ? [] : this.#underHeading(() => this.#lines.playEnd([count, false], named, seconds))
+    const summaryTitle = this.#titlesInHeading.length > 1 ? title : undefined
+    const lines = this.#take(title, Infinity)
+    const summary = isEmpty ? [] : this.#underHeading(() => this.#lines.playEnd([count, false], summaryTitle, seconds))
     this.#plays.delete(title)
-    if (this.#plays.size === 0) this.#headed = []
-    return [...said, ...sum]
+    if (this.#plays.size === 0) this.#titlesInHeading = []
+    return [...lines, ...summary]
   }
 
   /** Returns the blocks of ended plays, up to the first one that is still running. */
   #flushEnded(): readonly string[] {
-    const said: string[] = []
+    const lines: string[] = []
     for (const [title, { ended }] of this.#plays) {
       if (!ended) break
-      said.push(...this.#block(title, ended))
+      lines.push(...this.#block(title, ended))
       this.#plays.delete(title)
     }
-    return said
+    return lines
   }
 
   /** Flushes a play when the run ends during it. */
@@ -145,11 +145,11 @@ export class LineScheduler {
   }
 
   /** Returns a play as a block. */
-  #block(title: string, sum: readonly string[]): readonly string[] {
+  #block(title: string, summary: readonly string[]): readonly string[] {
     const groups = this.#plays.get(title)?.folding.take({ everyone: [], until: Infinity }) ?? []
-    return groups.length + sum.length === 0
+    return groups.length + summary.length === 0
       ? []
-      : [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...sum]
+      : [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...summary]
   }
 
   /** Returns lines under the heading of the running plays. */
@@ -159,8 +159,8 @@ export class LineScheduler {
 
   #newHeading(): readonly string[] {
     const titles = [...this.#plays.keys()]
-    if (titles.every(title => this.#headed.includes(title))) return []
-    this.#headed = titles
+    if (titles.every(title => this.#titlesInHeading.includes(title))) return []
+    this.#titlesInHeading = titles
     return this.#lines.heading(titles)
   }
 }

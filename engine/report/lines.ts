@@ -20,7 +20,7 @@ const WIDEST_LABEL = 20
 export class Lines {
   readonly #options: LineOptions
   #hosts: readonly string[] = []
-  #labels = 4
+  #labelWidth = 4
   #isNumbered = false
   /** Plays in the order of their first heading. */
   #plays: readonly string[] = []
@@ -45,7 +45,7 @@ export class Lines {
     const { style, columns } = this.#options
     this.#hosts = hosts
     this.#isNumbered = plays.length > 1
-    this.#makeRoom(hosts)
+    this.#widenLabels(hosts)
     const parts = [`lab ${lab}`, inventory, counted(hosts.length, 'host')]
     if (check) parts.push('check only: nothing is changed')
     const [first = '', ...rest] = wrapParts(parts, columns() - playbook.length - 2, style)
@@ -55,18 +55,18 @@ export class Lines {
 
   /** Each heading resets the column of labels, so that one long list of hosts does not indent all others. */
   heading(plays: readonly string[]): readonly string[] {
-    this.#labels = 4
-    this.#makeRoom(this.#hosts)
-    return ['', heading(`PLAY [${plays.map(oneLine).join(' | ')}]`, this.#options, this.#placeOf(plays))]
+    this.#labelWidth = 4
+    this.#widenLabels(this.#hosts)
+    return ['', heading(`PLAY [${plays.map(oneLine).join(' | ')}]`, this.#options, this.#numberPlays(plays))]
   }
 
   /** `7`, or `5, 6`. There is no total: which plays have something to report is known only at the end. */
-  #placeOf(plays: readonly string[]): string {
+  #numberPlays(plays: readonly string[]): string {
     this.#plays = [...new Set([...this.#plays, ...plays])]
     return this.#isNumbered ? plays.map(play => this.#plays.indexOf(play) + 1).join(', ') : ''
   }
 
-  /** Returns the summary of a play, `named` if there are lines of other plays under the same heading. */
+  /** Returns the summary of a play. `play` is given only if other plays share its heading. */
   playEnd(counts: Parameters<typeof formatCounts>, play: string | undefined, seconds: number): readonly string[] {
     const { style, columns } = this.#options
     const parts = [`${play === undefined ? '' : `${oneLine(play)}: `}${formatCounts(...counts)}`, duration(seconds)]
@@ -76,7 +76,7 @@ export class Lines {
   /** Returns the lines of several groups, each of hosts with the same line. */
   groups(groups: readonly (readonly HostLine[])[]): readonly string[] {
     const ordered = groups.map(group => group.toSorted((a, b) => this.#rank(a.host) - this.#rank(b.host)))
-    this.#makeRoom(ordered.map(labelOf))
+    this.#widenLabels(ordered.map(labelOf))
     return ordered.flatMap(group => this.#group(group))
   }
 
@@ -90,11 +90,11 @@ export class Lines {
     const details = first.details.map((_, i) => shared(hostLine => hostLine.details[i] ?? ''))
     const label = labelOf(group)
     const line = { word: first.word, paint: first.paint, label, what: shared(hostLine => hostLine.what) }
-    const lines = this.#laidOut({ ...line, details: [...details, formatTimes(group)] })
+    const lines = this.#layOut({ ...line, details: [...details, formatTimes(group)] })
     const word = first.word === 'changed' ? 'deleted' : 'would delete'
     const deletions = first.changes
       .filter(({ deletes }) => deletes)
-      .flatMap(({ attribute }) => this.#laidOut({ ...line, word, what: attribute, details: [] }))
+      .flatMap(({ attribute }) => this.#layOut({ ...line, word, what: attribute, details: [] }))
     return [...lines, ...deletions, ...(diff ? this.#differences(first, label) : []), ...this.#output(first)]
   }
 
@@ -119,15 +119,15 @@ export class Lines {
 
   #sameAs({ text }: Change, id: string, label: string): string | undefined {
     if (text === undefined) return undefined
-    const key = sameness(text, id)
+    const key = diffKey(text, id)
     const before = this.#shown.get(key)
     if (before === undefined) this.#shown.set(key, { id, label })
     return before && `${before.id === id ? '' : `${before.id} `}on ${before.label}`
   }
 
-  /** For a pipe, which has no live line that shows the start. */
+  /** Reports the start of a task in piped output, which has no live progress lines. */
   begins({ task, detail }: Progress): readonly string[] {
-    return this.#laidOut({
+    return this.#layOut({
       word: 'started',
       paint: this.#options.style.dim,
       label: oneLine(task),
@@ -141,16 +141,16 @@ export class Lines {
     if (!ended) return []
     const paint = ended === 'ok' ? style.good : style.bad
     const what = [detail ? oneLine(detail) : '', duration(seconds)].filter(part => part !== '').join(` ${style.dot} `)
-    return this.#laidOut({ word: ended === 'ok' ? 'done' : 'failed', paint, label: oneLine(task), what, details: [] })
+    return this.#layOut({ word: ended === 'ok' ? 'done' : 'failed', paint, label: oneLine(task), what, details: [] })
   }
 
   check(event: CheckEnd): readonly string[] {
     const { id, title, saw, next } = event
     const { style, columns } = this.#options
-    this.#makeRoom([id])
+    this.#widenLabels([id])
     const word = resultOf(event)
     const paint = { passed: style.good, failed: style.bad, skipped: style.dim }[word]
-    const result = this.#laidOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
+    const result = this.#layOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
     if (next === undefined) return result
     // Never shortened, because it may be a command.
     const advice = `next: ${resolveDocPaths(next)}`
@@ -161,7 +161,7 @@ export class Lines {
   notice({ level, text, shown, loss, finding }: Notice): readonly string[] {
     const { style, columns } = this.#options
     if (loss)
-      return this.#laidOut({
+      return this.#layOut({
         word: 'destroying',
         paint: style.bad,
         label: loss.host,
@@ -181,14 +181,14 @@ export class Lines {
     return [`${INDENT}${paint(word)}${first.slice(word.length)}`, ...rest.map(line => ' '.repeat(NARROW) + line)]
   }
 
-  #laidOut(line: Parameters<typeof layOut>[0]): readonly string[] {
+  #layOut(line: Parameters<typeof layOut>[0]): readonly string[] {
     const { style, columns, verbose } = this.#options
-    return layOut(line, { style, columns: columns(), labels: this.#labels, verbose })
+    return layOut(line, { style, columns: columns(), labels: this.#labelWidth, verbose })
   }
 
-  #makeRoom(labels: readonly string[]): void {
+  #widenLabels(labels: readonly string[]): void {
     const widths = labels.map(label => label.length).filter(width => width <= WIDEST_LABEL)
-    this.#labels = Math.max(this.#labels, ...widths)
+    this.#labelWidth = Math.max(this.#labelWidth, ...widths)
   }
 
   /** The host's place in the inventory; targets that are not hosts come first. */
@@ -211,10 +211,10 @@ export function wrapParts(parts: readonly string[], width: number, { dot }: Styl
 }
 
 /** Limit for one text; more only with `--verbose`. */
-const LINES = 120
-/** Up to this many lines take no more room than a reference to the same text. */
-const FEW = 3
-const NARROWEST = 30
+const MAX_DIFF_LINES = 120
+/** A diff of up to this many lines is repeated, because a reference to it would save no space. */
+const SHORT_DIFF_LINES = 3
+const MIN_WIDTH = 30
 /** Indentation of continuation lines: deeper than the diff's marker, to distinguish them from the next line. */
 const CONTINUED = '     '
 
@@ -230,34 +230,34 @@ export function differenceLines(change: Change, id: string, display: DiffDisplay
   const { style, verbose } = display
   const bar = style.dim(style.gutter)
   if (change.noText !== undefined)
-    return [`${bar} ${style.dim(`content not shown: ${change.noText}${hashes(change, style.arrow)}`)}`]
+    return [`${bar} ${style.dim(`content not shown: ${change.noText}${formatHashes(change, style.arrow)}`)}`]
   if (change.text === undefined) return []
   const { name, isNew, lines } = readPatch(change.text)
-  const shown = verbose || lines.length <= LINES + 10 ? lines : lines.slice(0, LINES)
-  const left = lines.length - shown.length
+  const shown = verbose || lines.length <= MAX_DIFF_LINES + 10 ? lines : lines.slice(0, MAX_DIFF_LINES)
+  const omitted = lines.length - shown.length
   const head = [name === id ? '' : name, isNew ? `new, ${counted(lines.filter(isAddition).length, 'line')}` : '']
   const header = head.filter(part => part !== '').join(', ')
   return [
     ...(header === '' ? [] : [`${bar} ${style.dim(header)}`]),
-    ...shown.flatMap(line => painted(line, display).map(part => `${bar} ${part}`)),
-    ...(left > 0 ? [`${bar} ${style.dim(`... ${counted(left, 'more line')} (all with --verbose)`)}`] : []),
+    ...shown.flatMap(line => colourLine(line, display).map(part => `${bar} ${part}`)),
+    ...(omitted > 0 ? [`${bar} ${style.dim(`... ${counted(omitted, 'more line')} (all with --verbose)`)}`] : []),
   ]
 }
 
 /** Key of differences that are shown only once: of one resource on many hosts, or of a long text in several places. */
-function sameness(text: string, id: string): string {
+function diffKey(text: string, id: string): string {
   const { isNew, lines } = readPatch(text)
-  return lines.length > FEW ? `${isNew}\0${lines.join('\n')}` : `${id}\0${text}`
+  return lines.length > SHORT_DIFF_LINES ? `${isNew}\0${lines.join('\n')}` : `${id}\0${text}`
 }
 
 /** Returns the beginnings of both hashes, enough to compare them by eye. Those of secrets are keyed. */
-function hashes({ before, after }: Change, arrow: string): string {
-  const [old, young] = [before, after].map(value =>
+function formatHashes({ before, after }: Change, arrow: string): string {
+  const [oldHash, newHash] = [before, after].map(value =>
     typeof value === 'string' ? /^(sha256|hmac-sha256:[0-9a-f]{8}):([0-9a-f]{12})/.exec(value) : null,
   )
-  if (!young) return ''
-  const kind = young[1] === 'sha256' ? 'sha256' : 'keyed hash'
-  return `, ${kind} ${old ? `${old[2]} ${arrow} ` : ''}${young[2]}`
+  if (!newHash) return ''
+  const kind = newHash[1] === 'sha256' ? 'sha256' : 'keyed hash'
+  return `, ${kind} ${oldHash ? `${oldHash[2]} ${arrow} ` : ''}${newHash[2]}`
 }
 
 /**
@@ -276,7 +276,7 @@ function readPatch(patch: string): { name: string; isNew: boolean; lines: readon
 const isAddition = (line: string): boolean => line.startsWith('+')
 
 /** Colours one line of a diff and breaks it at the width of the terminal. */
-function painted(line: string, { style, width }: DiffDisplay): readonly string[] {
+function colourLine(line: string, { style, width }: DiffDisplay): readonly string[] {
   const paint = isAddition(line)
     ? style.added
     : line.startsWith('-')
@@ -284,18 +284,18 @@ function painted(line: string, { style, width }: DiffDisplay): readonly string[]
       : line.startsWith('@@')
         ? style.hunk
         : style.dim
-  return broken(line, Math.max(NARROWEST, width - 2)).map(paint)
+  return breakLine(line, Math.max(MIN_WIDTH, width - 2)).map(paint)
 }
 
-/** Breaks a line into parts of at most `room` characters, between words if possible. */
-function broken(line: string, room: number): readonly string[] {
+/** Breaks a line into parts of at most `width` characters, between words if possible. */
+function breakLine(line: string, width: number): readonly string[] {
   const parts: string[] = []
   let rest = [...line]
-  while (rest.length > room) {
+  while (rest.length > width) {
     // Keep the indentation after the marker.
     const start = rest.findIndex((letter, i) => letter !== ' ' && i > 0)
-    const blank = rest.lastIndexOf(' ', room)
-    const end = blank > start && start >= 0 ? blank : room
+    const blank = rest.lastIndexOf(' ', width)
+    const end = blank > start && start >= 0 ? blank : width
     parts.push(rest.slice(0, end).join(''))
     rest = [...CONTINUED, ...rest.slice(end).join('').trimStart()]
   }

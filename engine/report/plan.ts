@@ -92,8 +92,8 @@ export function planReporter(file: string, asked: Json, { say, stderr }: PlanRep
         stderr.write(`No plan is written to ${file}: the check did not complete.\n`)
         return
       }
-      const whole = { format: planFormat, madeAt: new Date().toISOString(), asked, ...plan }
-      await writeReport(file, `${JSON.stringify(whole, null, 1)}\n`)
+      const saved = { format: planFormat, madeAt: new Date().toISOString(), asked, ...plan }
+      await writeReport(file, `${JSON.stringify(saved, null, 1)}\n`)
       say(`Plan: ${file}`)
     },
   }

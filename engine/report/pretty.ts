@@ -40,19 +40,19 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   const terminal = tty ? createTerminal(stream, live) : undefined
   let lastLine = Date.now()
 
-  const say = (texts: readonly string[]) => {
+  const print = (texts: readonly string[]) => {
     if (terminal) terminal.say(texts)
     else if (texts.length > 0) stream.write(`${texts.join('\n')}\n`)
     if (texts.length > 0) lastLine = Date.now()
   }
   const clock = setInterval(() => {
-    say(scheduler.flushDue(Date.now()))
-    if (!tty) beat()
+    print(scheduler.flushDue(Date.now()))
+    if (!tty) printHeartbeat()
   }, TICK_MS)
   clock.unref()
 
   /** A pipe has no live lines, and after half a minute of silence the run would seem to hang. */
-  function beat(): void {
+  function printHeartbeat(): void {
     const now = Date.now()
     if (now - lastLine < HEARTBEAT_MS || tally.since === 0) return
     const since = (text: string, began: number) => `${text} (${duration((now - began) / 1000)})`
@@ -64,7 +64,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
     const plays = [...tally.plays].map(([play, { since: began }]) => since(play, began))
     const known = [...tasks, ...hosts]
     const what = (known.length > 0 ? known : plays).map(text => `\n${' '.repeat(16)}${text}`).join('')
-    say([`  ${'running'.padEnd(12)}  ${duration((now - tally.since) / 1000)}${what}`])
+    print([`  ${'running'.padEnd(12)}  ${duration((now - tally.since) / 1000)}${what}`])
   }
 
   return {
@@ -74,17 +74,17 @@ export function prettyReporter(options: PrettyOptions): Reporter {
         clearInterval(clock)
         terminal?.finish()
       }
-      say(scheduler.of(event))
+      print(scheduler.of(event))
       tally.on(event)
       timeline?.on(event)
       if (event.type !== 'run.end') return
-      say(closing(event, tally, { style, columns }))
-      if (timeline) say(profileLines(timeline, { style, columns }))
+      print(closing(event, tally, { style, columns }))
+      if (timeline) print(profileLines(timeline, { style, columns }))
     },
     close(): void {
       clearInterval(clock)
       // For a run that ends in the middle of a play.
-      say(scheduler.rest())
+      print(scheduler.rest())
       terminal?.finish()
     },
   }

@@ -41,19 +41,19 @@ export async function reportersFor(options: ReportOptions, { stdout, stderr, env
   const { verbose, diff, profile } = options
   const pretty = () => prettyReporter({ stream, tty, verbose, diff, profile, ...widthOf(stream, stderr) })
   const reporters = [(verbose ? undefined : customReporter(options, stream, env)) ?? pretty()]
-  const failing = (reporter: Reporter): Reporter => (options.drift ? differencesAsFailures(reporter) : reporter)
+  const failOnDrift = (reporter: Reporter): Reporter => (options.drift ? differencesAsFailures(reporter) : reporter)
   if (options.json) reporters.unshift(jsonReporter({ stream: stdout }))
   // GitHub reads annotations from either stream.
-  if (env.GITHUB_ACTIONS === 'true') reporters.push(failing(githubReporter({ stream: stderr })))
+  if (env.GITHUB_ACTIONS === 'true') reporters.push(failOnDrift(githubReporter({ stream: stderr })))
   const say = (line: string) => void (options.drift?.quiet || stream.write(`${line}\n`))
-  for (const [file, ours] of [
+  for (const [file, header] of [
     [options.junit, /^<\?xml /],
     [options.html, /^<!doctype html>/i],
     [options.planFile?.file, planStart],
   ] as const)
-    if (file) await refuseUnwritable(file, ours)
+    if (file) await refuseUnwritable(file, header)
   if (options.junit)
-    reporters.push(warnOnWriteError(failing(junitReporter({ file: options.junit })), options.junit, stderr, say))
+    reporters.push(warnOnWriteError(failOnDrift(junitReporter({ file: options.junit })), options.junit, stderr, say))
   if (options.planFile) {
     const { file, asked } = options.planFile
     reporters.push(warnOnWriteError(planReporter(file, asked, { say, stderr }), file, stderr))
@@ -103,7 +103,7 @@ function warnOnWriteError(
   }
 }
 
-/** For a playbook that passes the terminal on, such as a shell on a host: reports only failures. */
+/** For a playbook that hands the terminal to another program, such as a remote shell: reports only failures. */
 export function failureReporter({ stderr, env }: Pick<Surroundings, 'stderr' | 'env'>): Reporter {
   return {
     on(event) {

@@ -19,7 +19,7 @@ export interface FailedAt {
   readonly host?: string
 }
 
-/** Faster answers are not shown, because their lines would flicker. */
+/** A host is shown as slow only after this time, because its line would flicker otherwise. */
 const SLOW_MS = 2000
 
 interface Play {
@@ -27,7 +27,7 @@ interface Play {
   readonly count: HostCount
   readonly since: number
   /** Hosts without any event in this play so far. */
-  readonly untold: Set<string>
+  readonly silentHosts: Set<string>
 }
 
 /** State of a run, from its events alone: counts, current activities, failures. */
@@ -56,7 +56,7 @@ export class Tally {
         break
       case 'play.start':
         this.hasPlayed = true
-        this.plays.set(event.play, { hosts: event.hosts, count: zero(), since: at, untold: new Set(event.hosts) })
+        this.plays.set(event.play, { hosts: event.hosts, count: zero(), since: at, silentHosts: new Set(event.hosts) })
         break
       case 'play.end':
         this.plays.delete(event.play)
@@ -66,13 +66,13 @@ export class Tally {
         break
       case 'host.unreachable':
         this.activities.delete(event.host)
-        for (const { untold } of this.plays.values()) untold.delete(event.host)
+        for (const { silentHosts } of this.plays.values()) silentHosts.delete(event.host)
         this.#countOf(event.host).unreachable += 1
         this.failures.push({ where: event.host, failure: event.failure, host: event.host })
         break
       case 'resource.start':
         this.activities.set(event.host, { label: placeIn(event), since: at })
-        this.plays.get(event.play)?.untold.delete(event.host)
+        this.plays.get(event.play)?.silentHosts.delete(event.host)
         break
       case 'resource.end': {
         this.activities.delete(event.host)
@@ -121,7 +121,7 @@ export class Tally {
    */
   activityOf(host: string, now: number): Activity | undefined {
     if (this.activities.size + this.tasks.size > 0) return this.activities.get(host)
-    const since = [...this.plays.values()].find(({ untold }) => untold.has(host))?.since
+    const since = [...this.plays.values()].find(({ silentHosts }) => silentHosts.has(host))?.since
     return since === undefined || now - since < SLOW_MS ? undefined : { label: 'has not answered yet', since }
   }
 
@@ -186,8 +186,8 @@ export function formatCounts(count: HostCount, check: boolean): string {
     [count.assumed ?? 0, 'assumed'],
     [count.ok, 'ok'],
   ] as const
-  const some = parts.filter(([number]) => number > 0)
-  return (some.length > 0 ? some : parts.slice(-1))
+  const nonZero = parts.filter(([number]) => number > 0)
+  return (nonZero.length > 0 ? nonZero : parts.slice(-1))
     .map(([number, word]) => `${withThousands(number)} ${word}`)
     .join(', ')
 }

@@ -44,40 +44,40 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
   let isPrompting = false
 
   /** Removes the live lines and prints the permanent ones. */
-  const stay = () => {
-    const said = pending.length > 0 ? `${pending.splice(0).join('\n')}\n` : ''
-    return painted ? `\r${ERASE_BELOW}${said}` : said
+  const takePermanentLines = () => {
+    const permanent = pending.length > 0 ? `${pending.splice(0).join('\n')}\n` : ''
+    return painted ? `\r${ERASE_BELOW}${permanent}` : permanent
   }
   const paint = () => {
     repaint = undefined
     if (isPrompting) return
     const rows = live().slice(0, Math.max(1, (stream.rows || 24) - 1))
-    if (rows.length === 0) return leave()
+    if (rows.length === 0) return clearLiveLines()
     // Overwrite unchanged rows with themselves instead of erasing them, to avoid flicker.
-    const said = pending.length > 0 ? stay() : ''
+    const permanent = pending.length > 0 ? takePermanentLines() : ''
     const area = rows.map(row => `\r\n${row}${ERASE_REST}`).join('') + ERASE_BELOW
     painted = true
-    stream.write(synchronized(`${said}${HIDE_CURSOR}${NO_WRAP}${area}${WRAP}${up(rows.length)}`))
+    stream.write(synchronized(`${permanent}${HIDE_CURSOR}${NO_WRAP}${area}${WRAP}${up(rows.length)}`))
   }
-  const leave = () => {
-    const rest = stay() + (painted ? SHOW_CURSOR : '')
+  const clearLiveLines = () => {
+    const rest = takePermanentLines() + (painted ? SHOW_CURSOR : '')
     painted = false
     if (rest !== '') stream.write(rest)
   }
-  const soon = () => {
+  const scheduleRepaint = () => {
     repaint ??= setTimeout(paint, REPAINT_MS)
   }
   const onPrompt = (isOpen: unknown) => {
     isPrompting = isOpen === true
-    leave()
+    clearLiveLines()
   }
   prompting.subscribe(onPrompt)
   // Elapsed times change even without events.
   const tick = setInterval(paint, TICK_MS)
   tick.unref()
   // The terminal may have reflowed its rows.
-  stream.on('resize', soon)
-  process.once('exit', leave)
+  stream.on('resize', scheduleRepaint)
+  process.once('exit', clearLiveLines)
 
   return {
     say(lines) {
@@ -86,7 +86,7 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
         return
       }
       pending.push(...lines)
-      soon()
+      scheduleRepaint()
     },
     finish() {
       if (finished) return
@@ -94,9 +94,9 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
       clearInterval(tick)
       clearTimeout(repaint)
       prompting.unsubscribe(onPrompt)
-      stream.off('resize', soon)
-      process.off('exit', leave)
-      leave()
+      stream.off('resize', scheduleRepaint)
+      process.off('exit', clearLiveLines)
+      clearLiveLines()
     },
   }
 }
@@ -125,22 +125,22 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
   const names = [...hosts, ...tally.tasks.keys()]
   if (names.length === 0) return []
   const width = Math.min(20, Math.max(4, ...names.map(name => name.length)))
-  const room = columns - 1 - width - 4
-  const beside = (time: string) => Math.max(10, room - time.length - 2)
+  const available = columns - 1 - width - 4
+  const beside = (time: string) => Math.max(10, available - time.length - 2)
   const line = (name: string, label: string, time: string, quiet: boolean) => {
-    const fitting = clip(label, beside(time)).padEnd(room - time.length)
+    const fitting = clip(label, beside(time)).padEnd(available - time.length)
     return `  ${style.bold(clip(name, width).padEnd(width))}  ${quiet ? style.dim(fitting) : fitting}${style.dim(time)}`
   }
   const busy = hosts.filter(host => tally.activityOf(host, now))
   const idle = hosts.filter(host => !busy.includes(host))
   // Hosts keep their order, so they are easy to find; idle ones are dropped only if rows are short.
-  const fits = Math.max(1, rows - SPARE_ROWS - tally.tasks.size)
-  const shown = hosts.length <= fits ? hosts : [...busy, ...idle].slice(0, fits)
+  const maxRows = Math.max(1, rows - SPARE_ROWS - tally.tasks.size)
+  const shown = hosts.length <= maxRows ? hosts : [...busy, ...idle].slice(0, maxRows)
 
   const lines = [...tally.tasks.values()].map(task =>
-    line(task.task, formatProgress(task, style, room), sinceTask(task, now), false),
+    line(task.task, formatProgress(task, style, available), taskDuration(task, now), false),
   )
-  let spare = fits - shown.length
+  let spare = maxRows - shown.length
   for (const host of shown) {
     const activity = tally.activityOf(host, now)
     const count = tally.counts.get(host)
@@ -179,21 +179,23 @@ function shortenDetail(detail: string, width: number): string {
 /** `12 s`, `41 s of at most 5 min`; empty in the first second, to avoid flicker. */
 function elapsed({ since, limitSeconds }: Activity, now: number): string {
   const seconds = (now - since) / 1000
-  if (limitSeconds !== undefined) return `${whole(seconds)} of at most ${whole(limitSeconds)}`
-  return seconds < 1 ? '' : whole(seconds)
+  if (limitSeconds !== undefined) return `${wholeSeconds(seconds)} of at most ${wholeSeconds(limitSeconds)}`
+  return seconds < 1 ? '' : wholeSeconds(seconds)
 }
 
-const sinceTask = ({ at, seconds }: Progress, now: number): string => whole(seconds + (now - Date.parse(at)) / 1000)
+const taskDuration = ({ at, seconds }: Progress, now: number): string =>
+  wholeSeconds(seconds + (now - Date.parse(at)) / 1000)
 
-const whole = (seconds: number): string => (seconds < 10 ? `${Math.max(0, Math.floor(seconds))} s` : duration(seconds))
+const wholeSeconds = (seconds: number): string =>
+  seconds < 10 ? `${Math.max(0, Math.floor(seconds))} s` : duration(seconds)
 
 /** `━━━━━━━━────  61 %  1,204 of 1,932 objects  drivers/net`. */
-export function formatProgress({ done, total, unit = '', detail }: Progress, style: Style, room = 80): string {
+export function formatProgress({ done, total, unit = '', detail }: Progress, style: Style, available = 80): string {
   const parts: string[] = []
   if (done !== undefined && total !== undefined && total > 0) {
     const share = Math.min(1, Math.max(0, done / total))
     const full = Math.round(share * BAR)
-    if (room >= 60) parts.push(style.bar.full.repeat(full) + style.bar.empty.repeat(BAR - full))
+    if (available >= 60) parts.push(style.bar.full.repeat(full) + style.bar.empty.repeat(BAR - full))
     parts.push(`${String(Math.floor(share * 100)).padStart(3)} %`)
     parts.push(`${withThousands(done)} of ${withThousands(total)} ${unit}`.trimEnd())
   } else if (done !== undefined) parts.push(`${withThousands(done)} ${unit}`.trimEnd())

@@ -96,26 +96,27 @@ export function foldList(items: readonly string[], width: number): string[] {
 }
 
 /** Splits a name with a number at its end: `worker12` is `worker` and 12, `worker007` has none. */
-function numbered(name: string): { readonly stem: string; readonly number: number } | undefined {
+function splitNumber(name: string): { readonly stem: string; readonly number: number } | undefined {
   const [, stem = '', digits = ''] = /^(.*\D|)(0|[1-9]\d*)$/.exec(name) ?? []
   return digits === '' ? undefined : { stem, number: Number(digits) }
 }
 
 /** The first items of a long list, and `and 12 more` for the rest. */
-export const shortened = (items: readonly string[], most: number): readonly string[] =>
-  items.length > most ? [...items.slice(0, most), `and ${items.length - most} more`] : items
+export const shortened = (items: readonly string[], limit: number): readonly string[] =>
+  items.length > limit ? [...items.slice(0, limit), `and ${items.length - limit} more`] : items
 
 /** `cp, worker1-3`: names in their order, consecutive numbers as a range. */
 export function foldNames(names: readonly string[]): string {
   const ranges: { first: string; last: string }[] = []
   for (const name of names) {
     const range = ranges.at(-1)
-    const [before, here] = [range && numbered(range.last), numbered(name)]
-    if (range && before && here && before.stem === here.stem && here.number === before.number + 1) range.last = name
+    const [before, current] = [range && splitNumber(range.last), splitNumber(name)]
+    if (range && before && current && before.stem === current.stem && current.number === before.number + 1)
+      range.last = name
     else ranges.push({ first: name, last: name })
   }
   return ranges
-    .map(({ first, last }) => (first === last ? first : `${first}-${numbered(last)?.number ?? last}`))
+    .map(({ first, last }) => (first === last ? first : `${first}-${splitNumber(last)?.number ?? last}`))
     .join(', ')
 }
 

@@ -111,7 +111,7 @@ export class Timeline {
     if (play === undefined) return own ?? last
     // Within a play, it waits only for a free slot, if the number of parallel hosts is limited.
     if (last.end >= start - TOLERANCE) return last
-    return before.findLast(({ end, play: its }) => its === '' || end <= play.start + TOLERANCE) ?? own
+    return before.findLast(({ end, play: title }) => title === '' || end <= play.start + TOLERANCE) ?? own
   }
 }
 
@@ -119,14 +119,14 @@ const SLOWEST = 10
 
 /** The startup time before the run, listed separately. */
 function startLines(startup: readonly Stretch[], display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
-  const whole = startup.reduce((sum, { seconds }) => sum + seconds, 0)
-  if (!isNoticeable({ start: 0, end: whole })) return []
+  const total = startup.reduce((sum, { seconds }) => sum + seconds, 0)
+  if (!isNoticeable({ start: 0, end: total })) return []
   const line = ({ what, seconds }: Stretch) => `  ${duration(seconds).padStart(12)}  ${what}`
   return [
     '',
     heading('BEFORE IT BEGAN', display),
     ...startup.filter(({ seconds }) => isNoticeable({ start: 0, end: seconds })).map(line),
-    display.style.dim(line({ what: 'in all, which the run does not count', seconds: whole })),
+    display.style.dim(line({ what: 'in total, not included in the run time', seconds: total })),
   ]
 }
 
@@ -146,7 +146,7 @@ export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'sty
   if (slowest.length === 0)
     return [...before, '', heading('SLOWEST', display), style.dim('  Nothing took a tenth of a second.')]
   const path = timeline.criticalPath()
-  const along = path.reduce((sum, span) => sum + span.end - span.start, 0)
+  const pathSeconds = path.reduce((sum, span) => sum + span.end - span.start, 0)
   return [
     ...before,
     '',
@@ -154,7 +154,7 @@ export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'sty
     ...slowest.map(line),
     '',
     heading('CRITICAL PATH', display),
-    ...path.filter(span => isNoticeable(span) && span.end - span.start >= along / 200).map(line),
-    style.dim(`  ${duration(along).padStart(12)}  of ${duration(timeline.seconds)}`),
+    ...path.filter(span => isNoticeable(span) && span.end - span.start >= pathSeconds / 200).map(line),
+    style.dim(`  ${duration(pathSeconds).padStart(12)}  of ${duration(timeline.seconds)}`),
   ]
 }

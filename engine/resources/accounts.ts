@@ -54,7 +54,7 @@ const storedHashScript = (key: string): string =>
 const processesScript = sh`set --; for process in /proc/[0-9]*; do [ ! "$process/root" -ef / ] || set -- "$@" "$process/status"; done
 grep -sE '^(Name|Uid):' "$@" /dev/null; :`
 
-/** The obstacle of a process that runs as the user. */
+/** Reports a process that runs as the user, which blocks usermod and userdel. */
 function findProcess(output: string, name: string, uid: string): readonly Lack[] {
   const processes = section(output, 'processes').matchAll(
     /^\/proc\/(\d+)\/status:Name:\t(.*)\n.*:Uid:\t(\d+\t\d+\t\d+)/gm,
@@ -74,8 +74,8 @@ function entries(output: string, name: 'passwd' | 'group'): readonly Entry[] {
   return lines.map(line => line.split(':')).map(([first = '', ...fields]) => ({ name: first, fields }))
 }
 
-/** The obstacle of a declared number that only another account has. */
-function takenId(accounts: readonly Entry[], name: string, label: string, id: number | undefined): readonly Lack[] {
+/** Reports a declared uid or gid that already belongs to another account. */
+function findIdClash(accounts: readonly Entry[], name: string, label: string, id: number | undefined): readonly Lack[] {
   const holders = accounts.filter(({ fields }) => fields[1] === String(id)).map(entry => entry.name)
   return holders.includes(name) ? [] : holders.map(detail => ({ kind: 'free-id', id: `${label} ${id}`, detail }))
 }
@@ -90,7 +90,7 @@ const groupProbe = (
     return { ...(gid === undefined ? absent : present({ gid: Number(gid) })), ...(lacks.length > 0 && { lacks }) }
   })
 
-interface UserQuestions {
+interface UserProbeOptions {
   /** Groups that the host must have. */
   readonly needed?: readonly string[]
   readonly password?: Password | undefined
@@ -99,9 +99,9 @@ interface UserQuestions {
   readonly needsIdle?: ((state: UserState) => boolean) | undefined
 }
 
-/** For a missing user, it also reports the `namesakeGid`. */
-const userProbe = (name: string, questions: UserQuestions): HostProbe<UserState> => {
-  const { needed = [], password, uid: declaredUid, needsIdle } = questions
+/** For a missing user, the probe also reports `namesakeGid`: the gid of an existing group with the user's name. */
+const userProbe = (name: string, options: UserProbeOptions): HostProbe<UserState> => {
+  const { needed = [], password, uid: declaredUid, needsIdle } = options
   const keys = needed.map(group => `group ${group}`)
   const parse: HostProbe<UserState>['parse'] = output => {
     const found = entries(output, 'passwd').find(entry => entry.name === name)
@@ -109,14 +109,14 @@ const userProbe = (name: string, questions: UserQuestions): HostProbe<UserState>
     const lacks = lackedBy(
       section(output, 'missing'),
       keys.map(key => `? ${key}`),
-    ).concat(takenId(entries(output, 'passwd'), name, 'uid', declaredUid))
+    ).concat(findIdClash(entries(output, 'passwd'), name, 'uid', declaredUid))
     const missing = lacks.length > 0 && { lacks }
     const namesakeGid = groups.find(entry => entry.name === name)?.fields[1]
     if (!found) return { ...absent, ...missing, ...(namesakeGid && { namesakeGid }) }
     const [, uid = '', gid = '', comment, home = '', shell = ''] = found.fields
     const group = groups.find(entry => entry.fields[1] === gid)?.name ?? gid
-    const further = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
-    const state = { uid: Number(uid), group, home, shell, groups: further.sort(), ...(comment && { comment }) }
+    const supplementary = groups.filter(entry => entry.fields[2]?.split(',').includes(name)).map(entry => entry.name)
+    const state = { uid: Number(uid), group, home, shell, groups: supplementary.sort(), ...(comment && { comment }) }
     const login = password && { hasPassword: password.matches(section(output, `password ${name}`)) }
     const busy = needsIdle?.(state) ? findProcess(output, name, uid) : []
     return { ...present({ ...state, ...login }), ...missing, ...(busy.length > 0 && { lacks: [...lacks, ...busy] }) }
@@ -139,7 +139,7 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
   return {
     kind: 'group',
     id: name,
-    probe: groupProbe(name, output => takenId(entries(output, 'group'), name, 'gid', gid)),
+    probe: groupProbe(name, output => findIdClash(entries(output, 'group'), name, 'gid', gid)),
     refuse: (current, will) => prerequisiteMissing(`group ${name}`, current.lacks, will),
     warnings: (current, changes) =>
       current.is === 'present' && changes.length > 0
@@ -216,23 +216,23 @@ export function user(options: UserOptions): Resource<UserState> {
   const password = passwordOf(options)
   for (const account of [name, ...groups, ...(group ? [group] : [])]) checkAccount(account)
   for (const path of [home, shell]) if (path !== undefined) checkPath(path)
-  const fixed: Record<string, Json> = {}
+  const declared: Record<string, Json> = {}
   for (const [attribute, value] of Object.entries({ uid, group, home, shell, comment }))
-    if (value !== undefined) fixed[attribute] = value
+    if (value !== undefined) declared[attribute] = value
   const changes = (current: Present<UserState> | Absent) => {
     if (current.is === 'absent')
       return compare(
         {
           uid: 'chosen by the host',
           ...('namesakeGid' in current && { group: name }),
-          ...fixed,
+          ...declared,
           ...(groups.length > 0 && { groups }),
         } as DesiredState,
         {},
       )
     const missing = groups.filter(group => !current.state.groups.includes(group))
-    const wanted = missing.length > 0 ? { groups: [...current.state.groups, ...missing].sort() } : {}
-    return compare({ ...fixed, ...wanted }, current.state)
+    const desiredGroups = missing.length > 0 ? { groups: [...current.state.groups, ...missing].sort() } : {}
+    return compare({ ...declared, ...desiredGroups }, current.state)
   }
   const newPassword = (current: Present<UserState> | Absent) =>
     current.is === 'present' && current.state.hasPassword ? undefined : password
@@ -282,7 +282,7 @@ const differs = <T>(declared: T | undefined, found: T): declared is T => declare
 
 const getsHome = ({ system }: UserOptions, { uid }: UserState): boolean => !system && uid >= firstUserId
 
-/** Names only what differs: some versions of usermod refuse a busy user for the flag alone. */
+/** Passes only the flags that differ: some versions of usermod reject even an unchanged value for a busy user. */
 function modifyScript(options: UserOptions, found: UserState): string {
   const { name, home, groups = [] } = options
   const changed = (key: 'uid' | 'group' | 'home' | 'shell' | 'comment') =>
@@ -301,7 +301,7 @@ function modifyScript(options: UserOptions, found: UserState): string {
     : usermod
 }
 
-/** The keys are copied as the user, who could otherwise lead root to any file by a link. */
+/** The keys are copied as the user: as root, a symlink that the user has planted could expose any file. */
 function newHomeScript(name: string, home: string, old: string): string {
   const copyKeys = sh`[ -r .ssh/authorized_keys ] || exit 0
 umask 077; mkdir ${`${home}/.ssh`}; cp .ssh/authorized_keys ${`${home}/.ssh/`}`
@@ -312,7 +312,7 @@ umask 077; mkdir ${`${home}/.ssh`}; cp .ssh/authorized_keys ${`${home}/.ssh/`}`
 fi`
 }
 
-/** What usermod changes or leaves out on its own. */
+/** Warns of the side effects of usermod, and of files that it does not update. */
 function changeWarnings(options: UserOptions, found: UserState): readonly string[] {
   const { name, uid, group, home } = options
   const ids = [

@@ -22,7 +22,7 @@ const settings = [
   ...['-o', 'Dpkg::Use-Pty=0'],
 ]
 
-/** apt dates its lists as the server does, so they do not show when they were fetched. */
+/** Records when the lists were fetched. Their own mtime does not show that: apt copies it from the server. */
 export const listsMarker = '/var/lib/andamio/apt-lists'
 
 export interface AptResult {
@@ -34,7 +34,7 @@ export interface AptResult {
 /** Runs `apt-get` and waits for apt's locks, reporting their holder. Returns status and output. */
 export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
   const command = (retries: number) => sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`
-  // apt retries silently, for minutes, so the cause is reported first.
+  // Try once without retries to report the cause early: apt retries silently, for minutes.
   const result = await withRetries(on, limitOnEc2(command(0), args[0] === 'update'), what)
   if (result.code === 0) return result
   const [, url = '', cause] = fetchFailed.exec(result.output) ?? []
@@ -53,7 +53,7 @@ const regionalSources = sh`grep -lsE ${`^[^#]*${regionalMirror}`} /etc/apt/sourc
 /** The status of timeout(1). */
 const timedOut = 124
 
-/** With such a mirror, the downloads come first and have a time limit. dpkg is never interrupted. */
+/** With a regional mirror, download first, with a timeout. That way dpkg is never interrupted. */
 function limitOnEc2(command: string, isUpdate: boolean): string {
   const download = `timeout 180 ${command.replace('apt-get', 'apt-get -o APT::Get::Download-Only=true')}`
   const limited = isUpdate ? download : `${download} && ${command}`
@@ -136,7 +136,7 @@ function adviseOn(output: string, host: string): string {
 }
 
 /** Messages about locks of apt, `apt-get update` and dpkg itself. */
-const held = [
+const lockErrors = [
   /Could not get lock (?<lock>\S+?)\.? It is held by process (?<pid>\d+) \((?<name>[^)]*)\)/,
   /(?<lock>dpkg (frontend|database) lock) was locked by another process with pid (?<pid>\d+)/,
   /Could not get lock (?<lock>\S+)/,
@@ -147,19 +147,19 @@ function withRetries(on: HostShell, command: string, what: string): Promise<AptR
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
   const script = `${environment}\nset +e; output=$( ${withOwnOutput(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
   const onWait = (holder: string) => on.waiting('the package lock', limitSeconds, holder)
-  const timeoutError = (holder: string) => stillHeld(on, holder)
+  const timeoutError = (holder: string) => lockTimeoutError(on, holder)
   return pollUntil({ limitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }, async () => {
-    const answer = await on.run(script, { what, timeoutSeconds: 1800 })
-    const [code = '', ...lines] = answer.split('\n')
+    const stdout = await on.run(script, { what, timeoutSeconds: 1800 })
+    const [code = '', ...lines] = stdout.split('\n')
     const result = { code: Number(code), output: lines.join('\n') }
-    const lock = held.map(pattern => result.output.match(pattern)?.groups).find(Boolean)
+    const lock = lockErrors.map(pattern => result.output.match(pattern)?.groups).find(Boolean)
     if (result.code === 0 || !lock) return result
     const holder = lock.pid ? `process ${lock.pid} (${lock.name ?? 'dpkg'})` : 'another process'
     return notYet(`${lock.lock}, held by ${holder}`)
   })
 }
 
-function stillHeld(on: HostShell, holder: string): AndamioError {
+function lockTimeoutError(on: HostShell, holder: string): AndamioError {
   return new AndamioError(
     {
       code: 'apt-locked',

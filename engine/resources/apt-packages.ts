@@ -74,7 +74,7 @@ export function aptPackages(
   const names = wanted.map(({ name }) => name)
   const replacing = wanted.flatMap(({ name, replaces }) => (replaces ? [{ name, replaces }] : []))
   const unversioned = wanted.flatMap(({ name, version }) => (version === undefined ? name : []))
-  // The lab's own roles ignore apt's marks, so that a lab of an earlier release needs no change.
+  // Only users' roles (with a `site`) check apt's auto marks, so labs of earlier releases need no change.
   const automatic = (current: Present<PackagesState> | Absent) =>
     names.filter(name => resource.site && current.is === 'present' && current.state[name]?.automatic)
   const resource: Resource<PackagesState> = {
@@ -89,8 +89,8 @@ export function aptPackages(
     ],
     refuse: current =>
       current.is === 'present'
-        ? (conflict(replacing.map(({ name }) => name).join(', '), current.state) ??
-          wanted.map(one => refusal(one, current.state[one.name], downgrade)).find(Boolean))
+        ? (findConflict(replacing.map(({ name }) => name).join(', '), current.state) ??
+          wanted.map(one => findBlocker(one, current.state[one.name], downgrade)).find(Boolean))
         : undefined,
     apply: async (on, current) => {
       await install(on, wanted, current, flags)
@@ -104,7 +104,7 @@ export function aptPackages(
 const checkVersion = (version: string): string => checkName('package version', version, /^[A-Za-z0-9.+:~-]+\*?$/)
 
 function packageChange(desired: AptPackage, found: PackageState | undefined): readonly Change[] {
-  if (found?.status === 'installed' && stays(found.version, desired)) return []
+  if (found?.status === 'installed' && isAcceptable(found.version, desired)) return []
   const { name, version } = desired
   const before = found ? (found.status === 'installed' ? found.version : `${found.version}, ${found.status}`) : null
   const known = version instanceof Late ? version.value : (version ?? 'installed')
@@ -113,22 +113,22 @@ function packageChange(desired: AptPackage, found: PackageState | undefined): re
 }
 
 /** Whether the installed version may stay. */
-function stays(found: string, { version, keeps }: AptPackage): boolean {
-  if (keeps !== undefined && fits(found, keeps)) return true
+function isAcceptable(found: string, { version, keeps }: AptPackage): boolean {
+  if (keeps !== undefined && matchesVersion(found, keeps)) return true
   const wanted = version instanceof Late ? version.value : version
-  return version === undefined || (wanted !== undefined && fits(found, wanted))
+  return version === undefined || (wanted !== undefined && matchesVersion(found, wanted))
 }
 
-const fits = (found: string, desired: string): boolean =>
+const matchesVersion = (found: string, desired: string): boolean =>
   found === desired || (desired.endsWith('*') && found.startsWith(desired.slice(0, -1)))
 
 /** Returns a version without its wildcard, for messages. */
 const withoutWildcard = (version: string): string => version.replace(/[-+~.]?\*$/, '')
 
 /** Returns why apt will not replace the installed version, which someone has chosen, with the desired one. */
-function refusal(desired: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
+function findBlocker(desired: AptPackage, found: PackageState | undefined, downgrade: boolean): Failure | undefined {
   const { name, version, keeps } = desired
-  if (version === undefined || found?.status !== 'installed' || stays(found.version, desired)) return undefined
+  if (version === undefined || found?.status !== 'installed' || isAcceptable(found.version, desired)) return undefined
   const wanted = withoutWildcard((version instanceof Late ? version.value : version) ?? keeps ?? '')
   if (!downgrade && compareVersions(found.version, wanted) > 0) {
     return {
@@ -145,7 +145,7 @@ function refusal(desired: AptPackage, found: PackageState | undefined, downgrade
   }
 }
 
-function conflict(name: string, state: PackagesState): Failure | undefined {
+function findConflict(name: string, state: PackagesState): Failure | undefined {
   const others = Object.entries(state).filter(([, { status }]) => status === 'in the way')
   if (others.length === 0) return undefined
   return wouldRemove(
@@ -179,11 +179,11 @@ async function install(
   )
   if (missing.length === 0) return
   await repairDpkg(on)
-  const named: string[] = []
-  for (const one of missing) named.push(await argumentFor(on, one))
-  const command = `apt-get install ${named.join(' ')}`
+  const packageArgs: string[] = []
+  for (const one of missing) packageArgs.push(await argumentFor(on, one))
+  const command = `apt-get install ${packageArgs.join(' ')}`
   const attempt = () =>
-    aptGet(on, ['install', '--no-install-recommends', '--no-remove', ...flags, '--', ...named], command)
+    aptGet(on, ['install', '--no-install-recommends', '--no-remove', ...flags, '--', ...packageArgs], command)
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
   let lists = (await listsAreOlder(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
@@ -210,7 +210,7 @@ async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): 
   const path = `${debFolder}/${name.replace(':', '_')}.deb`
   const keep = sh`dpkg-deb --show "$file"; install -D -m 0644 "$file" ${path}`
   const [foundName, foundVersion = ''] = (await fetchAndRun(on, deb, debFolder, keep)).split('\t')
-  if (foundName === withoutArchitecture(name) && fits(foundVersion, desired)) return path
+  if (foundName === withoutArchitecture(name) && matchesVersion(foundVersion, desired)) return path
   throw new AndamioError({
     code: 'package-mismatch',
     message: `The .deb of ${name} ${desired} contains ${foundName} ${foundVersion}`,

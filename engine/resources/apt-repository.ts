@@ -87,11 +87,11 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
       const all = files(current.is === 'present' ? current.state : undefined)
       return (
         all.map(({ file, found }) => partBlocker(file)(present({ file: found }), will)).find(Boolean) ??
-        expired(name, known(key))
+        findExpiredKey(name, known(key))
       )
     },
-    warnings: is =>
-      files(stateOf(is) ?? undefined).flatMap(({ file, found }) => partWarnings(file)(present({ file: found }))),
+    warnings: current =>
+      files(stateOf(current) ?? undefined).flatMap(({ file, found }) => partWarnings(file)(present({ file: found }))),
     texts: current => files(current.is === 'present' ? current.state : undefined).map(({ text }) => text),
     apply: async (on, current) => {
       const changed = files(current.is === 'present' ? current.state : undefined).filter(
@@ -109,7 +109,7 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
 const checkRepository = (name: string) => checkName('repository name', name, /^[a-z0-9][a-z0-9-]*$/)
 
 /** apt rejects lists that an expired key has signed, so the repository would be useless. */
-function expired(name: string, keyring: string | undefined): Failure | undefined {
+function findExpiredKey(name: string, keyring: string | undefined): Failure | undefined {
   const end = keyring === undefined ? undefined : lastExpiry(keyring)
   if (end === undefined || end.getTime() > Date.now()) return undefined
   return {

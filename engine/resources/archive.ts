@@ -104,7 +104,7 @@ if cd ${path} 2>/dev/null; then xargs -0r rm -f -- <${`${record}/files`}; fi; rm
   }
 }
 
-/** By suffix: the programs that a minimal Debian lacks. */
+/** Unpacking programs that a minimal Debian lacks, by file extension. */
 const unpackers: Readonly<Record<string, string>> = { zip: 'unzip', xz: 'xz', txz: 'xz', bz2: 'bzip2', zst: 'zstd' }
 
 const memberPath = (member: string): string => `.${checkPath(`/${member.replace(/^\.\/|\/$/g, '')}`)}`

@@ -40,7 +40,7 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
   }
 }
 
-/** `apply` of a resource that refuses every difference. */
+/** The `apply` of a resource that fails on any difference instead of changing the host. */
 export const neverApplied = async (): Promise<never> => {
   throw new Error('an assertion is never applied')
 }

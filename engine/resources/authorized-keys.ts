@@ -45,7 +45,7 @@ export function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclu
   return keyFile(options.user, revoked, found => new Map([...found].filter(([key]) => !revoked.has(key))))
 }
 
-function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Resource<AuthorizedKeysState> {
+function keyFile(user: string, declared: Keys, update: (found: Keys) => Keys): Resource<AuthorizedKeysState> {
   const edit = (current: Present<AuthorizedKeysState> | Absent) => {
     const before = current.is === 'present' ? current.state.text : ''
     const lines = before === '' ? [] : before.replace(/\n$/, '').split('\n')
@@ -54,7 +54,7 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
     const changes = new Map<string, Change>()
     const kept = lines.flatMap(line => {
       const key = fingerprintOf(line)
-      if (key === undefined || (desired.has(key) && !named.has(key)) || desired.get(key) === trim(line)) return line
+      if (key === undefined || (desired.has(key) && !declared.has(key)) || desired.get(key) === trim(line)) return line
       changes.set(key, { attribute: key, before: describe(line), after: describe(desired.get(key)) })
       return desired.get(key) ?? []
     })
@@ -67,8 +67,8 @@ function keyFile(user: string, named: Keys, update: (found: Keys) => Keys): Reso
   }
   return {
     kind: 'authorized-keys',
-    // With the keys, so that several roles can each add their own.
-    id: [checkAccount(user), ...[...named.keys()].map(key => key.slice(0, 15))].join(' '),
+    // The id includes the keys, so that several roles can each add their own.
+    id: [checkAccount(user), ...[...declared.keys()].map(key => key.slice(0, 15))].join(' '),
     probe: withPrerequisites(keysProbe(user), [`user ${user}`]),
     diff: current => edit(current).changes,
     refuse: (current, will) =>
@@ -98,7 +98,7 @@ function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): rea
   ]
 }
 
-// The file is read and written as its user, who could otherwise lead root to any file by a link.
+// The file is read and written as its user: root could be redirected to any file by the user's symlink.
 // A link to someone else's keys is replaced, because writing through it could lock them out.
 const locateScript = sh`file=$(realpath -m "$HOME/.ssh/authorized_keys")
 [ -O "$file" ] && [ -w "\${file%/*}" ] || file=$(realpath -m "$HOME/.ssh")/authorized_keys`

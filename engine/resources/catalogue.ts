@@ -7,7 +7,7 @@ import type { Edit } from './text-edits.ts'
 type Functions = typeof functions
 type Name = { [N in keyof Functions]: Functions[N] extends (...args: never) => unknown ? N : never }[keyof Functions]
 type KeysOf<T> = T extends unknown ? keyof T : never
-/** The options in argument number `at` of a function. */
+/** The option names in argument number `At` of a function. */
 type Options<N extends Name, At extends number> = KeysOf<NonNullable<Parameters<Functions[N]>[At]>>
 
 /**
@@ -24,33 +24,33 @@ type Kind =
   | 'list'
   | 'any'
   | ((item: unknown) => void)
-interface Taken {
-  readonly at: number
+interface Spec {
+  readonly argumentIndex: number
   readonly options: Readonly<Record<string, Kind>>
-  /** Options whose absence the function itself would not explain. */
+  /** Required options for which the function itself has no clear error. */
   readonly required: readonly string[]
 }
 
 /** The type requires every option of the function, so that a new one cannot be forgotten here. */
-const taken = <N extends Name, At extends number>(
+const spec = <N extends Name, At extends number>(
   _: N,
-  at: At,
+  argumentIndex: At,
   options: Record<Options<N, At>, Kind>,
   required: readonly string[] = [],
-): Taken => ({ at, options, required })
+): Spec => ({ argumentIndex, options, required })
 
 const refs = 'list'
-const writing = { follow: 'boolean', inPlace: 'boolean', showDiff: 'boolean' } as const
-const checks: { readonly [N in Name]?: Taken } = {
-  aptPackages: taken('aptPackages', 1, {
+const writeOptions = { follow: 'boolean', inPlace: 'boolean', showDiff: 'boolean' } as const
+const checks: { readonly [N in Name]?: Spec } = {
+  aptPackages: spec('aptPackages', 1, {
     starts: 'list',
     alters: refs,
     id: 'string',
     release: 'string',
     downgrade: 'boolean',
   }),
-  aptPackagesAbsent: taken('aptPackagesAbsent', 1, { id: 'string' }),
-  aptRepository: taken('aptRepository', 0, {
+  aptPackagesAbsent: spec('aptPackagesAbsent', 1, { id: 'string' }),
+  aptRepository: spec('aptRepository', 0, {
     name: 'string',
     uri: 'any',
     suite: 'any',
@@ -58,8 +58,8 @@ const checks: { readonly [N in Name]?: Taken } = {
     key: 'any',
     pin: 'any',
   }),
-  aptUpgrade: taken('aptUpgrade', 0, { only: 'list', maxAgeHours: 'number' }),
-  archive: taken('archive', 0, {
+  aptUpgrade: spec('aptUpgrade', 0, { only: 'list', maxAgeHours: 'number' }),
+  archive: spec('archive', 0, {
     url: 'any',
     sha256: 'string',
     path: 'string',
@@ -69,13 +69,13 @@ const checks: { readonly [N in Name]?: Taken } = {
     owner: 'string|number',
     name: 'string',
   }),
-  archiveAbsent: taken('archiveAbsent', 1, { name: 'string' }),
-  around: taken('around', 1, { on: 'any', before: 'list', afterwards: 'list' }, ['on', 'before', 'afterwards']),
-  assertion: taken('assertion', 0, { id: 'string', script: 'string', expect: 'any', next: 'string', after: refs }),
-  attempt: taken('attempt', 1, { rescue: 'list' }),
-  authorizedKeys: taken('authorizedKeys', 0, { user: 'string', keys: 'list', exclusive: 'boolean' }, ['user', 'keys']),
-  authorizedKeysAbsent: taken('authorizedKeysAbsent', 0, { user: 'string', keys: 'list' }, ['user', 'keys']),
-  command: taken('command', 0, {
+  archiveAbsent: spec('archiveAbsent', 1, { name: 'string' }),
+  around: spec('around', 1, { on: 'any', before: 'list', afterwards: 'list' }, ['on', 'before', 'afterwards']),
+  assertion: spec('assertion', 0, { id: 'string', script: 'string', expect: 'any', next: 'string', after: refs }),
+  attempt: spec('attempt', 1, { rescue: 'list' }),
+  authorizedKeys: spec('authorizedKeys', 0, { user: 'string', keys: 'list', exclusive: 'boolean' }, ['user', 'keys']),
+  authorizedKeysAbsent: spec('authorizedKeysAbsent', 0, { user: 'string', keys: 'list' }, ['user', 'keys']),
+  command: spec('command', 0, {
     user: 'string',
     cwd: 'string',
     env: 'any',
@@ -92,14 +92,14 @@ const checks: { readonly [N in Name]?: Taken } = {
     want: 'any',
     freshAfter: refs,
   }),
-  composeProject: taken('composeProject', 0, {
+  composeProject: spec('composeProject', 0, {
     name: 'string',
     file: 'string',
     freshAfter: refs,
     jobs: 'list',
     timeoutSeconds: 'number',
   }),
-  copy: taken('copy', 0, {
+  copy: spec('copy', 0, {
     preserve: 'boolean',
     from: 'string',
     path: 'string',
@@ -109,19 +109,19 @@ const checks: { readonly [N in Name]?: Taken } = {
     backup: 'boolean',
     after: refs,
   }),
-  cronJob: taken('cronJob', 0, { name: 'string', schedule: 'string', run: 'any', user: 'string', env: 'any' }, [
+  cronJob: spec('cronJob', 0, { name: 'string', schedule: 'string', run: 'any', user: 'string', env: 'any' }, [
     'schedule',
     'run',
   ]),
-  directory: taken('directory', 0, {
+  directory: spec('directory', 0, {
     path: 'string',
     owner: 'string|number',
     mode: 'string',
     preserve: 'boolean',
     follow: 'boolean',
   }),
-  directoryAbsent: taken('directoryAbsent', 1, { recursive: 'boolean' }),
-  download: taken('download', 0, {
+  directoryAbsent: spec('directoryAbsent', 1, { recursive: 'boolean' }),
+  download: spec('download', 0, {
     preserve: 'boolean',
     url: 'any',
     sha256: 'string',
@@ -130,7 +130,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     owner: 'string|number',
     backup: 'boolean',
   }),
-  editFile: taken(
+  editFile: spec(
     'editFile',
     0,
     {
@@ -138,7 +138,7 @@ const checks: { readonly [N in Name]?: Taken } = {
       edits: refuseBadEdit,
       create: 'boolean',
       encoding: 'string',
-      ...writing,
+      ...writeOptions,
       mode: 'string',
       owner: 'string|number',
       validate: 'string',
@@ -147,12 +147,12 @@ const checks: { readonly [N in Name]?: Taken } = {
     },
     ['edits'],
   ),
-  fetchFile: taken('fetchFile', 0, { from: 'string', into: 'any', name: 'string' }, ['from', 'into']),
-  file: taken('file', 0, {
+  fetchFile: spec('fetchFile', 0, { from: 'string', into: 'any', name: 'string' }, ['from', 'into']),
+  file: spec('file', 0, {
     path: 'string',
     content: 'any',
     preserve: 'boolean',
-    ...writing,
+    ...writeOptions,
     mode: 'string',
     owner: 'string|number',
     validate: 'string',
@@ -160,8 +160,8 @@ const checks: { readonly [N in Name]?: Taken } = {
     backup: 'boolean',
     after: refs,
   }),
-  firewall: taken('firewall', 0, { allow: refuseBadRule, deny: refuseBadRule }, ['allow']),
-  folder: taken('folder', 0, {
+  firewall: spec('firewall', 0, { allow: refuseBadRule, deny: refuseBadRule }, ['allow']),
+  folder: spec('folder', 0, {
     preserve: 'boolean',
     path: 'string',
     from: 'any',
@@ -169,7 +169,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     mode: 'string',
     fileMode: 'string',
   }),
-  gitCheckout: taken('gitCheckout', 0, {
+  gitCheckout: spec('gitCheckout', 0, {
     repository: 'string',
     path: 'string',
     ref: 'string',
@@ -177,11 +177,11 @@ const checks: { readonly [N in Name]?: Taken } = {
     depth: 'number',
     after: refs,
   }),
-  group: taken('group', 0, { name: 'string', gid: 'number', system: 'boolean' }),
-  kernelModules: taken('kernelModules', 1, { name: 'string' }),
-  mount: taken('mount', 0, { what: 'any', where: 'string', type: 'string', options: 'list' }),
-  nfsExport: taken('nfsExport', 0, { path: 'string', to: 'any', options: 'list', others: 'any' }),
-  permissions: taken('permissions', 0, {
+  group: spec('group', 0, { name: 'string', gid: 'number', system: 'boolean' }),
+  kernelModules: spec('kernelModules', 1, { name: 'string' }),
+  mount: spec('mount', 0, { what: 'any', where: 'string', type: 'string', options: 'list' }),
+  nfsExport: spec('nfsExport', 0, { path: 'string', to: 'any', options: 'list', others: 'any' }),
+  permissions: spec('permissions', 0, {
     path: 'string',
     owner: 'string|number',
     mode: 'string',
@@ -189,10 +189,10 @@ const checks: { readonly [N in Name]?: Taken } = {
     fileMode: 'string',
     after: refs,
   }),
-  pipPackages: taken('pipPackages', 1, { venv: 'string', user: 'string', index: 'string' }, ['venv']),
-  pipPackagesAbsent: taken('pipPackagesAbsent', 1, { venv: 'string', user: 'string' }, ['venv']),
-  read: taken('read', 0, { id: 'string', script: 'string', user: 'string', after: refs, timeoutSeconds: 'number' }),
-  readFrom: taken(
+  pipPackages: spec('pipPackages', 1, { venv: 'string', user: 'string', index: 'string' }, ['venv']),
+  pipPackagesAbsent: spec('pipPackagesAbsent', 1, { venv: 'string', user: 'string' }, ['venv']),
+  read: spec('read', 0, { id: 'string', script: 'string', user: 'string', after: refs, timeoutSeconds: 'number' }),
+  readFrom: spec(
     'readFrom',
     1,
     {
@@ -206,10 +206,10 @@ const checks: { readonly [N in Name]?: Taken } = {
     },
     ['id', 'script'],
   ),
-  reboot: taken('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),
-  symlink: taken('symlink', 0, { path: 'string', target: 'string' }),
-  sysctl: taken('sysctl', 1, { name: 'string' }),
-  systemdUnit: taken('systemdUnit', 0, {
+  reboot: spec('reboot', 0, { id: 'string', freshAfter: refs, ifRequired: 'boolean', timeoutSeconds: 'number' }),
+  symlink: spec('symlink', 0, { path: 'string', target: 'string' }),
+  sysctl: spec('sysctl', 1, { name: 'string' }),
+  systemdUnit: spec('systemdUnit', 0, {
     name: 'string',
     enabled: 'boolean',
     running: 'boolean',
@@ -218,7 +218,7 @@ const checks: { readonly [N in Name]?: Taken } = {
     reload: 'boolean',
     validate: 'string',
   }),
-  user: taken('user', 0, {
+  user: spec('user', 0, {
     name: 'string',
     uid: 'number',
     group: 'string',
@@ -230,8 +230,8 @@ const checks: { readonly [N in Name]?: Taken } = {
     passwordHash: 'any',
     system: 'boolean',
   }),
-  userAbsent: taken('userAbsent', 1, { removeHome: 'boolean' }),
-  waitFor: taken('waitFor', 0, {
+  userAbsent: spec('userAbsent', 1, { removeHome: 'boolean' }),
+  waitFor: spec('waitFor', 0, {
     id: 'string',
     script: 'string',
     limitSeconds: 'number',
@@ -246,24 +246,24 @@ const checks: { readonly [N in Name]?: Taken } = {
  * at its line instead of being ignored.
  */
 export const resources: Functions = Object.fromEntries(
-  Object.entries(functions).map(([name, make]) => [name, declaring(checked(name, make as Make))]),
+  Object.entries(functions).map(([name, make]) => [name, declaring(withValidation(name, make as Factory))]),
 ) as unknown as Functions
 
-type Make = (...args: readonly unknown[]) => unknown
+type Factory = (...args: readonly unknown[]) => unknown
 
-function checked(name: string, make: Make): Make {
-  const { at, options, required = [] } = checks[name as Name] ?? {}
-  if (at === undefined || !options) return make
+function withValidation(name: string, make: Factory): Factory {
+  const { argumentIndex, options, required = [] } = checks[name as Name] ?? {}
+  if (argumentIndex === undefined || !options) return make
   return (...args) => {
-    const given = args[at]
+    const given = args[argumentIndex]
     // `paths.map(directoryAbsent)` passes an index and the list.
-    const isIndex = typeof given === 'number' && Array.isArray(args[at + 1])
-    if (!isIndex) refuseSlips(name, given === undefined ? {} : given, options, required)
+    const isIndex = typeof given === 'number' && Array.isArray(args[argumentIndex + 1])
+    if (!isIndex) checkOptions(name, given === undefined ? {} : given, options, required)
     return make(...args)
   }
 }
 
-function refuseSlips(name: string, given: unknown, options: Taken['options'], required: readonly string[] = []): void {
+function checkOptions(name: string, given: unknown, options: Spec['options'], required: readonly string[] = []): void {
   if (given === null || typeof given !== 'object')
     throw new TypeError(`${name} takes its options as an object: { ... }`)
   for (const [option, value] of Object.entries(given)) {
@@ -304,9 +304,9 @@ function refuseBadEdit(edit: unknown): void {
     throw new TypeError(
       'an edit is one of { line }, { block }, { section, key, value }, { replace, with } and { remove }',
     )
-  refuseSlips(`a ${form} edit`, edit, options, form === 'replace' ? [form, 'with'] : [form])
+  checkOptions(`a ${form} edit`, edit, options, form === 'replace' ? [form, 'with'] : [form])
 }
 
 function refuseBadRule(rule: unknown): void {
-  refuseSlips('a firewall rule', rule, ruleOptions)
+  checkOptions('a firewall rule', rule, ruleOptions)
 }

@@ -79,9 +79,9 @@ export function command(options: CommandOptions): Command {
     ...(alters && { alters: flatRefs(alters) }),
     wish: { run, digest: secretDigest(definitionOf(options) ?? '') },
   }
-  if ('freshAfter' in options && options.freshAfter) return { ...common, ...afterChanges(options, options.freshAfter) }
+  if ('freshAfter' in options && options.freshAfter) return { ...common, ...guardByInputs(options, options.freshAfter) }
   if (guardsOf(options)[0] === 'get' && 'get' in options)
-    return { ...common, ...untilEqual(options, options.get, options.want) }
+    return { ...common, ...guardByValue(options, options.get, options.want) }
   return {
     ...common,
     probe: guardOf(options),
@@ -116,7 +116,7 @@ function describeUnsetSecrets(options: CommandOptions): readonly string[] {
 function guardOf(options: CommandOptions): Command['probe'] {
   if ('creates' in options && options.creates !== undefined) {
     const probe = pathProbe(checkPath(options.creates))
-    // Only its presence is read.
+    // Only the existence of the path matters, so the type of its state is irrelevant.
     return probe as Command['probe'] & typeof probe
   }
   if ('done' in options && options.done !== undefined) return doneProbe(options, options.done)
@@ -134,7 +134,7 @@ case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`,
   parse: output => (output === 'yes' ? present('done') : absent),
 })
 
-function untilEqual(
+function guardByValue(
   options: CommandOptions,
   get: string,
   want: Eventual<string | number | Secret>,
@@ -144,7 +144,7 @@ function untilEqual(
     const text = (value instanceof Secret ? value.reveal() : String(value)).replace(/\n+$/, '')
     return known(want) instanceof Secret ? secretDigest(text) : text
   }
-  const wanted = want instanceof Late ? want.map(comparable) : comparable(want)
+  const desired = want instanceof Late ? want.map(comparable) : comparable(want)
   return {
     probe: {
       of: 'host',
@@ -154,7 +154,7 @@ function untilEqual(
       // A late value may turn out to be a secret.
       parse: output => (known(want) === undefined ? absent : present(comparable(output))),
     },
-    diff: current => compare({ value: wanted }, current.is === 'present' ? { value: current.state } : {}),
+    diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
     warnings: () => describeUnsetSecrets(options),
     apply: on => execute(on, options, scriptOf(options)),
   }
@@ -163,7 +163,7 @@ function untilEqual(
 /** For each command: the checksums of its inputs at its last success, and beside them the hash of its definition. */
 const markerFolder = '/var/lib/andamio/ran'
 
-function afterChanges(options: Common, freshAfter: Refs): Omit<Command, 'kind' | 'id'> {
+function guardByInputs(options: Common, freshAfter: Refs): Omit<Command, 'kind' | 'id'> {
   const watches = flatRefs(freshAfter)
   const inputs = inputsOf(watches)
   const marker = `${markerFolder}/${sha256(options.id).slice('sha256:'.length, 'sha256:'.length + 16)}`
@@ -191,7 +191,7 @@ else echo unrecorded; fi`,
       if (current.is === 'present' && current.state === 'unrecorded')
         await execute(await writer(), options, storeDefinition)
     },
-    // Hash the inputs first: a change during the command was not read by it.
+    // Hash the inputs first: the command may miss a change that happens while it runs.
     apply: on =>
       execute(on, options, `${sumInputs(inputs)}\n${scriptOf(options)}${storeDefinition}${store('sums', marker)}`),
   }
@@ -230,11 +230,13 @@ async function execute(on: HostWriter, options: Common, script: string): Promise
   })
   const variables = [`andamio_definition=${definitionOf(options)}`, ...secrets].join('\n')
   if (secrets.length === 0 && stdin === undefined)
-    return shown(await on.run(`${variables}\n${script}`, { what, timeoutSeconds }))
+    return applyCarriageReturns(await on.run(`${variables}\n${script}`, { what, timeoutSeconds }))
   const input = [`${Buffer.from(variables).toString('base64')}\n`, bytes(stdin ?? '')].map(part => Buffer.from(part))
   const readVariables = 'read -r andamio_line; eval "$(echo "$andamio_line" | base64 -d)"'
-  return shown(await on.run(`${readVariables}\n${script}`, { what, timeoutSeconds, stdin: Buffer.concat(input) }))
+  return applyCarriageReturns(
+    await on.run(`${readVariables}\n${script}`, { what, timeoutSeconds, stdin: Buffer.concat(input) }),
+  )
 }
 
 /** Shows output as a terminal would: text after a carriage return replaces the text before it. */
-const shown = (output: string): string => output.replace(/^.*\r(?!$)/gm, '')
+const applyCarriageReturns = (output: string): string => output.replace(/^.*\r(?!$)/gm, '')

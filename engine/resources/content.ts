@@ -27,9 +27,9 @@ export const withoutSecrets = (changes: readonly Change[], content: Content): re
 export const isSecret = (content: Content): boolean => known(content) instanceof Secret
 
 export function withoutHashes(changes: readonly Change[]): readonly Change[] {
-  const shown = <T extends Json | Change['after']>(value: T): T | string =>
+  const mask = <T extends Json | Change['after']>(value: T): T | string =>
     typeof value === 'string' && value.startsWith('sha256:') ? secretDigest(value) : value
-  return changes.map(change => ({ ...change, before: shown(change.before), after: shown(change.after) }))
+  return changes.map(change => ({ ...change, before: mask(change.before), after: mask(change.after) }))
 }
 
 /** Returns the content itself, only for an upload. Late content must be known by now. */
@@ -47,10 +47,10 @@ export type DesiredState = Readonly<Record<string, Json | Late<Json>>>
 
 /** Returns one change for each attribute that differs from the desired state. A missing attribute counts as null. */
 export function compare(desired: DesiredState, found: Readonly<Record<string, Json>>): readonly Change[] {
-  return Object.entries(desired).flatMap(([attribute, wanted]) => {
+  return Object.entries(desired).flatMap(([attribute, value]) => {
     const before = found[attribute] ?? null
-    const after = wanted instanceof Late ? wanted.value : wanted
-    if (after === undefined) return [{ attribute, before, after: { late: (wanted as Late<Json>).what } }]
+    const after = value instanceof Late ? value.value : value
+    if (after === undefined) return [{ attribute, before, after: { late: (value as Late<Json>).what } }]
     return isDeepStrictEqual(before, after) ? [] : [{ attribute, before, after }]
   })
 }

@@ -10,12 +10,12 @@ export function cronWarnings(part: FilePart): readonly string[] {
   const [, folder, name = ''] = /^\/etc\/cron\.(d|hourly|daily|weekly|monthly)\/([^/.][^/]*)$/.exec(part.path) ?? []
   if (folder === undefined) return []
   const text = known(part.content) === undefined ? '' : Buffer.from(bytes(part.content)).toString()
-  const [mode, isTable] = [Number.parseInt(part.mode, 8), folder === 'd']
+  const [mode, isCrontab] = [Number.parseInt(part.mode, 8), folder === 'd']
   const reasons = [
     !cronFileName.test(name) && 'its name may have only letters, digits, _ and -',
-    isTable && /[^\n]$/.test(text) && 'it must end with a newline',
-    isTable && (mode & 0o022 || !/^(root|0):/.test(part.owner)) && 'only root may own it and write to it',
-    !isTable && !(mode & 0o111) && 'it must be executable',
+    isCrontab && /[^\n]$/.test(text) && 'it must end with a newline',
+    isCrontab && (mode & 0o022 || !/^(root|0):/.test(part.owner)) && 'only root may own it and write to it',
+    !isCrontab && !(mode & 0o111) && 'it must be executable',
   ].filter(Boolean)
   return reasons.length > 0 ? [`cron ignores ${part.path}: ${reasons.join('; ')}. cronJob() writes a valid file.`] : []
 }
@@ -24,7 +24,7 @@ interface Field {
   readonly name: string
   readonly min: number
   readonly max: number
-  /** Of the values from `min` on. */
+  /** Names of the values, starting at `min`. */
   readonly names?: string
 }
 
@@ -36,15 +36,15 @@ const fields: readonly Field[] = [
   { name: 'day of the week', min: 0, max: 7, names: 'sun mon tue wed thu fri sat' },
 ]
 
-/** Throws `TypeError` for a schedule that cron would reject or misread, or that never comes. */
+/** Throws `TypeError` for a schedule that cron would reject or misread, or that never triggers. */
 export function checkSchedule(schedule: string): string {
   if (/^@(reboot|yearly|annually|monthly|weekly|daily|midnight|hourly)$/.test(schedule)) return schedule
   const invalid = (why: string) => new TypeError(`not a cron schedule: ${JSON.stringify(schedule)}: ${why}`)
-  const words = schedule.trim().split(/\s+/)
-  if (words.length !== fields.length)
+  const parts = schedule.trim().split(/\s+/)
+  if (parts.length !== fields.length)
     throw invalid(`expected ${fields.map(({ name }) => name).join(', ')}; or a word such as @daily`)
   const [, , days = [], months = []] = fields.map((field, index) =>
-    (words[index] ?? '').split(',').flatMap(item => {
+    (parts[index] ?? '').split(',').flatMap(item => {
       const values = expand(item, field)
       if (!values) throw invalid(`"${item}" is not a valid ${field.name} (${field.min}-${field.max})`)
       return values
@@ -52,8 +52,8 @@ export function checkSchedule(schedule: string): string {
   )
   const leapYear = 2000
   const hasDate = months.some(month => Math.min(...days) <= new Date(leapYear, month, 0).getDate())
-  if (!hasDate && words[4]?.startsWith('*')) throw invalid('there is no such date')
-  return words.join(' ')
+  if (!hasDate && parts[4]?.startsWith('*')) throw invalid('there is no such date')
+  return parts.join(' ')
 }
 
 /** Returns the values of a number, a name or a range with an optional step; undefined if it is invalid. */

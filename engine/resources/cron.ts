@@ -38,7 +38,7 @@ export function cronJob({ name, schedule, run, user = 'root', env = {} }: CronJo
     probe: pathProbe(path, undefined, ['program cron', `user ${user}`]),
     // The package creates the folder, so report the package first.
     refuse: (current, will) => job.refuse?.({ ...current, lacks: current.lacks?.toReversed() ?? [] }, will),
-    puts: is => (is.lacks ? undefined : job.puts?.(is)),
+    puts: current => (current.lacks ? undefined : job.puts?.(current)),
   }
 }
 
@@ -62,10 +62,10 @@ function renderVariable([name, value]: readonly [string, unknown]): string {
   return checkLine(`the variable ${name}`, value.includes('"') ? `${name}='${value}'` : `${name}="${value}"`)
 }
 
-const longestLine = 990
+const maxLineBytes = 990
 
 function checkLine(what: string, line: string): string {
-  if (/[\0\r\n]/.test(line) || Buffer.byteLength(line) > longestLine)
-    throw new TypeError(`${what} must be one line of at most ${longestLine} bytes: move it to a script`)
+  if (/[\0\r\n]/.test(line) || Buffer.byteLength(line) > maxLineBytes)
+    throw new TypeError(`${what} must be one line of at most ${maxLineBytes} bytes: move it to a script`)
   return line
 }

@@ -3,22 +3,22 @@ import { type AnyResource, absent, type Ref } from '../resource/resource.ts'
 import { refusePlaceholders, strictly } from '../shell/placeholder.ts'
 import { mayBring } from './prerequisites.ts'
 
-type Make = (...args: readonly unknown[]) => unknown
+type Factory = (...args: readonly unknown[]) => unknown
 
 /** Wraps a function of the catalogue: refuses placeholder text, and records the call site in what it returns. */
-export function declaring(make: Make): Make {
+export function declaring(make: Factory): Factory {
   return function declare(...args) {
     for (const text of textsIn(args)) {
       refusePlaceholders(text)
-      if (text.includes('undefined')) suspects?.push(text)
+      if (text.includes('undefined')) undefinedTexts?.push(text)
     }
     const site = {}
     Error.captureStackTrace(site, declare)
     try {
-      const made = strictly(() => make(...args))
-      for (const resource of [made].flat().filter(isResource))
+      const result = strictly(() => make(...args))
+      for (const resource of [result].flat().filter(isResource))
         if (!resource.site) Object.assign(resource, { site, unsure: resource.unsure ?? mayReappear })
-      return made
+      return result
     } catch (error) {
       // A stack holds ten frames, and the catalogue may fill them all.
       if (error instanceof Error) Error.captureStackTrace(error, declare)
@@ -27,32 +27,32 @@ export function declaring(make: Make): Make {
   }
 }
 
-/** A likely mistake in a role. It is only a warning, because released roles have such mistakes, and get a result. */
+/** A likely mistake in a role. It is only a warning, because existing roles with such mistakes must keep working. */
 export interface Slip {
   readonly text: string
   readonly stack: string
 }
 
-const slips: Slip[] = []
+const mistakes: Slip[] = []
 
 export function noteSlip(text: string): void {
-  slips.push({ text, stack: new Error().stack ?? '' })
+  mistakes.push({ text, stack: new Error().stack ?? '' })
 }
 
-/** Returns the slips since the last call. */
-export const takeSlips = (): readonly Slip[] => slips.splice(0)
+/** Returns the mistakes recorded since the last call. */
+export const takeSlips = (): readonly Slip[] => mistakes.splice(0)
 
-let suspects: string[] | undefined
+let undefinedTexts: string[] | undefined
 
 /** Runs `declare`, and also returns the texts with the word `undefined` that it gave to the catalogue. */
 export function textsWithUndefined<T>(declare: () => T): { readonly result: T; readonly texts: readonly string[] } {
-  const outer = suspects
+  const outer = undefinedTexts
   const texts: string[] = []
-  suspects = texts
+  undefinedTexts = texts
   try {
     return { result: declare(), texts }
   } finally {
-    suspects = outer
+    undefinedTexts = outer
   }
 }
 
@@ -68,15 +68,16 @@ function textsIn(value: unknown): readonly string[] {
   return Object.entries(value).flatMap(([name, part]) => (labels.has(name) ? [] : textsIn(part)))
 }
 
-/** These can provide a prerequisite, but seldom bring back what a role removes. */
-const harmless = new Set(['systemd-unit', 'user', 'reboot'])
+/** These kinds can provide a prerequisite, but seldom recreate what a role removes. */
+const ignoredKinds = new Set(['systemd-unit', 'user', 'reboot'])
 
 /**
- * A resource that an empty host satisfies declares an absence. Even if it holds now, an earlier package or command may
- * still create the thing, as nginx's package creates its default site.
+ * A resource that has no diff on an empty host removes something. Even if that is absent now, an earlier package or
+ * command may still create it, as nginx's package creates its default site.
  */
-const mayReappear: NonNullable<AnyResource['unsure']> = function (this: AnyResource, is, will) {
-  if (this.probe.of === 'api' || this.diff(is, will).length > 0 || this.diff(absent, will).length > 0) return undefined
-  const cause = will.earlier?.().findLast((other: Ref) => !harmless.has(other.kind) && mayBring(other, this))
+const mayReappear: NonNullable<AnyResource['unsure']> = function (this: AnyResource, current, will) {
+  if (this.probe.of === 'api' || this.diff(current, will).length > 0 || this.diff(absent, will).length > 0)
+    return undefined
+  const cause = will.earlier?.().findLast((other: Ref) => !ignoredKinds.has(other.kind) && mayBring(other, this))
   return cause && `${cause.kind} ${cause.id} may change it`
 }

@@ -48,7 +48,7 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
     refuse: (current, will) =>
       current.is === 'present'
         ? (occupied(path, 'directory', current.state) ??
-          notEmpty(path, current.state, recursive, will) ??
+          findContent(path, current.state, recursive, will) ??
           prerequisiteMissing(path, current.lacks, will))
         : undefined,
     apply: async on => {
@@ -58,12 +58,12 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
   }
 }
 
-function notEmpty(path: string, state: TreeState, recursive: boolean, will: WillChange): Failure | undefined {
+function findContent(path: string, state: TreeState, recursive: boolean, will: WillChange): Failure | undefined {
   const earlier = will.earlier?.() ?? []
   // Stopping a unit removes its sockets and mounts.
-  const stays = (entry: string) => !earlier.some(one => one.kind === 'systemd-unit' || writesAt(one, entry))
-  const mount = state.mounts?.find(stays)
-  const child = recursive ? undefined : state.children?.find(name => stays(`${path}/${name}`))
+  const remains = (entry: string) => !earlier.some(one => one.kind === 'systemd-unit' || writesAt(one, entry))
+  const mount = state.mounts?.find(remains)
+  const child = recursive ? undefined : state.children?.find(name => remains(`${path}/${name}`))
   if (mount === undefined && child === undefined) return undefined
   return {
     code: 'directory-not-empty',

@@ -45,8 +45,8 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
         prerequisiteMissing(path, [...lacks, ...obstaclesAt(path, found)], will)
       )
     },
-    warnings(is) {
-      return this.site ? defaultWarnings(options, is, mode) : []
+    warnings(current) {
+      return this.site ? defaultWarnings(options, current, mode) : []
     },
     puts: current =>
       (current.is === 'present' && current.state.type !== 'directory') || hasObstacle(path, current)

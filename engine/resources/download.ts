@@ -53,9 +53,9 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
       return stateOf(current)?.secret ? withoutHashes(changes) : changes
     },
     refuse: (current, will) => findFileBlocker(path, current, will, hasContent(current)),
-    warnings: is => [
-      ...defaultWarnings(options, is, mode),
-      ...(hasContent(is) ? [] : replacementWarnings(path, stateOf(is))),
+    warnings: current => [
+      ...defaultWarnings(options, current, mode),
+      ...(hasContent(current) ? [] : replacementWarnings(path, stateOf(current))),
     ],
     apply: async (on, current) => {
       if (hasContent(current))
@@ -111,10 +111,13 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     unsure: (current, will) =>
       current.is === 'present' && !once ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
     refuse: (current, will) => findFileBlocker(path, current, will),
-    warnings: (is, changes) =>
+    warnings: (current, changes) =>
       changes.length === 0
         ? []
-        : [...defaultWarnings(options, is, stateOf(is)?.sourceMode), ...replacementWarnings(path, stateOf(is))],
+        : [
+            ...defaultWarnings(options, current, stateOf(current)?.sourceMode),
+            ...replacementWarnings(path, stateOf(current)),
+          ],
     apply: async on => {
       const script = sh`${raw(stageScript(dirname(path)))}
 file=$stage/copy; cp --preserve=mode -- ${from} "$file"
@@ -138,13 +141,13 @@ if [ -f ${from} ]; then stat -Lc %a -- ${from}; fi
 ${raw(heading('content'))}
 if [ -f ${from} ] && [ -f ${path} ] && [ ! -L ${path} ] && cmp -s -- ${from} ${path}; then echo same; fi`,
     parse: output => {
-      const answer = destination.parse(section(output, 'path'))
-      if (answer.is !== 'present') return answer
+      const result = destination.parse(section(output, 'path'))
+      if (result.is !== 'present') return result
       const mode = section(output, 'mode')
       return {
-        ...answer,
+        ...result,
         state: {
-          ...answer.state,
+          ...result.state,
           ...(mode && { sourceMode: mode.padStart(4, '0') }),
           isCopy: section(output, 'content') === 'same',
         },

@@ -38,7 +38,7 @@ export const dpkgProbe = (names: readonly string[]): HostProbe<PackagesState> =>
   merge: 'dpkg',
   keys: names,
   script: statesScript,
-  parse: output => answerOf(readStates(output, names)),
+  parse: output => resultOf(readStates(output, names)),
 })
 
 /**
@@ -51,7 +51,7 @@ export const wantedProbe = (names: readonly string[], mayBeVirtual: readonly str
   parse: output => {
     const lines = output.split('\n')
     const provided = mayBeVirtual.filter(name => lines.includes(`Provided: ${name}`))
-    return answerOf(
+    return resultOf(
       Object.fromEntries([
         ...provided.map(name => [name, { version: 'provided', held: false, status: 'installed' }]),
         ...Object.entries(readStates(output, names)).map(([name, state]) => [
@@ -79,7 +79,7 @@ function isAutomatic(lines: readonly string[], name: string): boolean {
 /** For packages that must be purged. Also finds those that have only their configuration left. */
 export const remainsProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
   ...dpkgProbe(names),
-  parse: output => answerOf(readStates(output, names, { ...statuses, c: 'config-files' })),
+  parse: output => resultOf(readStates(output, names, { ...statuses, c: 'config-files' })),
 })
 
 /** Even a query would write apt's caches. */
@@ -104,8 +104,8 @@ grep -sxF -A 2 ${wanted.flatMap(name => ['-e', `Package: ${withoutArchitecture(n
 
 /** Prints a line for each architecture of a plain name, and one for each name with an architecture. */
 function queryScript(names: readonly string[]): string {
-  const query = (label: string, asked: readonly string[]) =>
-    sh`dpkg-query -W -f='${raw(label)} \${db:Status-Abbrev} \${Version}\n' -- ${asked} 2>/dev/null; [ $? -le 1 ]`
+  const query = (label: string, packages: readonly string[]) =>
+    sh`dpkg-query -W -f='${raw(label)} \${db:Status-Abbrev} \${Version}\n' -- ${packages} 2>/dev/null; [ $? -le 1 ]`
   const plain = query(sh`\${Package}`, [...new Set(names.map(withoutArchitecture))])
   const qualified = names.filter(name => name.includes(':'))
   return qualified.length === 0 ? plain : `${plain} && { ${query(sh`\${Package}:\${Architecture}`, qualified)}; }`
@@ -123,7 +123,7 @@ function readStates(output: string, names: readonly string[], counted = statuses
   return found
 }
 
-const answerOf = (found: PackagesState) => (Object.keys(found).length > 0 ? present(found) : absent)
+const resultOf = (found: PackagesState) => (Object.keys(found).length > 0 ? present(found) : absent)
 
 /** A package and the names in its fields Conflicts, Replaces and Provides. */
 interface Replacing {
@@ -146,12 +146,12 @@ export const replacingProbe = (
 states=$(${statesScript(names)}) || exit; printf '%s\\n' "$states"
 ${replacing.map(tableScript).join('\n')}`,
   parse: output => {
-    const inTheWay = replacing.flatMap(({ name, replaces }) =>
+    const conflicting = replacing.flatMap(({ name, replaces }) =>
       removedFor(replaces, section(output, name).split('\n').flatMap(readInstalled)),
     )
-    return answerOf({
+    return resultOf({
       ...Object.fromEntries(
-        inTheWay.map(({ name, version, held }) => [name, { version, held, status: 'in the way' }] as const),
+        conflicting.map(({ name, version, held }) => [name, { version, held, status: 'in the way' }] as const),
       ),
       ...readStates(section(output, 'states'), names),
     })
@@ -201,16 +201,16 @@ function relation(text: string): Relation {
 /** Returns the packages with a replaced name, and those that depend on them, by name. */
 function removedFor(replaces: readonly string[], table: readonly Installed[]): readonly Installed[] {
   const has = ({ name, provides }: Installed, wanted: string): boolean => name === wanted || provides.includes(wanted)
-  const gone = new Set(table.filter(one => replaces.some(name => has(one, name))))
+  const removed = new Set(table.filter(one => replaces.some(name => has(one, name))))
   const isMet = ({ name, versioned }: Relation): boolean =>
-    (!versioned && replaces.includes(name)) || table.some(one => !gone.has(one) && has(one, name))
-  const misses = (alternatives: readonly Relation[]): boolean =>
-    alternatives.some(({ name }) => [...gone].some(one => has(one, name))) && !alternatives.some(isMet)
-  for (let before = -1; before < gone.size; ) {
-    before = gone.size
-    for (const one of table) if (one.needs.some(misses)) gone.add(one)
+    (!versioned && replaces.includes(name)) || table.some(one => !removed.has(one) && has(one, name))
+  const isBroken = (alternatives: readonly Relation[]): boolean =>
+    alternatives.some(({ name }) => [...removed].some(one => has(one, name))) && !alternatives.some(isMet)
+  for (let before = -1; before < removed.size; ) {
+    before = removed.size
+    for (const one of table) if (one.needs.some(isBroken)) removed.add(one)
   }
-  return [...gone].sort((one, other) => (one.name < other.name ? -1 : 1))
+  return [...removed].sort((one, other) => (one.name < other.name ? -1 : 1))
 }
 
 /**
@@ -218,11 +218,11 @@ function removedFor(replaces: readonly string[], table: readonly Installed[]): r
  * equal, positive if it is newer.
  */
 export function compareVersions(one: string, other: string): number {
-  const [a, b] = [parts(one), parts(other)]
+  const [a, b] = [parse(one), parse(other)]
   return a.epoch - b.epoch || compareParts(a.upstream, b.upstream) || compareParts(a.revision, b.revision)
 }
 
-function parts(version: string): { readonly epoch: number; readonly upstream: string; readonly revision: string } {
+function parse(version: string): { readonly epoch: number; readonly upstream: string; readonly revision: string } {
   const [, epoch = '0', rest = ''] = /^(?:(\d+):)?(.*)$/s.exec(version) ?? []
   const dash = rest.lastIndexOf('-')
   return {
@@ -236,12 +236,12 @@ function parts(version: string): { readonly epoch: number; readonly upstream: st
 function compareParts(one: string, other: string): number {
   let [a, b] = [one, other]
   while (a !== '' || b !== '') {
-    const [words, others] = [/^\D*/.exec(a)?.[0] ?? '', /^\D*/.exec(b)?.[0] ?? '']
-    for (let at = 0; at < Math.max(words.length, others.length); at++) {
-      const differs = weight(words[at]) - weight(others[at])
+    const [letters, otherLetters] = [/^\D*/.exec(a)?.[0] ?? '', /^\D*/.exec(b)?.[0] ?? '']
+    for (let at = 0; at < Math.max(letters.length, otherLetters.length); at++) {
+      const differs = weight(letters[at]) - weight(otherLetters[at])
       if (differs !== 0) return differs
     }
-    ;[a, b] = [a.slice(words.length), b.slice(others.length)]
+    ;[a, b] = [a.slice(letters.length), b.slice(otherLetters.length)]
     const [digits, otherDigits] = [/^\d*/.exec(a)?.[0] ?? '', /^\d*/.exec(b)?.[0] ?? '']
     const differs = BigInt(digits || 0) - BigInt(otherDigits || 0)
     if (differs !== 0n) return differs > 0n ? 1 : -1
@@ -251,8 +251,8 @@ function compareParts(one: string, other: string): number {
 }
 
 /** A tilde sorts before everything, even the end; letters sort before all other characters. */
-function weight(sign: string | undefined): number {
-  if (sign === '~') return -1
-  if (sign === undefined) return 0
-  return /[A-Za-z]/.test(sign) ? sign.charCodeAt(0) : sign.charCodeAt(0) + 256
+function weight(character: string | undefined): number {
+  if (character === '~') return -1
+  if (character === undefined) return 0
+  return /[A-Za-z]/.test(character) ? character.charCodeAt(0) : character.charCodeAt(0) + 256
 }

@@ -37,9 +37,9 @@ export interface EditFileOptions extends FollowOption, WriteOptions {
 type Found = Present<PathState> | Absent
 type EditedFile = Resource<PathState> & { readonly editing: EditFileOptions }
 
-const largestFile = 1024 * 1024
+const maxFileBytes = 1024 * 1024
 
-/** Beside the states and not in them, because states are recorded, and a host's file may hold secrets. */
+/** File contents are kept outside the states, because states are recorded, and a file may hold secrets. */
 const contents = new WeakMap<PathState, Buffer>()
 
 /**
@@ -89,22 +89,24 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
         ? notEditable(path, problem)
         : prerequisiteMissing(current.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
-    warnings: (is, changes) => {
-      const { text, problem, warnings = [] } = planEdits(options, is)
+    warnings: (current, changes) => {
+      const { text, problem, warnings = [] } = planEdits(options, current)
       if (changes.length === 0) return warnings
       const hasKeys = !problem && edits.every(edit => 'key' in edit)
       return [
         ...warnings,
-        ...(hasKeys ? findMisspelledSections(path, readText(options, is), text) : []),
-        ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),
+        ...(hasKeys ? findMisspelledSections(path, readText(options, current), text) : []),
+        ...(inPlace ? [] : replacementWarnings(path, stateOf(current))),
       ]
     },
-    texts: is => {
-      const { text, changes } = planEdits(options, is)
+    texts: current => {
+      const { text, changes } = planEdits(options, current)
       const hidden = edits.map(textOf).find(value => typeof known(value) !== 'string')
       return changes
         .slice(0, 1)
-        .map(({ attribute }) => partText(attribute, { path, content: hidden ?? text }, stateOf(is), options.showDiff))
+        .map(({ attribute }) =>
+          partText(attribute, { path, content: hidden ?? text }, stateOf(current), options.showDiff),
+        )
     },
     apply: async (on, current) => {
       const found = current.is === 'present' ? current.state : undefined
@@ -148,10 +150,10 @@ interface EditPlan {
 
 const isLate = (edit: Edit): boolean => known(textOf(edit)) === undefined
 
-function planEdits(options: EditFileOptions, is: Found): EditPlan {
+function planEdits(options: EditFileOptions, current: Found): EditPlan {
   const { edits } = options
   try {
-    let text = readText(options, is)
+    let text = readText(options, current)
     const warnings: string[] = []
     const changes = edits.flatMap((edit, index) => {
       const previous = text
@@ -184,7 +186,7 @@ function readText(options: EditFileOptions, current: Found): string {
     )
   const content = current.is === 'present' ? contents.get(current.state) : Buffer.alloc(0)
   if (!content) throw new EditError('it is not a regular file')
-  if (content.length > largestFile) throw new EditError('it is larger than 1 MiB')
+  if (content.length > maxFileBytes) throw new EditError('it is larger than 1 MiB')
   if (content.includes(0)) throw new EditError('it is binary, or text in UTF-16')
   const encoding = encodingOf(options, current)
   if (encoding === 'latin1') checkCharacters(options)
@@ -223,16 +225,16 @@ for path in ${keys.filter(key => key.startsWith('/'))}; do
   printf '%s\n' "%% $path"
   skip=; [ ! -L "$path" ] || skip=yes
   for link in ${followedPaths(keys)}; do [ "$link" != "$path" ] || skip=; done
-  if [ -f "$path" ] && [ -z "$skip" ]; then head -c ${largestFile + 1} -- "$path" | base64 -w 0; echo; fi
+  if [ -f "$path" ] && [ -z "$skip" ]; then head -c ${maxFileBytes + 1} -- "$path" | base64 -w 0; echo; fi
 done`,
     parse: output => {
-      const answer = state.parse(section(output, 'paths'))
-      if (answer.is !== 'present' || answer.state.type !== 'file') return answer
+      const result = state.parse(section(output, 'paths'))
+      if (result.is !== 'present' || result.state.type !== 'file') return result
       const content = Buffer.from(section(output, path), 'base64')
-      if (content.length <= largestFile && sha256(content) !== answer.state.sha256)
+      if (content.length <= maxFileBytes && sha256(content) !== result.state.sha256)
         throw new Error(`${path} changed while it was read`)
-      contents.set(answer.state, content)
-      return answer
+      contents.set(result.state, content)
+      return result
     },
   }
 }

@@ -20,7 +20,7 @@ interface Options extends PreserveOption, FollowOption {
   readonly owner?: string | number
 }
 
-/** Returns `make(options)`, which compares and applies with the options that the host's answer completes. */
+/** Wraps `make(options)`, so that diff and apply use options that are completed from the host's current state. */
 export function adaptToHost<O extends Options, S extends Json>(
   options: O,
   make: (options: O) => Resource<S>,
@@ -38,20 +38,20 @@ export function adaptToHost<O extends Options, S extends Json>(
     diff: (current, will) => adapt(current, will).diff(current, will),
     refuse: (current, will) =>
       adapt(current, will).refuse?.(withoutGroup(current), will) ?? findLinkBlocker(options, current),
-    warnings(is, changes) {
-      return adapt(is).warnings?.call(this, is, changes) ?? []
+    warnings(current, changes) {
+      return adapt(current).warnings?.call(this, current, changes) ?? []
     },
     apply: (on, current) => adapt(current).apply(on, current),
     ...(declared.puts && {
-      puts: is =>
-        findLinkBlocker(options, is) || is.lacks?.some(lack => isImpliedGroup(options, lack))
+      puts: current =>
+        findLinkBlocker(options, current) || current.lacks?.some(lack => isImpliedGroup(options, lack))
           ? undefined
-          : adapt(is).puts?.(is),
+          : adapt(current).puts?.(current),
     }),
   }
 }
 
-/** A link to a private file would become a file with the default mode. */
+/** Refuses `preserve` on a symlink: a link to a private file would be replaced by a file with the default mode. */
 function findLinkBlocker(
   { path, preserve, follow, mode }: Options,
   current: Present<Json> | Absent,
@@ -83,7 +83,7 @@ function overridesFor(options: Options, current: Present<Json> | Absent, will?: 
   }
 }
 
-/** Warns of what a mode or an owner that the role has not declared takes from the host. `mode` is the default. */
+/** Warns if a default mode or owner overrides the permissions that the host has. `mode` is the default mode. */
 export function defaultWarnings(
   options: Partial<Options>,
   current: Present<PathState> | Absent,

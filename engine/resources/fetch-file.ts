@@ -91,9 +91,9 @@ async function receive(on: HostWriter, from: string, path: string): Promise<void
   const temporary = join(dirname(path), `.andamio-${randomBytes(6).toString('hex')}`)
   const stdout = createWriteStream(temporary, { flags: 'wx', mode: 0o600 })
   const received = on.run(sh`cat -- ${from}`, { what: `fetch ${from}`, timeoutSeconds, stdout })
-  const ends = await Promise.allSettled([finished(stdout), received.finally(() => stdout.end())])
+  const results = await Promise.allSettled([finished(stdout), received.finally(() => stdout.end())])
   try {
-    for (const end of ends) if (end.status === 'rejected') throw end.reason
+    for (const result of results) if (result.status === 'rejected') throw result.reason
     await rename(temporary, path)
   } finally {
     await rm(temporary, { force: true })

@@ -74,14 +74,14 @@ export function fileChanges(part: FilePart, found: PathState | null): readonly C
  */
 export function partChanges(name: string, part: FilePart, found: PathState | null): readonly Change[] {
   const changes = fileChanges(part, found)
-  const told = found ? changes : changes.filter(change => change.attribute === 'content')
-  return told.map(change => ({
+  const reported = found ? changes : changes.filter(change => change.attribute === 'content')
+  return reported.map(change => ({
     ...change,
     attribute: change.attribute === 'content' ? name : `${name} ${change.attribute}`,
   }))
 }
 
-/** Returns the upload for it. */
+/** Converts the file to an upload. */
 export const uploadOf = (part: FilePart): UploadFile => ({
   path: part.path,
   // On demand: most uploads are only considered for a bundle, and the content may be on the disk.
@@ -135,7 +135,7 @@ done`,
     const lines = output.split('\n')
     if (lines.includes(`- ${path}`)) return absent
     const at = lines.indexOf(`= ${path}`)
-    if (at < 0) throw new Error(`the answer has nothing about ${path}`)
+    if (at < 0) throw new Error(`the probe output does not mention ${path}`)
     const [size, modes = '', content = ''] = lines.slice(at + 1, at + 4)
     const isPublic = /^\d*[4-7]( \d*[1357])* $/.test(modes)
     if (!isPublic && !showPrivate) return present({ hidden: 'a private file' })
@@ -149,16 +149,16 @@ done`,
  */
 export function occupied(
   path: string,
-  wanted: 'file' | 'link' | 'directory',
+  desired: 'file' | 'link' | 'directory',
   found: PathState | null,
 ): Failure | undefined {
-  if (!found || (wanted === 'directory') === (found.type === 'directory')) return undefined
-  const is = { file: 'file', directory: 'directory', symlink: 'symbolic link', other: 'pipe, socket or device' }[
+  if (!found || (desired === 'directory') === (found.type === 'directory')) return undefined
+  const actual = { file: 'file', directory: 'directory', symlink: 'symbolic link', other: 'pipe, socket or device' }[
     found.type
   ]
   return {
     code: 'path-occupied',
-    message: `${path} must be a ${wanted}, but is a ${is}`,
+    message: `${path} must be a ${desired}, but is a ${actual}`,
     next:
       found.type === 'symlink'
         ? `It leads to ${found.target}. Declare that path, or give directory() the option follow.`
@@ -168,7 +168,7 @@ export function occupied(
 
 export const stateOf = <S>(current: Present<S> | Absent): S | null => (current.is === 'present' ? current.state : null)
 
-/** What keeps root from replacing or removing a path, as missing prerequisites. */
+/** Returns the obstacles that prevent root from replacing or removing a path, as missing prerequisites. */
 export const obstaclesAt = (path: string, found: PathState | null, inPlace = false): readonly Ref[] => [
   ...(found?.readOnly ? [{ kind: 'writable', id: path }] : []),
   ...(found?.mountPoint && !inPlace ? [{ kind: 'unmounted', id: path }] : []),
@@ -196,30 +196,30 @@ export function replacementWarnings(path: string, found: PathState | null): read
 type WithFile = Present<{ readonly file: PathState | null }> | Absent
 
 /** The state of a part that exists and will be replaced. */
-function replacedBy(part: FilePart, is: WithFile): PathState | null {
-  const found = stateOf(is)?.file
+function replacedBy(part: FilePart, current: WithFile): PathState | null {
+  const found = stateOf(current)?.file
   return found && fileChanges(part, found).length > 0 ? found : null
 }
 
 /** `refuse` for a resource that has a file as one of its parts. */
 export const partBlocker =
   (part: FilePart) =>
-  (is: WithFile, will: WillChange): Failure | undefined => {
-    const found = replacedBy(part, is)
+  (current: WithFile, will: WillChange): Failure | undefined => {
+    const found = replacedBy(part, current)
     return found ? findFileBlocker(part.path, present(found), will) : undefined
   }
 
-/** `warnings` for such a resource. */
+/** `warnings` for a resource that has a file as one of its parts. */
 export const partWarnings =
   (part: FilePart) =>
-  (is: WithFile): readonly string[] =>
-    replacementWarnings(part.path, replacedBy(part, is))
+  (current: WithFile): readonly string[] =>
+    replacementWarnings(part.path, replacedBy(part, current))
 
 /** `refuse` for a resource that removes its file. */
 export const removalBlocker =
   (path: string) =>
-  (is: WithFile, will: WillChange): Failure | undefined =>
-    prerequisiteMissing(path, obstaclesAt(path, stateOf(is)?.file ?? null), will)
+  (current: WithFile, will: WillChange): Failure | undefined =>
+    prerequisiteMissing(path, obstaclesAt(path, stateOf(current)?.file ?? null), will)
 
 interface BootFile<S> {
   readonly kind: string

@@ -80,7 +80,7 @@ test('ENOENT means missing; with any other error the state is unknown', () => {
   expect(probe.parse("- /etc/x\nstat: cannot statx '/etc/x': No such file or directory")).toEqual(absent)
   expect(() => probe.parse("- /etc/x\nstat: cannot statx '/etc/x': Input/output error")).toThrow('Input/output error')
   expect(() => probe.parse('- /etc/x')).toThrow('appeared')
-  expect(() => probe.parse('')).toThrow('the answer has nothing about')
+  expect(() => probe.parse('')).toThrow('the probe output does not mention')
 })
 
 test('late content is known after creation', () => {

@@ -54,8 +54,8 @@ export interface FileOptions extends PreserveOption, FollowOption, WriteOptions 
 }
 
 /**
- * All paths of a play are read by one fragment. For `owner`, a pair, it also checks whether the host has these
- * accounts, and likewise the `others` of `prerequisitesScript` and `followKeys`.
+ * One script reads all paths of a play. It also checks that the accounts in `owner` (`user:group`) exist. `others` are
+ * further keys, as for `prerequisitesScript` or from `followKeys`.
  */
 export function pathProbe(path: string, owner = 'root:root', others: readonly string[] = []): HostProbe<PathState> {
   const keys = [path].concat(accountsOf(owner), others)
@@ -68,12 +68,12 @@ export function pathProbe(path: string, owner = 'root:root', others: readonly st
       const resolved = others.includes(`follow ${path}`) ? readMark(output, `~ ${path}`) : undefined
       const found = readPath(output, resolved ?? path)
       const folder = dirname(resolved ?? path)
-      const asked = [`trusted-path ${folder}`, `writable ${folder}`, ...keys.slice(1)]
-      const lacks = lackedBy(output, [`! ${folder}`, ...asked.map(key => `? ${key}`)])
+      const prerequisites = [`trusted-path ${folder}`, `writable ${folder}`, ...keys.slice(1)]
+      const lacks = lackedBy(output, [`! ${folder}`, ...prerequisites.map(key => `? ${key}`)])
       const folderGroup = readMark(output, `? setgid ${folder}`) ?? 'root'
       const missing = folderGroup === 'root' ? absent : { ...absent, folderGroup }
-      const answer = found ? present(resolved ? { ...found, resolved } : found) : missing
-      return lacks.length > 0 ? { lacks, ...answer } : answer
+      const result = found ? present(resolved ? { ...found, resolved } : found) : missing
+      return lacks.length > 0 ? { lacks, ...result } : result
     },
   }
 }
@@ -128,26 +128,26 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
     diff: current => (once && current.is === 'present' ? [] : fileChanges(part, stateOf(current))),
     refuse: (current, will) =>
       findFileBlocker(path, current, will, inPlace) ?? (follow ? findDanglingLink(path, current, will) : undefined),
-    warnings(is, changes) {
+    warnings(current, changes) {
       const ignored = [...cronWarnings(part), ...sudoWarnings(path)]
       if (changes.length === 0) return ignored
       return [
         ...ignored,
-        // The lab's own roles mean their default modes.
-        ...(this.site ? defaultWarnings({ ...options, path }, is, part.mode) : []),
-        ...(inPlace ? [] : replacementWarnings(path, stateOf(is))),
+        // Warn only about users' roles: built-in roles use the default modes on purpose.
+        ...(this.site ? defaultWarnings({ ...options, path }, current, part.mode) : []),
+        ...(inPlace ? [] : replacementWarnings(path, stateOf(current))),
       ]
     },
-    texts: is => [partText('content', part, stateOf(is), options.showDiff)],
-    puts: is => {
+    texts: current => [partText('content', part, stateOf(current), options.showDiff)],
+    puts: current => {
       const isKnown = part.sha256 !== undefined || known(part.content) !== undefined
-      return isPlain && isKnown && stateOf(is)?.type !== 'directory' && !hasObstacle(path, is)
+      return isPlain && isKnown && stateOf(current)?.type !== 'directory' && !hasObstacle(path, current)
         ? uploadOf(part)
         : undefined
     },
     apply: on => (isPlain ? putFile(on, part) : replaceFile(on, part, options)),
     async adopt(writer, current) {
-      // The lab's own secrets are in private files.
+      // Only for users' roles: built-in roles keep their secrets in private files.
       if (this.site && holdsSecret(part)) await adoptSecret(path, writer, current)
     },
     ...(after && { after }),
@@ -155,11 +155,11 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
   }
 }
 
-/** Such a path must not be written together with an earlier one, because that would skip its refusal. */
+/** A path with an obstacle must not be uploaded in a batch with earlier ones, because that would skip `refuse`. */
 export const hasObstacle = (path: string, current: Present<PathState> | Absent): boolean =>
   [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current))].some(({ kind }) => kind in obstacles)
 
-/** A link that was to be followed is still a link only if it leads nowhere. */
+/** With `follow`, the probe reports a symlink only if it is dangling. */
 export function findDanglingLink(
   path: string,
   current: Present<PathState> | Absent,

@@ -54,11 +54,12 @@ function render(rule: FirewallRule, verdict: 'accept' | 'drop'): readonly string
   if (Object.keys(rule).length === 0 || Object.values(rule).includes(undefined))
     throw new TypeError('a firewall rule is empty, or one of its conditions is undefined')
   const protocol = checkName('protocol (tcp or udp)', rule.protocol ?? 'tcp', /^(tcp|udp)$/)
-  const words: string[] = []
-  if (rule.interface !== undefined) words.push(`iifname "${checkName('interface', rule.interface, /^[\w.-]{1,15}$/)}"`)
-  if (rule.port !== undefined) words.push(`${protocol} dport ${[...new Set(parsePorts(rule.port))].join('-')}`)
-  else if (rule.protocol) words.push(`meta l4proto ${protocol}`)
-  const text = [...words, verdict].join(' ')
+  const conditions: string[] = []
+  if (rule.interface !== undefined)
+    conditions.push(`iifname "${checkName('interface', rule.interface, /^[\w.-]{1,15}$/)}"`)
+  if (rule.port !== undefined) conditions.push(`${protocol} dport ${[...new Set(parsePorts(rule.port))].join('-')}`)
+  else if (rule.protocol) conditions.push(`meta l4proto ${protocol}`)
+  const text = [...conditions, verdict].join(' ')
   if (rule.from === undefined) return [text]
   return networksOf(rule).map(
     ({ address, prefix, family }) => `${family === 'ipv4' ? 'ip' : 'ip6'} saddr ${address}/${prefix} ${text}`,

@@ -37,24 +37,25 @@ export function folder(options: FolderOptions): Resource<PathState>[] {
   const source = from instanceof URL ? fileURLToPath(from) : from
   const entries = readdirSync(source, { withFileTypes: true })
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(entry => ({ entry, here: join(source, entry.name), there: posix.join(path, entry.name) }))
-  const files = entries.flatMap(({ entry, here, there }) => {
+    .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: posix.join(path, entry.name) }))
+  const files = entries.flatMap(({ entry, localPath, remotePath }) => {
     if (entry.isDirectory()) return []
-    if (entry.isSymbolicLink()) return [symlink({ path: there, target: readlinkSync(here) })]
-    if (!entry.isFile()) throw new TypeError(`${here} is neither a file, a folder nor a link, so it cannot be copied`)
-    const isExecutable = (statSync(here).mode & 0o100) !== 0
-    const checksum = hashFile(here)
+    if (entry.isSymbolicLink()) return [symlink({ path: remotePath, target: readlinkSync(localPath) })]
+    if (!entry.isFile())
+      throw new TypeError(`${localPath} is neither a file, a folder nor a link, so it cannot be copied`)
+    const isExecutable = (statSync(localPath).mode & 0o100) !== 0
+    const checksum = hashFile(localPath)
     if (++filesRead === manyFiles) keepHeapSmall()
     return adaptToHost(
-      { ...shared, path: checkPath(there), ...(fileMode !== undefined && { mode: fileMode }) },
+      { ...shared, path: checkPath(remotePath), ...(fileMode !== undefined && { mode: fileMode }) },
       adapted => {
         const { mode = isExecutable ? '0755' : '0644', owner = 'root' } = adapted
-        return fileOf(new LocalFile(here, checksum, there, checkMode(mode), ownerPair(owner)), adapted)
+        return fileOf(new LocalFile(localPath, checksum, remotePath, checkMode(mode), ownerPair(owner)), adapted)
       },
     )
   })
-  const folders = entries.flatMap(({ entry, here, there }) =>
-    entry.isDirectory() ? folder({ ...options, path: there, from: here }) : [],
+  const folders = entries.flatMap(({ entry, localPath, remotePath }) =>
+    entry.isDirectory() ? folder({ ...options, path: remotePath, from: localPath }) : [],
   )
   const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
   // Files of one directory follow each other, so that they are sent together.
@@ -86,13 +87,13 @@ class LocalFile implements FilePart {
   }
 }
 
-const piece = Buffer.allocUnsafe(64 * 1024)
+const buffer = Buffer.allocUnsafe(64 * 1024)
 
 function hashFile(path: string): string {
   const [hash, descriptor] = [createHash('sha256'), openSync(path, 'r')]
   try {
-    for (let length = readSync(descriptor, piece); length > 0; length = readSync(descriptor, piece))
-      hash.update(piece.subarray(0, length))
+    for (let length = readSync(descriptor, buffer); length > 0; length = readSync(descriptor, buffer))
+      hash.update(buffer.subarray(0, length))
     return `sha256:${hash.digest('hex')}`
   } finally {
     closeSync(descriptor)

@@ -11,7 +11,7 @@ interface HostNames {
   readonly names: readonly string[]
   /** Each name gets all of them: many programs try the next one if the first does not answer. */
   readonly addresses: Late<readonly string[]>
-  /** Names that are there already stay. */
+  /** Whether to keep the lab's existing names. */
   readonly keep: boolean
   readonly path?: string
 }
@@ -54,7 +54,7 @@ export const hostNamesAbsent = (lab: string, path = hostsFile): Resource<Lines, 
   apply: () => write(path, lab, []),
 })
 
-/** Those of the names that this machine's /etc/hosts does not have. */
+/** Returns the names that are missing from this machine's /etc/hosts. */
 export function namesWithoutHost(names: readonly string[], path = hostsFile): readonly string[] {
   const known = new Set(readFileSync(path, 'latin1').replace(/#.*/g, '').split(/\s+/))
   return names.filter(name => !known.has(name))

@@ -10,7 +10,7 @@ import { heading, type PathState, pathScript, readPath, section } from './path-s
 
 export type HostnameState = { readonly live: string; readonly file: PathState | null }
 
-/** For both resources of this file, which then share the processes that read a path. */
+/** `hostname` and `hostsEntries` share this script, so that their probes are merged and start fewer processes. */
 const namesScript = (paths: readonly string[]): string => `${heading('live')}
 read -r name </proc/sys/kernel/hostname; echo "$name"
 ${heading('files')}${pathScript(paths)}
@@ -80,7 +80,7 @@ export function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource
       ...hosts.diff(current, will),
       ...(isRewritten(current) ? [{ attribute: 'at boot', before: 'written by cloud-init', after: 'kept' }] : []),
     ],
-    puts: is => (isRewritten(is) ? undefined : hosts.puts?.(is)),
+    puts: current => (isRewritten(current) ? undefined : hosts.puts?.(current)),
     apply: async (on, current) => {
       if (isRewritten(current))
         await on.upload({ path: cloudConfig, content: 'manage_etc_hosts: false\n', mode: '0644', owner: 'root:root' })

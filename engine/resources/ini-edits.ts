@@ -46,11 +46,11 @@ const indentOf = (line: string): string => /^[ \t]*/.exec(line)?.[0] ?? ''
 export const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
 
 /** Sets the key to exactly these values. Lines include their newline. Throws `EditError`. */
-export function setKey(physical: readonly string[], values: readonly string[], edit: IniEdit): readonly string[] {
+export function setKey(rawLines: readonly string[], values: readonly string[], edit: IniEdit): readonly string[] {
   const { section, key, syntax = 'ini' } = edit
   if (values.some(value => /[\r\n]/.test(value) || (syntax !== 'ini' && value.endsWith('\\'))))
     throw new EditError(`the value of ${key} must fit on one line`)
-  const lines = syntax === 'ini' ? physical : joinContinued(physical)
+  const lines = syntax === 'ini' ? rawLines : joinContinued(rawLines)
   const range = findSection(lines, edit)
   if (!range) {
     if (values.length === 0) return lines
@@ -68,7 +68,7 @@ export function setKey(physical: readonly string[], values: readonly string[], e
   const isInSection = () => lines.slice(end).some(line => pattern.test(line.replace(commentMark, '')))
   if (section === undefined && !body.some(isSetting) && (syntax === 'systemd' || isInSection()))
     throw new EditError(`${key} needs its section: this file has no keys outside of one`)
-  const at = start + findPlace(body, pattern)
+  const at = start + findInsertionIndex(body, pattern)
   const added = renderLike(body.some(isSetting) ? body : lines, key, values)
   return [...lines.slice(0, at).map(terminated), ...added, ...lines.slice(at)]
 }
@@ -80,8 +80,8 @@ const listSections = (lines: readonly string[]): readonly string[] =>
 export function findMisspelledSections(path: string, before: string, after: string): readonly string[] {
   const existing = listSections(before.split('\n'))
   return listSections(after.split('\n')).flatMap(name => {
-    const meant = !existing.includes(name) && closest(name, existing, 1)
-    return meant ? `${path} gets a new section [${name}]. Did you mean [${meant}]?` : []
+    const intended = !existing.includes(name) && closest(name, existing, 1)
+    return intended ? `${path} gets a new section [${name}]. Did you mean [${intended}]?` : []
   })
 }
 
@@ -130,11 +130,11 @@ function keyPattern({ key, syntax = 'ini' }: IniEdit): RegExp {
 function replaceValues(body: readonly string[], values: readonly string[], edit: IniEdit): readonly string[] {
   const { key, syntax = 'ini' } = edit
   const pattern = keyPattern(edit)
-  const places = body.flatMap((line, index) => (pattern.test(line) ? index : []))
-  if (places.length > 1 && !Array.isArray(edit.value))
-    throw new EditError(`${key} is set ${places.length} times in its section; a list as its value replaces them all`)
+  const indexes = body.flatMap((line, index) => (pattern.test(line) ? index : []))
+  if (indexes.length > 1 && !Array.isArray(edit.value))
+    throw new EditError(`${key} is set ${indexes.length} times in its section; a list as its value replaces them all`)
   return body.flatMap((line, index) => {
-    const number = places.indexOf(index)
+    const number = indexes.indexOf(index)
     if (number < 0) return line
     const next = body[index + 1] ?? ''
     if (syntax === 'ini' && isSetting(next) && indentOf(next).length > indentOf(line).length)
@@ -146,7 +146,7 @@ function replaceValues(body: readonly string[], values: readonly string[], edit:
     const [, name = '', separator = '=', old = '', end = ''] = pattern.exec(line) ?? []
     const comment = syntax === 'ini' && commentOf(value) === '' ? commentOf(old) : ''
     const edited = name + separator + value + (value !== '' && /^;/.test(comment) ? ' ' : '') + comment + end
-    const more = number === places.length - 1 ? values.slice(places.length) : []
+    const more = number === indexes.length - 1 ? values.slice(indexes.length) : []
     return more.length > 0 ? [terminated(edited), ...renderLike([line], key, more)] : edited
   })
 }
@@ -156,11 +156,11 @@ const commentOf = (value: string): string =>
   [...value.matchAll(/"[^"]*"|'[^']*'|(^; .*|[ \t]+[;#].*)/g)].find(match => match[1])?.[1] ?? ''
 
 /** An example below a commented-out header belongs to that section. */
-function findPlace(body: readonly string[], pattern: RegExp): number {
+function findInsertionIndex(body: readonly string[], pattern: RegExp): number {
   const uncommented = body.map(line => line.replace(commentMark, ''))
-  const foreign = uncommented.findIndex(line => header.test(line))
+  const commentedHeader = uncommented.findIndex(line => header.test(line))
   const example = uncommented.findLastIndex(
-    (line, index) => (foreign < 0 || index < foreign) && pattern.exec(line)?.[2]?.includes('='),
+    (line, index) => (commentedHeader < 0 || index < commentedHeader) && pattern.exec(line)?.[2]?.includes('='),
   )
   return 1 + (example >= 0 ? example : body.findLastIndex(isSetting))
 }

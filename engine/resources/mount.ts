@@ -14,7 +14,7 @@ export interface MountOptions {
   readonly options?: readonly string[]
 }
 
-const network = new Set(['nfs', 'nfs4', 'cifs', 'ceph', 'glusterfs'])
+const networkTypes = new Set(['nfs', 'nfs4', 'cifs', 'ceph', 'glusterfs'])
 
 /** Returns the unit name that systemd requires for a mount: `/mnt/nfs-share` is `mnt-nfs\x2dshare.mount`. */
 export function mountUnit(where: string): string {
@@ -37,36 +37,36 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
       `[Unit]\nDescription=${source} on ${where}\n`,
       `[Mount]\nWhat=${source}\nWhere=${where}\nType=${type}`,
       options.length > 0 ? `Options=${options.join(',')}\n` : '',
-      `[Install]\nWantedBy=${network.has(type) ? 'remote-fs.target' : 'local-fs.target'}\n`,
+      `[Install]\nWantedBy=${networkTypes.has(type) ? 'remote-fs.target' : 'local-fs.target'}\n`,
     ].join('\n')
   }
   const unit = mountUnit(where)
   const file = rootFile(`/etc/systemd/system/${unit}`, what instanceof Late ? what.map(text) : text(what))
   const desired: UnitSpec = { unit, inputs: [], enabled: true, running: true, file }
   /** Reported only if something else is mounted there; without any mount, `running` differs. */
-  const wrong = (mounted: Mounted) => compare({ source: what }, { source: mounted.source })
+  const diffSource = (mounted: Mounted) => compare({ source: what }, { source: mounted.source })
   return {
     kind: 'mount',
     id: where,
     probe: unitProbe({ unit, inputs: [], file: file.path, where }),
     diff: (current, will) => [
       ...unitChanges(desired, current, will),
-      ...(current.is === 'present' && current.state.mounted ? wrong(current.state.mounted) : []),
+      ...(current.is === 'present' && current.state.mounted ? diffSource(current.state.mounted) : []),
     ],
     refuse: partBlocker(file),
     warnings: partWarnings(file),
     texts: current => [partText('file', file, current.is === 'present' ? current.state.file : null)],
-    apply: (on, current) => applyUnit(on, desired, mountedBySomeoneElse(current, wrong) ? restarted(current) : current),
+    apply: (on, current) => applyUnit(on, desired, hasOtherSource(current, diffSource) ? markStale(current) : current),
   }
 }
 
 const checkWhere = (where: string) => checkName('mount point', checkPath(where), /^[A-Za-z0-9_.:/@-]+$/)
 
-const mountedBySomeoneElse = (current: Present<UnitState> | Absent, wrong: (mounted: Mounted) => readonly unknown[]) =>
-  current.is === 'present' && current.state.mounted !== null && wrong(current.state.mounted).length > 0
+const hasOtherSource = (current: Present<UnitState> | Absent, diffSource: (mounted: Mounted) => readonly unknown[]) =>
+  current.is === 'present' && current.state.mounted !== null && diffSource(current.state.mounted).length > 0
 
-/** The same state, but as one that must be remounted. */
-const restarted = (current: Present<UnitState> | Absent): Present<UnitState> | Absent =>
+/** Marks the unit as stale, which forces a remount. */
+const markStale = (current: Present<UnitState> | Absent): Present<UnitState> | Absent =>
   current.is === 'present' ? { ...current, state: { ...current.state, stale: ['source'] } } : current
 
 /** Removes the mount, now and at boot. Fails if it is in use. */

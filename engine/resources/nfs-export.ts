@@ -36,7 +36,8 @@ export type ExportState = {
 }
 
 type Found = Present<ExportState> | Absent
-const found = (current: Found): ExportState => (current.is === 'present' ? current.state : { exported: {}, file: null })
+const exportStateOf = (current: Found): ExportState =>
+  current.is === 'present' ? current.state : { exported: {}, file: null }
 
 const checkExport = (path: string) => checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
 const exportsFile = (path: string): string => `/etc/exports.d/${path.slice(1).replaceAll('/', '-')}.exports`
@@ -64,14 +65,14 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
   const fileFor = (clients: Eventual<readonly string[]>) =>
     rootFile(exportsFile(path), clients instanceof Late ? clients.map(text) : text(clients))
   const file = fileFor(to)
-  /** All exports after the earlier list, or this one, was applied. */
+  /** Adds the clients that still have an export but are no longer declared. */
   const withOthers = (clients: readonly string[], exported: ExportState['exported']) => [
     ...clients,
     ...sorted(Object.keys(exported).filter(client => !clients.includes(client))),
   ]
-  const wanted = (is: Found): Eventual<readonly string[]> => {
+  const desiredClients = (current: Found): Eventual<readonly string[]> => {
     if (known(others) !== 'kept') return to
-    const all = (clients: readonly string[]) => withOthers(clients, found(is).exported)
+    const all = (clients: readonly string[]) => withOthers(clients, exportStateOf(current).exported)
     return to instanceof Late ? to.map(all) : all(to)
   }
   return {
@@ -80,11 +81,11 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     probe: exportProbe(path, file.path),
     health: exportHealth(path, to),
     diff: current => {
-      const { exported, file } = found(current)
-      const clients = known(wanted(current))
+      const { exported, file } = exportStateOf(current)
+      const clients = known(desiredClients(current))
       if (known(others) === 'kept until now') {
-        // Clients that leave are predicted from the state after that list; if addresses are not known yet, none is
-        // predicted.
+        // An earlier play kept the undeclared clients, so predict their removal from the state after it. Without known
+        // addresses, no removal is predicted.
         if (clients === undefined) return []
         const kept = withOthers(clients, exported)
         if (kept.length === clients.length) return []
@@ -98,19 +99,19 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
       const changes = compare({ clients: desired }, { clients: sorted(Object.keys(exported)) })
       // Changed options are reported for existing clients only.
       const served = (clients ?? []).filter(client => exported[client])
-      const wanting = served.find(client => !options.every(option => exported[client]?.includes(option)))
-      const left =
-        wanting === undefined ? [] : [{ attribute: 'options', before: exported[wanting] ?? null, after: options }]
-      return [...changes, ...left, ...partChanges('file', fileFor(wanted(current)), file)]
+      const outdated = served.find(client => !options.every(option => exported[client]?.includes(option)))
+      const optionChanges =
+        outdated === undefined ? [] : [{ attribute: 'options', before: exported[outdated] ?? null, after: options }]
+      return [...changes, ...optionChanges, ...partChanges('file', fileFor(desiredClients(current)), file)]
     },
-    refuse: (current, will) => findNameClash(path, found(current)) ?? partBlocker(file)(current, will),
-    warnings: is => partWarnings(fileFor(wanted(is)))(is),
-    texts: is => [partText('file', fileFor(wanted(is)), found(is).file)],
+    refuse: (current, will) => findNameClash(path, exportStateOf(current)) ?? partBlocker(file)(current, will),
+    warnings: current => partWarnings(fileFor(desiredClients(current)))(current),
+    texts: current => [partText('file', fileFor(desiredClients(current)), exportStateOf(current).file)],
     apply: async (on, current) => {
       await on.run('(umask 022; mkdir -p /etc/exports.d)', { what: 'make /etc/exports.d' })
       await on.run('exportfs -ra', {
         what: `export ${path}`,
-        ...withFile(fileFor(wanted(current)), found(current).file),
+        ...withFile(fileFor(desiredClients(current)), exportStateOf(current).file),
       })
     },
   }
@@ -124,7 +125,7 @@ export function nfsExportAbsent(path: string): Resource<ExportState> {
     id: path,
     probe: exportProbe(path, file),
     diff: current => {
-      const { file, exported, otherPath } = found(current)
+      const { file, exported, otherPath } = exportStateOf(current)
       return otherPath === undefined && (file || Object.keys(exported).length > 0) ? removal() : []
     },
     refuse: removalBlocker(file),
@@ -165,10 +166,10 @@ const exportProbe = (path: string, file: string) => ({
   },
 })
 
-/** A NULL call to port 2049, in the notation of RPC. A server that hangs, or has no threads, is still an active unit. */
+/** An RPC NULL call to port 2049 (`8.1`). The unit stays active even if the server hangs or has no threads. */
 const pingScript = 'timeout 5 rpcinfo -a 127.0.0.1.8.1 -T tcp 100003 >/dev/null 2>&1; echo $?'
 
-function exportHealth(path: string, to: NfsExportOptions['to']): Health<ExportState & { readonly answers: boolean }> {
+function exportHealth(path: string, to: NfsExportOptions['to']): Health<ExportState & { readonly responds: boolean }> {
   const probe = exportProbe(path, exportsFile(path))
   return {
     probe: {
@@ -177,13 +178,13 @@ function exportHealth(path: string, to: NfsExportOptions['to']): Health<ExportSt
       script: paths => [heading('ping'), pingScript, probe.script(paths)].join('\n'),
       // 127: the host has no rpcinfo.
       parse: output =>
-        present({ ...probe.parse(output).state, answers: ['0', '127'].includes(section(output, 'ping').trim()) }),
+        present({ ...probe.parse(output).state, responds: ['0', '127'].includes(section(output, 'ping').trim()) }),
     },
     findOutage(current, host) {
       const about = { part: `${path} on ${host}`, within: `nfs-server on ${host}` }
-      const refused = (known(to) ?? []).filter(client => !found(current).exported[client])
+      const refused = (known(to) ?? []).filter(client => !exportStateOf(current).exported[client])
       if (refused.length > 0) return { ...about, state: `is not exported to ${refused.join(', ')}` }
-      if (current.is === 'absent' || current.state.answers) return undefined
+      if (current.is === 'absent' || current.state.responds) return undefined
       const next = ['exec', host, '--', 'systemctl', 'restart', 'nfs-server'] as const
       return { ...about, state: 'is exported, but the NFS server does not answer', next }
     },

@@ -1,4 +1,4 @@
-/** Things on a host that are in the way of a resource. Probes report them among the prerequisites that a host lacks. */
+/** Conditions on a host that block a resource. Probes report them as missing prerequisites. */
 import type { Failure, Json } from '../report/events.ts'
 import type { Absent, Present, Ref } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
@@ -8,7 +8,7 @@ export interface Lack extends Ref {
   readonly detail?: string
 }
 
-/** By the kind of what the host lacks. */
+/** The error for each kind of obstacle. */
 export const obstacles: Readonly<Record<string, (subject: string, lack: Lack) => Failure>> = {
   writable: (subject, { id }) => ({
     code: 'path-read-only',
@@ -59,7 +59,7 @@ until [ -z "$link" ] || [ -L "$link" ]; do link=\${link%/*}; done
   esac
 done`
 
-/** For a folder that root only creates and `user` fills: once it exists, no link can mislead root. */
+/** Skips the symlink check for an existing folder of `user`: root only creates it, and never writes in it. */
 export const lacksForUser = (user: string, current: Present<Json> | Absent): readonly Ref[] | undefined =>
   user !== 'root' && current.is === 'present'
     ? current.lacks?.filter(({ kind }) => kind !== 'trusted-path')

@@ -23,25 +23,25 @@ export function fingerprints(keyring: string | Uint8Array): readonly string[] {
  * an expiry are left out. Throws `TypeError` if it is not a keyring.
  */
 export const expiries = (keyring: string | Uint8Array): readonly Date[] =>
-  ends(keyring)
+  expiryOfEachKey(keyring)
     .filter(end => end !== undefined)
     .sort((one, other) => one.getTime() - other.getTime())
 
 /** Returns when the last of its primary keys expires; undefined if one of them never does. Throws like `expiries`. */
 export function lastExpiry(keyring: string | Uint8Array): Date | undefined {
   const all = expiries(keyring)
-  return all.length < ends(keyring).length ? undefined : all.at(-1)
+  return all.length < expiryOfEachKey(keyring).length ? undefined : all.at(-1)
 }
 
-/** For each primary key, in their order. */
-function ends(keyring: string | Uint8Array): readonly (Date | undefined)[] {
+/** Returns the expiry of each primary key, in their order; undefined for a key that never expires. */
+function expiryOfEachKey(keyring: string | Uint8Array): readonly (Date | undefined)[] {
   const packets = typeof keyring === 'string' ? dearmour(keyring) : keyring
-  const keys: { created: number; signed: number; lives: number | undefined }[] = []
+  const keys: { created: number; signed: number; lifetime: number | undefined }[] = []
   for (let at = 0; at < packets.length; ) {
     const { tag, start, end } = header(packets, at)
     const body = Buffer.from(packets.subarray(start, end))
     const key = keys.at(-1)
-    if (tag === publicKey) keys.push({ created: body.readUInt32BE(1), signed: -1, lives: undefined })
+    if (tag === publicKey) keys.push({ created: body.readUInt32BE(1), signed: -1, lifetime: undefined })
     else if (tag === signature && key) {
       const found = lifetimeIn(body)
       if (found && found.signed >= key.signed) Object.assign(key, found)
@@ -49,15 +49,15 @@ function ends(keyring: string | Uint8Array): readonly (Date | undefined)[] {
     at = end
   }
   if (keys.length === 0) throw new TypeError('no public key in the keyring')
-  return keys.map(({ created, lives }) => (lives ? new Date((created + lives) * 1000) : undefined))
+  return keys.map(({ created, lifetime }) => (lifetime ? new Date((created + lifetime) * 1000) : undefined))
 }
 
 /** Parses a self-signature (types 0x10 to 0x13, 0x1f) of version 4: its time, and the key's lifetime in seconds. */
-function lifetimeIn(body: Buffer): { signed: number; lives: number | undefined } | undefined {
+function lifetimeIn(body: Buffer): { signed: number; lifetime: number | undefined } | undefined {
   const [version, type = 0] = body
   if (version !== 4 || !((type >= 0x10 && type <= 0x13) || type === 0x1f)) return undefined
   const end = 6 + body.readUInt16BE(4)
-  let [signed, lives]: [number, number | undefined] = [0, undefined]
+  let [signed, lifetime]: [number, number | undefined] = [0, undefined]
   for (let at = 6; at < end; ) {
     const first = body[at] ?? 0
     const [length, start] =
@@ -68,11 +68,11 @@ function lifetimeIn(body: Buffer): { signed: number; lives: number | undefined }
           : [body.readUInt32BE(at + 1), at + 5]
     const kind = (body[start] ?? 0) & 0x7f
     if (kind === 2) signed = body.readUInt32BE(start + 1)
-    if (kind === 9) lives = body.readUInt32BE(start + 1)
+    if (kind === 9) lifetime = body.readUInt32BE(start + 1)
     at = start + length
   }
   // Certifications by other keys do not define the lifetime.
-  return lives === undefined && type !== 0x13 && type !== 0x1f ? undefined : { signed, lives }
+  return lifetime === undefined && type !== 0x13 && type !== 0x1f ? undefined : { signed, lifetime }
 }
 
 const signature = 2
@@ -102,29 +102,29 @@ export function header(data: Uint8Array, at: number): Header {
     if (index >= data.length) throw new TypeError('the keyring is truncated')
     return data[index] as number
   }
-  const whole = (tag: number, start: number, length: number): Header => {
+  const checkedHeader = (tag: number, start: number, length: number): Header => {
     if (start + length > data.length) throw new TypeError('the keyring is truncated')
     return { tag, start, end: start + length }
   }
   const first = byte(at)
   if ((first & 0x80) === 0) throw new TypeError('not an OpenPGP keyring')
-  const wide = (index: number): number => {
+  const uint32 = (index: number): number => {
     byte(index + 3)
     return view.getUint32(index)
   }
   if ((first & 0x40) === 0) {
     const tag = (first >> 2) & 0x0f
     const size = first & 0x03
-    if (size === 0) return whole(tag, at + 2, byte(at + 1))
-    if (size === 1) return whole(tag, at + 3, byte(at + 1) * 256 + byte(at + 2))
-    if (size === 2) return whole(tag, at + 5, wide(at + 1))
+    if (size === 0) return checkedHeader(tag, at + 2, byte(at + 1))
+    if (size === 1) return checkedHeader(tag, at + 3, byte(at + 1) * 256 + byte(at + 2))
+    if (size === 2) return checkedHeader(tag, at + 5, uint32(at + 1))
     throw new TypeError('a packet of indeterminate length in the keyring')
   }
   const tag = first & 0x3f
   const length = byte(at + 1)
-  if (length < 192) return whole(tag, at + 2, length)
-  if (length < 224) return whole(tag, at + 3, (length - 192) * 256 + byte(at + 2) + 192)
-  if (length === 255) return whole(tag, at + 6, wide(at + 2))
+  if (length < 192) return checkedHeader(tag, at + 2, length)
+  if (length < 224) return checkedHeader(tag, at + 3, (length - 192) * 256 + byte(at + 2) + 192)
+  if (length === 255) return checkedHeader(tag, at + 6, uint32(at + 2))
   throw new TypeError('a packet of partial length in the keyring')
 }
 

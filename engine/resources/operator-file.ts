@@ -10,7 +10,7 @@ type FileState = { readonly content: string; readonly mode: string }
 const mode = '0600'
 
 /** Errors after which a folder stays: it is not empty, is a link or a mount, or is already gone. */
-const stays = ['ENOTEMPTY', 'ENOTDIR', 'EBUSY', 'ENOENT']
+const ignoredErrors = ['ENOTEMPTY', 'ENOTDIR', 'EBUSY', 'ENOENT']
 
 /**
  * A file on this machine, readable only for the operator: 0600, in a folder that is created with 0700 if it is missing.
@@ -43,7 +43,7 @@ export function operatorFileAbsent(path: string, above: readonly string[] = []):
       await rm(path, { force: true })
       for (const folder of [dirname(path), ...above])
         await rmdir(folder).catch(error => {
-          if (!stays.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+          if (!ignoredErrors.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
         })
     },
   }

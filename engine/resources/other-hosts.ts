@@ -1,4 +1,4 @@
-/** What a role may do on another host than its own: read a value, and surround its own changes. */
+/** Resources that involve another host: they read a value there, or act there before and after a change. */
 import { foldNames } from '../report/text.ts'
 import type { ApiTarget, Reach } from '../resource/probe.ts'
 import {
@@ -37,8 +37,8 @@ export interface ReadFromOptions<IsSecret extends boolean = boolean> {
 
 type Value<IsSecret extends boolean> = IsSecret extends true ? Secret : string
 
-/** What one host has answered. */
-interface Reading {
+/** The result of the script on one host. */
+interface ReadResult {
   readonly host: string
   readonly value?: string | Secret
   /** Why there is no value. */
@@ -68,13 +68,13 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
   if (typeof then !== 'function')
     throw new TypeError('readFrom takes a function from the output to a list of resources')
   if (names.length === 0 && !options.allowEmpty)
-    throw mistake(
+    throw roleError(
       `readFrom has no host to read ${options.id} from`,
       'Check the name of the group, and its hosts in the inventory. If there may be none, add allowEmpty: true.',
     )
   const id = `${options.id} of ${foldNames(names) || 'no host'}`
-  const readingsOf = (current: { readonly is: string; readonly state?: readonly Reading[] }) => current.state ?? []
-  const firstMissing = (is: Parameters<typeof readingsOf>[0]) => readingsOf(is).find(({ problem }) => problem)
+  const resultsOf = (current: { readonly is: string; readonly state?: readonly ReadResult[] }) => current.state ?? []
+  const firstMissing = (current: Parameters<typeof resultsOf>[0]) => resultsOf(current).find(({ problem }) => problem)
   return {
     kind: 'read',
     id,
@@ -85,9 +85,9 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       read: async (lab: Reach) => present(await Promise.all(names.map(host => readOne(lab, host, options)))),
     },
     diff: current => (firstMissing(current) ? [{ attribute: 'known', before: false, after: true }] : []),
-    unsure(is) {
-      const { host, changedBy } = readingsOf(is).find(({ changedBy }) => changedBy) ?? {}
-      return changedBy ? `${changedBy.kind} ${changedBy.id} on ${host} may change it` : firstMissing(is)?.problem
+    unsure(current) {
+      const { host, changedBy } = resultsOf(current).find(({ changedBy }) => changedBy) ?? {}
+      return changedBy ? `${changedBy.kind} ${changedBy.id} on ${host} may change it` : firstMissing(current)?.problem
     },
     refuse(current) {
       const { host, problem = '' } = firstMissing(current) ?? {}
@@ -98,12 +98,13 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
         next: `Check the script, that ${host} can be reached, and that an earlier play creates the value there. In roles: of an inventory, name that role in after.`,
       }
     },
-    expand(is) {
-      const values = Object.fromEntries(readingsOf(is).map(({ host, value }) => [host, value]))
-      const output = (typeof hosts === 'string' ? values[hosts] : refusingText(values)) as Parameters<typeof then>[0]
+    expand(current) {
+      const values = Object.fromEntries(resultsOf(current).map(({ host, value }) => [host, value]))
+      const output = (typeof hosts === 'string' ? values[hosts] : banToString(values)) as Parameters<typeof then>[0]
       const declare = () => {
         const list = then(output)
-        if (list === undefined) throw mistake('the function of readFrom returns nothing', 'Return a list of resources.')
+        if (list === undefined)
+          throw roleError('the function of readFrom returns nothing', 'Return a list of resources.')
         return list
       }
       return refuseJoined(resourcesWithin(id, Object.values(values), declare), 'readFrom')
@@ -112,46 +113,46 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
   }
 }
 
-const mistake = (message: string, next: string): TypeError => Object.assign(new TypeError(message), { next })
+const roleError = (message: string, next: string): TypeError => Object.assign(new TypeError(message), { next })
 
-/** A group of one host is easily taken for that host. */
-const refusingText = (values: object): object =>
+/** Users easily mistake the values of a group with one host for the value of that host. */
+const banToString = (values: object): object =>
   Object.defineProperty(values, Symbol.toPrimitive, {
     value() {
-      throw mistake(
+      throw roleError(
         'readFrom has a list of hosts, so its output would be written as [object Object]',
         'Take the value of one host, as in values[name], or all of them with Object.values(values).',
       )
     },
   })
 
-async function readOne(lab: Reach, host: string, options: ReadFromOptions): Promise<Reading> {
+async function readOne(lab: Reach, host: string, options: ReadFromOptions): Promise<ReadResult> {
   if (!lab.values) return { host, problem: 'only a play can read it' }
   const { id, secret, after, timeoutSeconds = 10 } = options
   const causes = after && flatRefs(after)
   const changedBy = lab.values
     .pendingOn(host)
     .findLast(({ kind, id }) => causes?.some(cause => cause.kind === kind && cause.id === id) ?? true)
-  const answer = await lab.values.read({ host, id, script: limitedScript(options), timeoutSeconds })
-  if (answer.is !== 'present')
-    return { host, changedBy, problem: answer.is === 'unknown' ? answer.why : `${host} does not exist yet` }
-  if (answer.state.includes('\uFFFD')) return { host, changedBy, problem: `${host}: its output is not UTF-8 text` }
-  const text = answer.state
+  const result = await lab.values.read({ host, id, script: limitedScript(options), timeoutSeconds })
+  if (result.is !== 'present')
+    return { host, changedBy, problem: result.is === 'unknown' ? result.why : `${host} does not exist yet` }
+  if (result.state.includes('\uFFFD')) return { host, changedBy, problem: `${host}: its output is not UTF-8 text` }
+  const text = result.state
   if (!secret) return { host, changedBy, value: text }
   const value = new Secret(text)
-  // From now on, all output is searched for it.
+  // Revealing a secret registers it, so that it is masked in all later output.
   value.reveal()
   return { host, changedBy, value }
 }
 
-const longestValue = 2 ** 20
+const maxValueBytes = 2 ** 20
 
 /** The host itself cuts the output off, so that a huge one is never sent. */
 function limitedScript({ script, user, secret }: ReadFromOptions): string {
   const mark = ' andamio-status='
   return `out=$({ (
 ${user ? asUser(user, script) : script}
-)${secret ? ' 2>/dev/null' : ''}; printf '${mark}%s' $?; } | head -c ${longestValue + mark.length + 1})
+)${secret ? ' 2>/dev/null' : ''}; printf '${mark}%s' $?; } | head -c ${maxValueBytes + mark.length + 1})
 case $out in
   (*'${mark}0') out=\${out%'${mark}0'} ;;
   (*'${mark}'[1-9]*) echo "the script ended with status \${out##*=}" >&2; exit 1 ;;
@@ -184,7 +185,7 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
     throw new TypeError('before and afterwards cannot contain another around')
   if (surround.on.length === 0)
-    throw mistake(
+    throw roleError(
       'around has no host in on, so nothing would be drained',
       'Check the name of the group, and its hosts in the inventory. Where there is none, list the resources without around.',
     )
@@ -192,12 +193,12 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
 }
 
-/** The other host never sees the surrounded resources change, so a second update would leave a server drained. */
+/** `freshAfter` cannot see changes on another host, so a second update would leave a server drained. */
 function refuseRunningOnce(list: readonly AnyResource[]): void {
   const isListed = (ref: Ref) => list.some(({ kind, id }) => kind === ref.kind && id === ref.id)
   const once = list.find(({ kind, watches }) => kind === 'command' && watches && !watches.some(isListed))
   if (once)
-    throw mistake(
+    throw roleError(
       `around: the command ${once.id} would run only once, because its freshAfter names nothing of its own list`,
       'Guard it with done, or with get and want.',
     )

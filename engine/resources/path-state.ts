@@ -94,7 +94,7 @@ export function readPath(output: string, path: string): PathState | null {
   const { stats, marks, errors } = indexOf(output)
   const found = stats.get(path)
   if (found) return describe(statOf(found), indexOf(output))
-  if (!marks.has(`- ${path}`)) throw new Error(`the answer has nothing about ${path}`)
+  if (!marks.has(`- ${path}`)) throw new Error(`the probe output does not mention ${path}`)
   if (errors.other !== undefined) throw new Error(errors.other)
   if (errors.missing === 0) throw new Error(`${path} appeared while it was read`)
   return null

@@ -81,7 +81,7 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
       return prerequisiteMissing(`permissions ${path}`, lacks, will)
     },
     apply: async on => {
-      // With -execdir, a directory that its owner swaps for a link meanwhile leads nowhere else.
+      // With -execdir, a user cannot redirect the command by swapping a directory for a symlink meanwhile.
       const commands = rules.map(({ test, command }) => sh`${raw(find)} ${raw(test)} -execdir ${command} {} +`)
       await on.run(['PATH=/usr/bin:/bin', ...commands].join('\n'), {
         what: `set permissions of ${path}`,
@@ -103,14 +103,14 @@ function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): read
   return rules
 }
 
-/** `among` is a test that needs no account. */
-type Search = Pick<Rule, 'attribute' | 'test' | 'format'> & { readonly among?: string }
+/** `filter` is a test of find(1) that works even if the owner's account does not exist. */
+type Search = Pick<Rule, 'attribute' | 'test' | 'format'> & { readonly filter?: string }
 
 /** Finds the files whose mode is not declared, and is changed by chown. */
 function clearedBits({ recursive, mode, fileMode }: PermissionsOptions, [owner]: readonly Rule[]): readonly Search[] {
   if (owner?.attribute !== 'owner' || (recursive ? fileMode : mode) !== undefined) return []
   const hasBits = "-type f '(' -perm -4000 -o -perm -2010 ')'"
-  return [{ attribute: 'setid', among: hasBits, test: owner.test, format: '%04m' }]
+  return [{ attribute: 'setid', filter: hasBits, test: owner.test, format: '%04m' }]
 }
 
 function ownerRule(owner: string, isGroupImplied: boolean): Rule {
@@ -130,9 +130,9 @@ const modeRule = (attribute: string, mode: string, type: readonly string[]): Rul
 })
 
 /** find rejects the test for an account that does not exist yet; then every entry differs. */
-const listScript = (find: string, { attribute, among = '', test, format }: Search): string => sh`set -- ${raw(test)}
+const listScript = (find: string, { attribute, filter = '', test, format }: Search): string => sh`set -- ${raw(test)}
 find / -maxdepth 0 "$@" >/dev/null 2>&1 || set --
-values=$(${raw(find)} -ignore_readdir_race ${raw(among)} "$@" -printf ${`${format}\\n`}) || exit
+values=$(${raw(find)} -ignore_readdir_race ${raw(filter)} "$@" -printf ${`${format}\\n`}) || exit
 set -- $values; [ $# = 0 ] || echo ${attribute} $# "$1"`
 
 const permissionsProbe = (path: string, find: string, rules: readonly Search[]): HostProbe<PermissionsState> => ({

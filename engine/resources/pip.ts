@@ -44,7 +44,7 @@ export function pipPackages(packages: readonly string[], options: PipOptions): R
       }),
     refuse: (current, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, current), will),
     apply: async on => {
-      // All of them, so that pip keeps the declared version of one that another depends on.
+      // Pass all requirements, so that pip keeps the declared version of a package that another depends on.
       const install = sh`[ -x ${`${venv}/bin/pip`} ] || python3 -m venv ${venv}
 ${pip(venv)} install ${index === undefined ? [] : ['--index-url', index]} -- ${requirements.map(({ text }) => text)}`
       const script = sh`umask 022

@@ -6,7 +6,7 @@ import { type Lack, obstacles, readOnlyScript, untrustedLinkScript } from './obs
 import { readMark } from './path-state.ts'
 
 /** Kinds whose changes provide nothing that another resource may need. */
-const bringNothing = new Set([
+const kindsProvidingNothing = new Set([
   'apt-autoremove',
   'apt-hold',
   'apt-lists',
@@ -33,35 +33,35 @@ function overlap(id: string, path: string): boolean {
   return isWithin(path, folder) || isWithin(folder, path)
 }
 
-/** Packages, commands and services may provide anything; it is not known beforehand. */
-export function mayBring(earlier: Ref, thing: Ref): boolean {
-  if (thing.kind in obstacles) return mayClear(earlier, thing)
-  if (thing.kind === 'path') return ['file', 'directory'].some(kind => mayBring(earlier, { kind, id: thing.id }))
-  const isPath = thing.kind === 'file' || thing.kind === 'directory'
+/** Whether an earlier change may provide a prerequisite. Packages, commands and services may provide anything. */
+export function mayBring(earlier: Ref, needed: Ref): boolean {
+  if (needed.kind in obstacles) return mayRemoveObstacle(earlier, needed)
+  if (needed.kind === 'path') return ['file', 'directory'].some(kind => mayBring(earlier, { kind, id: needed.id }))
+  const isPath = needed.kind === 'file' || needed.kind === 'directory'
   switch (earlier.kind) {
     case 'directory':
-      return thing.kind === 'directory' && isWithin(earlier.id, thing.id)
+      return needed.kind === 'directory' && isWithin(earlier.id, needed.id)
     case 'file':
       // A link may lead to a folder, and systemd reads a unit from its file or from its template.
-      if (isPath) return isWithin(thing.id, earlier.id)
-      return [thing.id, thing.id.replace(/@.*\./, '@.')].some(name => earlier.id.includes(`/${name}`))
+      if (isPath) return isWithin(needed.id, earlier.id)
+      return [needed.id, needed.id.replace(/@.*\./, '@.')].some(name => earlier.id.includes(`/${name}`))
     case 'archive':
     case 'git':
     case 'pip':
-      return isPath ? overlap(earlier.id, thing.id) : thing.kind === 'program' || thing.kind === 'systemd-unit'
+      return isPath ? overlap(earlier.id, needed.id) : needed.kind === 'program' || needed.kind === 'systemd-unit'
     case 'user':
       // A new home has the dotfiles of /etc/skel.
-      return thing.kind === 'directory' || thing.id === earlier.id || (isPath && thing.id.includes('/.'))
+      return needed.kind === 'directory' || needed.id === earlier.id || (isPath && needed.id.includes('/.'))
     case 'group':
-      return thing.kind === 'group' && thing.id === earlier.id
+      return needed.kind === 'group' && needed.id === earlier.id
     case 'kernel-modules':
-      return thing.kind === 'kernel-setting'
+      return needed.kind === 'kernel-setting'
     default:
-      return !bringNothing.has(earlier.kind)
+      return !kindsProvidingNothing.has(earlier.kind)
   }
 }
 
-function mayClear(earlier: Ref, { kind, id, detail }: Lack): boolean {
+function mayRemoveObstacle(earlier: Ref, { kind, id, detail }: Lack): boolean {
   if (kind === 'idle-user') return !['file', 'directory', 'user', 'group', 'authorized-keys'].includes(earlier.kind)
   if (earlier.kind === 'user' || earlier.kind === 'group') return earlier.id === detail
   const kinds = kind === 'trusted-path' ? ['file', 'directory', 'permissions'] : ['mount']
@@ -91,7 +91,7 @@ const packageOf: Readonly<Record<string, string>> = {
   xz: 'xz-utils',
 }
 
-const words: Readonly<Record<string, { readonly name: string; readonly next: (id: string) => string }>> = {
+const descriptions: Readonly<Record<string, { readonly name: string; readonly next: (id: string) => string }>> = {
   directory: { name: 'folder', next: id => `directory({ path: '${id}' })` },
   file: { name: 'file', next: id => `the package or resource that creates ${id}` },
   path: { name: 'path', next: id => `the package or resource that creates ${id}` },
@@ -112,17 +112,17 @@ export function prerequisiteMissing(
   lacks: readonly Ref[] | undefined,
   will: WillChange,
 ): Failure | undefined {
-  // Asks for the thing itself first: that is the usual case, and quick among thousands of files.
-  const isComing = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayBring(other, one))
-  const thing = lacks?.find(one => !isComing(one))
-  const describe = obstacles[thing?.kind ?? '']
-  if (thing && describe) return describe(subject, thing)
-  const { name, next } = words[thing?.kind ?? ''] ?? {}
-  if (!thing || !name || !next) return undefined
+  // Check for a resource with the same id first: that is the usual case, and fast even with thousands of files.
+  const willBeProvided = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayBring(other, one))
+  const needed = lacks?.find(one => !willBeProvided(one))
+  const describe = obstacles[needed?.kind ?? '']
+  if (needed && describe) return describe(subject, needed)
+  const { name, next } = descriptions[needed?.kind ?? ''] ?? {}
+  if (!needed || !name || !next) return undefined
   return {
     code: 'prerequisite-missing',
-    message: `${subject} needs the ${name} ${thing.id}, which does not exist`,
-    next: `Declare ${next(thing.id)} before it.`,
+    message: `${subject} needs the ${name} ${needed.id}, which does not exist`,
+    next: `Declare ${next(needed.id)} before it.`,
   }
 }
 
@@ -148,12 +148,12 @@ export function accountsOf(owner: string): readonly string[] {
  * Prints `? KEY` for each of `user NAME`, `group NAME`, `program NAME` and `file PATH` that the host does not have.
  * Accounts of directory services count, too. `writable PATH` and `trusted-path PATH` ask for obstacles.
  */
-export const prerequisitesScript = (keys: readonly string[]): string => keys.map(lackScript).join('\n')
+export const prerequisitesScript = (keys: readonly string[]): string => keys.map(checkScript).join('\n')
 
-function lackScript(key: string): string {
+function checkScript(key: string): string {
   const { kind, id } = refOf(key)
   if (kind in obstacles) return sh`path=${id}; ${raw(kind === 'writable' ? readOnlyScript : untrustedLinkScript)}`
-  // In place of a group, the primary group of the user with that name.
+  // For a missing group, report the primary group of the user with that name.
   const detail = kind === 'group' ? sh`"$(id -gn -- ${id} 2>/dev/null)"` : "''"
   return sh`${raw(existenceTest({ kind, id }))} || printf '? %s\t%s\n' ${key} ${raw(detail)}`
 }
@@ -164,17 +164,17 @@ function existenceTest({ kind, id }: Ref): string {
   return sh`getent ${kind === 'user' ? 'passwd' : 'group'} ${id} >/dev/null; [ $? != 2 ]`
 }
 
-/** Adds the missing ones of these prerequisites to the answers of a probe that is not merged with others. */
+/** Extends a probe to report which of these prerequisites are missing. The probe must not be a merged one. */
 export const withPrerequisites = <S extends Json>(probe: HostProbe<S>, keys: readonly string[]): HostProbe<S> => ({
   ...probe,
   script: own => `${prerequisitesScript(keys)}\n${probe.script(own)}`,
   parse: output => {
     const [missing = ''] = /^(\? .*\n?)*/.exec(output) ?? []
-    const answer = probe.parse(output.slice(missing.length))
+    const result = probe.parse(output.slice(missing.length))
     const lacks = lackedBy(
       missing,
       keys.map(key => `? ${key}`),
     )
-    return lacks.length > 0 ? { ...answer, lacks } : answer
+    return lacks.length > 0 ? { ...result, lacks } : result
   },
 })

@@ -28,7 +28,7 @@ type BootState = {
 }
 
 const requiredFile = '/run/reboot-required'
-/** The boot that andamio last ended, and the checksums of the inputs at that time. */
+/** Records the boot id before andamio's last reboot, and the checksums of the inputs at that time. */
 const marker = '/var/lib/andamio/rebooted'
 
 /** Sets `$boot`. A system container keeps the kernel's boot id, so the start of process 1 is a part of it. */
@@ -57,8 +57,8 @@ export function reboot({
     wish: { ifRequired },
     probe: bootProbe(inputs),
     diff,
-    unsure(is, will) {
-      if (!ifRequired || diff(is, will).length > 0) return undefined
+    unsure(current, will) {
+      if (!ifRequired || diff(current, will).length > 0) return undefined
       const cause = will
         .earlier?.()
         .findLast(({ kind }) => /^(apt-(packages|upgrade|autoremove)|command|read)$/.test(kind))

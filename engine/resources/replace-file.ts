@@ -86,7 +86,7 @@ mode=${mode ?? raw('$(stat -c %a -- "$file")')}
 chown -h -- ${owner} "$file"; keep_attributes ${path} "$file"; chmod -- "$mode" "$file"; sync -d "$file"
 ${raw(renameScript(path, backup))}`
 
-/** For `adopt`: lists a file whose secret was written by a release that kept no list. */
+/** For `adopt`: adds a file to the host's list of secret files, which earlier releases did not keep. */
 export async function adoptSecret(
   path: string,
   writer: () => Promise<HostWriter>,

@@ -67,7 +67,7 @@ export function sysctl(
           const value = found.get(path)
           return value === undefined ? [] : [[setting, normal(value)]]
         })
-        const overridden = overriding(section(output, 'boot'), file.path, desired)
+        const overridden = overrides(section(output, 'boot'), file.path, desired)
         return present({
           live: Object.fromEntries(live),
           file: readPath(section(output, 'files'), file.path),
@@ -97,8 +97,8 @@ export function sysctl(
       const differing = compare(desired, state?.live ?? {}).map(({ attribute }) => attribute)
       const set = differing.map(setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
       const overridden = Object.keys(state?.overridden ?? {})
-      const again = overridden.map(setting => `${setting} = ${desired[setting]}\n`)
-      if (again.length > 0) set.push(sh`printf %s ${again.join('')} >>${lastFile(name)}`)
+      const repeated = overridden.map(setting => `${setting} = ${desired[setting]}\n`)
+      if (repeated.length > 0) set.push(sh`printf %s ${repeated.join('')} >>${lastFile(name)}`)
       if (set.length === 0) return putFile(on, file)
       await on.run(set.join('\n'), {
         what: `set ${[...new Set([...differing, ...overridden])].join(' ')}`,
@@ -142,11 +142,11 @@ for folder in ${bootFolders}; do for file in "$folder"/*.conf; do if [ -e "$file
 const bootFolders = ['/etc/sysctl.d', '/run/sysctl.d', '/usr/local/lib/sysctl.d', '/usr/lib/sysctl.d']
 
 /** Returns the declared settings that a later file sets to another value: `0 in /etc/sysctl.d/99-hardened.conf`. */
-function overriding(output: string, ours: string, desired: Readonly<Record<string, string>>): Record<string, string> {
+function overrides(output: string, ownPath: string, desired: Readonly<Record<string, string>>): Record<string, string> {
   const lines = output.split('\n').map(splitAtColon)
   const files = new Map<string, string>()
   for (const [file] of lines) if (!files.has(basename(file))) files.set(basename(file), file)
-  const later = [...files.keys()].filter(name => name > basename(ours)).sort()
+  const later = [...files.keys()].filter(name => name > basename(ownPath)).sort()
   const settings = new Map(Object.keys(desired).map(setting => [procPath(setting), setting]))
   const last = new Map<string, { readonly value: string; readonly file: string }>()
   for (const file of later.map(name => files.get(name)))

@@ -23,7 +23,7 @@ export type UnitState = {
   readonly mounted: Mounted | null
 }
 
-interface UnitQuestion {
+interface UnitProbeOptions {
   /** With its suffix. */
   readonly unit: string
   /** Files whose changes make the running unit stale. */
@@ -34,7 +34,7 @@ interface UnitQuestion {
 }
 
 /** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, never by stat. */
-export function unitProbe({ unit, inputs, file, where }: UnitQuestion): HostProbe<UnitState> {
+export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): HostProbe<UnitState> {
   const reads = file ? [...inputs, file] : inputs
   return {
     of: 'host',
@@ -60,7 +60,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitQuestion): HostProb
           file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
           ...readFreshness(output, unit, properties.InvocationID ?? '', reads, file),
-          ...(properties.NeedDaemonReload === 'yes' || hasUnread(output, unit, properties) ? [unitFiles] : []),
+          ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
         mounted: where ? readMount(section(output, 'mounts'), where) : null,
@@ -69,7 +69,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitQuestion): HostProb
   }
 }
 
-/** Name for settings beside the unit, or its own file, that systemd has not read. */
+/** The entry of `stale` for a unit file or drop-ins that systemd has not loaded. */
 export const unitFiles = 'unit files'
 
 /**
@@ -77,7 +77,7 @@ export const unitFiles = 'unit files'
  * folders, which it updates when it next loads a unit; until then it reports that no reload is needed. An empty file,
  * or a link to /dev/null, disables the settings of that name.
  */
-function hasUnread(output: string, unit: string, { LoadState, DropInPaths = '' }: Properties): boolean {
+function hasUnloadedDropIns(output: string, unit: string, { LoadState, DropInPaths = '' }: Properties): boolean {
   if (LoadState !== 'loaded') return false
   const read = new Set(DropInPaths.split(' ').map(path => basename(path)))
   const found = section(output, 'drop-ins').split('\n')
@@ -88,12 +88,12 @@ const of = (kind: string, keys: readonly string[]): string[] =>
   keys.filter(key => key.startsWith(`${kind} `)).map(key => key.slice(kind.length + 1))
 
 function unitScript(keys: readonly string[]): string {
-  const [units, markers, inputs, wheres] = [of('unit', keys), of('marker', keys), of('input', keys), of('where', keys)]
-  const wanted = 'Id,Names,LoadState,ActiveState,UnitFileState,InvocationID,NeedDaemonReload,DropInPaths'
+  const [units, markers, inputs, mounts] = [of('unit', keys), of('marker', keys), of('input', keys), of('where', keys)]
+  const properties = 'Id,Names,LoadState,ActiveState,UnitFileState,InvocationID,NeedDaemonReload,DropInPaths'
   return [
     sh`command -v systemctl >/dev/null || { echo 'no systemctl'; exit 0; }`,
     heading('units'),
-    sh`shown=$(systemctl show --no-pager ${`--property=${wanted}`} -- ${units}) || exit; printf '%s\n' "$shown"`,
+    sh`shown=$(systemctl show --no-pager ${`--property=${properties}`} -- ${units}) || exit; printf '%s\n' "$shown"`,
     heading('drop-ins'),
     sh`for unit in ${units}; do
   for file in /etc/systemd/system/"$unit".d/*.conf /run/systemd/system/"$unit".d/*.conf /usr/lib/systemd/system/"$unit".d/*.conf
@@ -111,7 +111,7 @@ done`,
     heading('sums'),
     inputs.length > 0 ? sumsOf(inputs) : '',
     heading('mounts'),
-    wheres.length > 0 ? sh`grep -F ${wheres.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
+    mounts.length > 0 ? sh`grep -F ${mounts.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
     ':',
   ].join('\n')
 }

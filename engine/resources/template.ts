@@ -57,24 +57,24 @@ export function text(
 
 /** Calls `join` with the data in plain text, once all of it is known. */
 export function combine<D extends object>(data: D, join: (plain: D) => string): Eventual<string | Secret> {
-  const lates = latesIn(data)
+  const lateValues = lateValuesIn(data)
   const make = (): string | Secret => {
-    const { plain, secret } = disclose(data)
+    const { plain, secret } = reveal(data)
     const joined = join(plain as D)
     return secret ? new Secret(joined, { mixed: true }) : joined
   }
-  if (lates.length === 0) return make()
-  const what = [...new Set(lates.map(late => late.what))].join(', ')
-  return new Late(what, () => (lates.every(late => late.value !== undefined) ? make() : undefined))
+  if (lateValues.length === 0) return make()
+  const what = [...new Set(lateValues.map(late => late.what))].join(', ')
+  return new Late(what, () => (lateValues.every(late => late.value !== undefined) ? make() : undefined))
 }
 
-function latesIn(value: unknown): readonly Late<unknown>[] {
+function lateValuesIn(value: unknown): readonly Late<unknown>[] {
   if (value instanceof Late) return [value]
-  return value !== null && typeof value === 'object' ? Object.values(value).flatMap(latesIn) : []
+  return value !== null && typeof value === 'object' ? Object.values(value).flatMap(lateValuesIn) : []
 }
 
 /** Returns the data with its late values and secrets in plain text, and whether it had a secret. */
-function disclose(data: object): { plain: unknown; secret: boolean } {
+function reveal(data: object): { plain: unknown; secret: boolean } {
   let secret = false
   const walk = (value: unknown): unknown => {
     if (value instanceof Late) return walk(value.now())

@@ -70,26 +70,26 @@ export const isInsertion = (edit: Edit): boolean =>
 
 const removesKey = ({ value }: IniEdit): boolean => Array.isArray(value) && value.length === 0
 
-/** Describes an edit that is due. Names only what the role declares, never the text of the host's file. */
+/** Describes a pending edit. Shows only what the role declares, never the text of the host's file. */
 export function changeOf(edit: Edit, index: number): Change {
   if ('remove' in edit) return { attribute: `line ${edit.remove}`, before: 'present', after: 'absent' }
-  if ('replace' in edit) return { attribute: `text ${edit.replace}`, before: 'present', after: shown(edit.with) }
+  if ('replace' in edit) return { attribute: `text ${edit.replace}`, before: 'present', after: describeText(edit.with) }
   if ('key' in edit) {
     const attribute = edit.section === undefined ? `key ${edit.key}` : `key [${edit.section}] ${edit.key}`
     return removesKey(edit)
       ? { attribute, before: 'present', after: 'absent' }
-      : { attribute, before: 'different', after: shown(textOf(edit)) }
+      : { attribute, before: 'different', after: describeText(textOf(edit)) }
   }
   if ('block' in edit) {
-    const after = edit.block === '' ? 'absent' : shown(edit.block, sha256)
+    const after = edit.block === '' ? 'absent' : describeText(edit.block, sha256)
     return { attribute: `block ${edit.name ?? 'andamio'}`, before: 'different', after }
   }
   return typeof edit.line === 'string'
     ? { attribute: `line ${JSON.stringify(edit.line)}`, before: 'absent', after: 'present' }
-    : { attribute: `line of edit ${index + 1}`, before: 'absent', after: shown(edit.line) }
+    : { attribute: `line of edit ${index + 1}`, before: 'absent', after: describeText(edit.line) }
 }
 
-function shown(text: Eventual<string | Secret>, summarize = (value: string) => value): Change['after'] {
+function describeText(text: Eventual<string | Secret>, summarize = (value: string) => value): Change['after'] {
   const value = known(text)
   if (value === undefined) return { late: (text as Late<string>).what }
   return value instanceof Secret ? secretDigest(value.reveal()) : summarize(value)

@@ -32,7 +32,7 @@ export interface UnitSpec {
   readonly unit: string
   readonly enabled?: boolean
   readonly running?: boolean
-  /** Paths of which it must have read the current version. */
+  /** Files that the unit reads at its start; it is stale if one has changed since. */
   readonly inputs: readonly string[]
   readonly file?: FilePart
   readonly reload?: boolean
@@ -44,15 +44,15 @@ const running = (state: UnitState | undefined): boolean => state?.active === 'ac
  * A unit without an [Install] section cannot be enabled, and starts when something needs it, so there is nothing to
  * change.
  */
-const enabledEnough = new Set(['enabled', 'static', 'alias', 'indirect', 'generated', 'transient'])
-const isEnough = (enabled: string, file: FilePart | undefined): boolean =>
-  enabledEnough.has(enabled) && !(file && goesWithItsFile(enabled, file))
+const statesCountedAsEnabled = new Set(['enabled', 'static', 'alias', 'indirect', 'generated', 'transient'])
+const isEnabled = (enabled: string, file: FilePart | undefined): boolean =>
+  statesCountedAsEnabled.has(enabled) && !(file && isLostWithNewFile(enabled, file))
 
 /** States that belong to another file, e.g. a link, and end when the resource's own file replaces it. */
-const ofAnotherFile = new Set(['generated', 'alias', 'transient'])
-const goesWithItsFile = (enabled: string, { content }: FilePart): boolean =>
-  ofAnotherFile.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
-const enabledAtAll = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
+const statesOfOtherFiles = new Set(['generated', 'alias', 'transient'])
+const isLostWithNewFile = (enabled: string, { content }: FilePart): boolean =>
+  statesOfOtherFiles.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
+const linkedStates = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
 
 export function unitChanges(
   desired: UnitSpec,
@@ -65,7 +65,7 @@ export function unitChanges(
   if (desired.enabled !== undefined) attributes.enabled = desired.enabled
   if (desired.running !== undefined) attributes.running = desired.running
   const found = {
-    enabled: desired.enabled ? isEnough(state?.enabled ?? '', desired.file) : enabledAtAll.has(state?.enabled ?? ''),
+    enabled: desired.enabled ? isEnabled(state?.enabled ?? '', desired.file) : linkedStates.has(state?.enabled ?? ''),
     // A unit in a restart loop has neither started nor stopped.
     running: running(state) || (desired.running === false && /activating$/.test(state?.active ?? '')),
   }
@@ -78,12 +78,12 @@ export function unitChanges(
 
 /** A unit that still runs with older files must be restarted; the change names those files. */
 function staleChanges(
-  { running: wanted, inputs, file }: UnitSpec,
+  { running: shouldRun, inputs, file }: UnitSpec,
   state: UnitState | undefined,
   will: WillChange,
   fileChanges: boolean,
 ): readonly Change[] {
-  if (!wanted || !state || !running(state)) return []
+  if (!shouldRun || !state || !running(state)) return []
   const changing = inputs.filter(path => will.change({ kind: 'file', id: path }))
   const stale = new Set([...state.stale, ...changing, ...(fileChanges && file ? [file.path] : [])])
   if (stale.size === 0) return []
@@ -106,21 +106,21 @@ export async function applyUnit(
   // A permanent mask and one until the next boot are independent, and both may exist.
   if (state?.load === 'masked' && (desired.enabled || desired.running))
     steps.push(sh`systemctl unmask --no-reload -- ${unit}; systemctl unmask --runtime -- ${unit}`)
-  if (desired.enabled && enabledAtAll.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
+  if (desired.enabled && linkedStates.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
     steps.push(sh`[ -z "$(${raw(missingLinksScript([unit]))})" ] || systemctl reenable --no-reload -- ${unit}`)
-  const unread = desired.running === true && isUnread(state)
+  const isNew = desired.running === true && isNotLoaded(state)
   if (differs('enabled') && !desired.enabled) steps.push(sh`systemctl disable --runtime --no-reload -- ${unit}`)
   if (differs('enabled'))
-    steps.push(sh`systemctl ${desired.enabled ? 'enable' : 'disable'} ${unread ? ['--no-reload'] : []} -- ${unit}`)
-  if (!differs('enabled') || unread) steps.push(reloadWhereNeeded(desired, state))
+    steps.push(sh`systemctl ${desired.enabled ? 'enable' : 'disable'} ${isNew ? ['--no-reload'] : []} -- ${unit}`)
+  if (!differs('enabled') || isNew) steps.push(reloadWhereNeeded(desired, state))
   if (differs('running') && !desired.running) steps.push(sh`systemctl stop -- ${unit}`)
   if (desired.running && (differs('running') || differs('has')))
-    steps.push(...validation(desired), ...start(desired, { verb: startVerb(desired, state), unread }))
+    steps.push(...validateCommands(desired), ...startCommands(desired, { verb: startVerb(desired, state), isNew }))
   const what = `apply the declared state of ${unit}`
   await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(desired.file, state?.file ?? null) })
 }
 
-function validation({ unit, validate }: UnitSpec): readonly string[] {
+function validateCommands({ unit, validate }: UnitSpec): readonly string[] {
   if (validate === undefined) return []
   return [
     sh`(
@@ -139,11 +139,11 @@ function startVerb({ reload, inputs }: UnitSpec, state: UnitState | undefined): 
  * Enabling makes systemd reload all of its units, which takes seconds on a small host. A unit that is not loaded yet is
  * read when it starts; its dependants matter only at the next boot.
  */
-const isUnread = (state: UnitState | undefined): boolean => state === undefined || state.load === 'not-found'
+const isNotLoaded = (state: UnitState | undefined): boolean => state === undefined || state.load === 'not-found'
 
 /**
- * Earlier files in the list may have been a unit's own, so check again what systemd has read. If the resource's file
- * replaces a package's, systemd does not detect that by itself.
+ * Earlier resources may have changed the unit's files, so check again whether a daemon-reload is needed. If the
+ * resource's file replaces a package's, systemd does not detect that by itself.
  */
 function reloadWhereNeeded({ unit, file }: UnitSpec, state: UnitState | undefined): string {
   if (state?.stale.includes(unitFiles)) return 'systemctl daemon-reload'
@@ -165,15 +165,15 @@ rm -f -- ${path} ${markerOf(unit)}
 systemctl daemon-reload
 systemctl reset-failed -- ${unit} 2>/dev/null || :`
 
-function start(
+function startCommands(
   { unit, inputs, file }: UnitSpec,
-  { verb, unread }: { readonly verb: string; readonly unread: boolean },
+  { verb, isNew }: { readonly verb: string; readonly isNew: boolean },
 ): readonly string[] {
   const reads = file ? [...inputs, file.path] : inputs
   return [
     ...(reads.length > 0 ? [sumInputs(reads)] : []),
     // Earlier failures count against the restart limit; an explicit start resets them.
-    ...(unread ? [] : [sh`systemctl reset-failed -- ${unit} 2>/dev/null || :`]),
+    ...(isNew ? [] : [sh`systemctl reset-failed -- ${unit} 2>/dev/null || :`]),
     sh`systemctl ${verb} -- ${unit} || {
   systemctl status --no-pager --full --lines=12 -- ${unit} >&2 || :; exit 1
 }`,
@@ -209,7 +209,7 @@ function unitName(name: string): string {
   return checkName('unit name', suffixed, /^[A-Za-z0-9@_:\\-][A-Za-z0-9@_.:\\-]{1,254}$/)
 }
 
-/** systemctl reports nothing about a template, and then nothing about the other units of the play either. */
+/** Refuses a template unit: `systemctl show` fails on one, which would break the probe of all units of the play. */
 function instanceName(name: string): string {
   const unit = unitName(name)
   if (!/@\.\w+$/.test(unit)) return unit
@@ -259,12 +259,13 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(file && { warnings: partWarnings(file) }),
     texts: current => (file ? [partText('file', file, current.is === 'present' ? current.state.file : null)] : []),
     apply: (on, current, unseen) => applyUnit(on, desired, current, unseen),
-    adviseOn: left => (running && left.some(({ attribute }) => attribute === 'running') ? afterEnd(unit) : undefined),
+    adviseOn: remaining =>
+      running && remaining.some(({ attribute }) => attribute === 'running') ? adviseOnExit(unit) : undefined,
   }
 }
 
 /** `systemctl start` succeeds for a simple service before its program has run. */
-const afterEnd = (unit: string): string =>
+const adviseOnExit = (unit: string): string =>
   `It has ended: \`journalctl -u ${unit}\` on the host says why. A service of Type=oneshot counts as running only with RemainAfterExit=yes.`
 
 function unitHealth(unit: string): Health<UnitState> {

@@ -24,9 +24,9 @@ export function waitFor(options: WaitForOptions): Resource<{ readonly met: boole
   const script = `detail=$(\n${options.script}\n)
 case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$detail" ;; (*) exit 2 ;; esac`
   const read = (output: string) => {
-    const [answer, ...detail] = output.split('\n')
-    if (answer !== 'met' && answer !== 'not yet') throw new Error(`neither met nor not yet: ${answer}`)
-    return { met: answer === 'met', detail: detail.join(' ').trim() }
+    const [status, ...detail] = output.split('\n')
+    if (status !== 'met' && status !== 'not yet') throw new Error(`neither met nor not yet: ${status}`)
+    return { met: status === 'met', detail: detail.join(' ').trim() }
   }
   return {
     kind: 'wait',
@@ -37,7 +37,7 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
     adviseOn: () => options.next,
     apply(on) {
       const onWait = (detail: string) => on.waiting(id, limitSeconds, detail)
-      const timeoutError = (detail: string) => gaveUp(on.host, options, detail)
+      const timeoutError = (detail: string) => waitTimedOut(on.host, options, detail)
       return pollUntil({ limitSeconds, everySeconds, signal: on.signal, onWait, timeoutError }, async () => {
         const { met, detail } = read(await on.run(`set +e\n${script}`, { what: `look for ${id}`, timeoutSeconds: 60 }))
         return met ? undefined : notYet(detail)
@@ -46,7 +46,7 @@ case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$
   }
 }
 
-function gaveUp(host: string, { id, limitSeconds, next }: WaitForOptions, detail: string): AndamioError {
+function waitTimedOut(host: string, { id, limitSeconds, next }: WaitForOptions, detail: string): AndamioError {
   return new AndamioError({
     code: 'wait-timed-out',
     message: `Waited ${limitSeconds} s on ${host} for ${id}`,

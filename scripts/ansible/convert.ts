@@ -16,7 +16,7 @@ export interface ConvertedHost {
   readonly groups: readonly string[]
   readonly login: Login
   readonly vars: PlainVars
-  /** With those of its groups, by Ansible's precedence. */
+  /** The host's variables merged with those of its groups, by Ansible's precedence. */
   readonly effectiveVars: PlainVars
   readonly notes: readonly string[]
 }
@@ -52,7 +52,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
   const own = [...inventory.groups.values()].filter(({ name }) => name !== 'all' && name !== 'ungrouped')
   const groupOf = groupNames(own, renamed)
   const nameOf = hostNames([...inventory.hosts.values()], new Set(groupOf.values()))
-  const left: string[] = []
+  const omittedHosts: string[] = []
   const sshConfigs = new Set<string | undefined>()
   const used = new Set<string>()
   const path = (text: string, base = settings.folder): string =>
@@ -61,7 +61,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     const vars = new Map([...settings.vars, ...varsOf(inventory, host.name)])
     const read = loginFrom(vars, { name: host.name, inventoryFolder: dirname(host.place), path })
     if (read.unfit !== undefined) {
-      left.push(`the host ${host.name} is left out. ${read.unfit}`)
+      omittedHosts.push(`the host ${host.name} is left out. ${read.unfit}`)
       return []
     }
     sshConfigs.add(read.sshConfig)
@@ -78,18 +78,18 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
         login: read.login,
         vars: carried.vars,
         effectiveVars: carryVars([vars], new Set(read.used)).vars,
-        notes: [...read.notes, ...describeLeft(carried)],
+        notes: [...read.notes, ...describeOmitted(carried)],
       },
     ]
   })
   const shared = sharedNotes(hosts)
   const [sshConfig] = sshConfigs
   const carry = (group: AnsibleGroup | undefined) => carryVars(group ? [group.vars, group.folderVars] : [], used)
-  const ofAll = carry(inventory.groups.get('all'))
+  const globalVars = carry(inventory.groups.get('all'))
   return {
     login: commonLogin(hosts),
     ...(sshConfigs.size === 1 && sshConfig !== undefined ? { sshConfig } : {}),
-    vars: ofAll.vars,
+    vars: globalVars.vars,
     hosts: hosts.map(host => ({ ...host, notes: host.notes.filter(note => !shared.has(note)) })),
     groups: own.map(group => {
       const carried = carry(group)
@@ -98,34 +98,34 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
         original: group.name,
         children: [...group.children].map(child => groupOf.get(child) ?? child),
         vars: carried.vars,
-        notes: describeLeft(carried),
+        notes: describeOmitted(carried),
       }
     }),
     notes: [
       ...inventory.skipped.map(({ place, text }) => `${place} was skipped: ${text}`),
       ...inventory.notes.map(({ place, text }) => `${place}: ${text}`),
-      ...left,
+      ...omittedHosts,
       ...(sshConfigs.size > 1
         ? ['ssh -F: the hosts have different files; join them and name that one as static.sshConfig']
         : []),
       ...shared.values(),
-      ...withoutUser(hosts),
-      ...describeLeft(ofAll),
+      ...noteMissingUsers(hosts),
+      ...describeOmitted(globalVars),
     ],
   }
 }
-const LISTED = 20
+const MAX_LISTED = 20
 
 /** The defaults differ: Ansible logs in as the current user. */
-function withoutUser(hosts: readonly ConvertedHost[]): readonly string[] {
+function noteMissingUsers(hosts: readonly ConvertedHost[]): readonly string[] {
   const names = hosts.filter(({ login }) => login.user === undefined).map(({ name }) => name)
-  const which = names.length === hosts.length ? 'all hosts' : listing(names)
+  const which = names.length === hosts.length ? 'all hosts' : formatList(names)
   return names.length === 0
     ? []
     : [`the login user of ${which}, which Ansible leaves to ssh: here it is root, unless ~/.ssh/config names another`]
 }
 
-const describeLeft = ({ left }: CarriedVars): readonly string[] =>
+const describeOmitted = ({ left }: CarriedVars): readonly string[] =>
   [...left].map(([reason, names]) => `${reason}: ${names.join(', ')}`)
 
 /**
@@ -137,24 +137,26 @@ function sharedNotes(hosts: readonly ConvertedHost[]): ReadonlyMap<string, strin
   for (const { name, notes } of hosts) for (const note of notes) owners.set(note, [...(owners.get(note) ?? []), name])
   const shared = [...owners].filter(([, names]) => names.length > 1)
   return new Map(
-    shared.map(([note, names]) => [note, names.length === hosts.length ? note : `${note} (${listing(names)})`]),
+    shared.map(([note, names]) => [note, names.length === hosts.length ? note : `${note} (${formatList(names)})`]),
   )
 }
 
-const listing = (names: readonly string[]): string =>
-  names.length > LISTED ? `${names.slice(0, LISTED).join(', ')} and ${names.length - LISTED} more` : names.join(', ')
+const formatList = (names: readonly string[]): string =>
+  names.length > MAX_LISTED
+    ? `${names.slice(0, MAX_LISTED).join(', ')} and ${names.length - MAX_LISTED} more`
+    : names.join(', ')
 
 function commonLogin(hosts: readonly ConvertedHost[]): Login {
   const [first] = hosts
   const common: Login = {}
   if (first === undefined || hosts.length < 2) return common
-  const alike = (field: keyof Login): boolean =>
+  const isShared = (field: keyof Login): boolean =>
     hosts.every(({ login }) => JSON.stringify(login[field]) === JSON.stringify(first.login[field]))
   const { user, port, key, jump } = first.login
-  if (user !== undefined && alike('user')) common.user = user
-  if (port !== undefined && alike('port')) common.port = port
-  if (key !== undefined && alike('key')) common.key = key
-  if (jump !== undefined && alike('jump')) common.jump = jump
+  if (user !== undefined && isShared('user')) common.user = user
+  if (port !== undefined && isShared('port')) common.port = port
+  if (key !== undefined && isShared('key')) common.key = key
+  if (jump !== undefined && isShared('jump')) common.jump = jump
   return common
 }
 
@@ -162,12 +164,12 @@ function commonLogin(hosts: readonly ConvertedHost[]): Login {
 function groupsOf(inventory: AnsibleInventory, host: string): readonly AnsibleGroup[] {
   const depths = depthsOf(inventory)
   const found = new Set<string>(['all'])
-  const enter = (name: string): void => {
+  const visit = (name: string): void => {
     found.add(name)
     for (const group of inventory.groups.values())
-      if (group.children.has(name) && !found.has(group.name)) enter(group.name)
+      if (group.children.has(name) && !found.has(group.name)) visit(group.name)
   }
-  for (const group of inventory.groups.values()) if (group.hosts.has(host) && !found.has(group.name)) enter(group.name)
+  for (const group of inventory.groups.values()) if (group.hosts.has(host) && !found.has(group.name)) visit(group.name)
   const groups = [...found].flatMap(name => inventory.groups.get(name) ?? [])
   const order = (group: AnsibleGroup): readonly (number | string)[] => [
     depths.get(group.name) ?? 1,
@@ -198,13 +200,13 @@ export function varsOf(inventory: AnsibleInventory, name: string): AnsibleVars {
 /** Length of the longest path to each group: 0 for `all`, 1 for a group without a parent. */
 function depthsOf({ groups }: AnsibleInventory): ReadonlyMap<string, number> {
   const depths = new Map<string, number>([['all', 0]])
-  const sink = (name: string, depth: number): void => {
+  const descend = (name: string, depth: number): void => {
     if ((depths.get(name) ?? -1) >= depth && name !== 'all') return
     if (name !== 'all') depths.set(name, depth)
-    for (const child of groups.get(name)?.children ?? []) sink(child, depth + 1)
+    for (const child of groups.get(name)?.children ?? []) descend(child, depth + 1)
   }
-  for (const name of groups.keys()) if (name !== 'all') sink(name, 1)
-  sink('all', 0)
+  for (const name of groups.keys()) if (name !== 'all') descend(name, 1)
+  descend('all', 0)
   return depths
 }
 
@@ -222,7 +224,7 @@ interface Named {
 }
 
 /** Throws if names differ only by case, which Ansible distinguishes, but neither DNS nor andamio. */
-function refuseTwins(all: readonly Named[], what: string): void {
+function refuseCaseCollisions(all: readonly Named[], what: string): void {
   const seen = new Map<string, Named>()
   for (const one of all) {
     const other = seen.get(one.name.toLowerCase())
@@ -247,27 +249,27 @@ const label = (name: string): string =>
  * several groups may get the same name.
  */
 function groupNames(groups: readonly Named[], renamed: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-  refuseTwins(groups, 'groups')
+  refuseCaseCollisions(groups, 'groups')
   const names = new Map<string, string>()
   const owners = new Map<string, string>()
   for (const { name, place } of groups) {
     const chosen = renamed.get(name)
-    const made = chosen ?? withLetter(label(name), 'group').slice(0, 40)
-    const owner = owners.get(made)
-    if (!groupName.pattern.test(made))
+    const newName = chosen ?? startWithLetter(label(name), 'group').slice(0, 40)
+    const owner = owners.get(newName)
+    if (!groupName.pattern.test(newName))
       throw ansibleError(
         place,
-        `${made}, for the group ${name}, is not ${groupName.what}`,
+        `${newName}, for the group ${name}, is not ${groupName.what}`,
         `Choose another: --group ${name}=NAME`,
       )
     if (owner !== undefined && chosen === undefined)
       throw ansibleError(
         place,
-        `the groups ${owner} and ${name} would both be called ${made}`,
+        `the groups ${owner} and ${name} would both be called ${newName}`,
         `Choose another: --group ${name}=NAME`,
       )
-    owners.set(made, name)
-    names.set(name, made)
+    owners.set(newName, name)
+    names.set(name, newName)
   }
   return names
 }
@@ -277,29 +279,29 @@ function groupNames(groups: readonly Named[], renamed: ReadonlyMap<string, strin
  * the name of a group.
  */
 function hostNames(hosts: readonly Named[], taken: ReadonlySet<string>): ReadonlyMap<string, string> {
-  refuseTwins(hosts, 'hosts')
+  refuseCaseCollisions(hosts, 'hosts')
   const short = (written: string): string => {
     const name = written.slice(written.lastIndexOf('@') + 1)
-    return withLetter(label(isIP(name) ? name : (name.split('.')[0] ?? '')), 'host')
+    return startWithLetter(label(isIP(name) ? name : (name.split('.')[0] ?? '')), 'host')
   }
   const uses = new Map<string, number>()
   for (const { name } of hosts) uses.set(short(name), (uses.get(short(name)) ?? 0) + 1)
   const names = new Map<string, string>()
-  const made = new Set(taken)
+  const usedNames = new Set(taken)
   for (const { name, place } of hosts) {
     const candidates = [
       ...(uses.get(short(name)) === 1 ? [short(name)] : []),
-      withLetter(label(name), 'host'),
+      startWithLetter(label(name), 'host'),
       `${short(name)}-host`,
     ]
-    const found = candidates.find(candidate => hostName.pattern.test(candidate) && !made.has(candidate))
+    const found = candidates.find(candidate => hostName.pattern.test(candidate) && !usedNames.has(candidate))
     if (found === undefined)
       throw ansibleError(place, 'the name cannot be converted to a host name', `Rename it there: ${hostName.what}.`)
-    made.add(found)
+    usedNames.add(found)
     names.set(name, found)
   }
   return names
 }
 
-const withLetter = (name: string, word: string): string =>
-  (/^[a-z]/.test(name) ? name : `${word}-${name}`).replace(/-+$/, '')
+const startWithLetter = (name: string, prefix: string): string =>
+  (/^[a-z]/.test(name) ? name : `${prefix}-${name}`).replace(/-+$/, '')

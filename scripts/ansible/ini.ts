@@ -12,7 +12,7 @@ interface Section {
  */
 export function readIni(text: string, file: string, into: AnsibleInventory): void {
   /** Groups that are used as children, or get variables, before they are declared, with their place. */
-  const awaited = new Map<string, { readonly place: string; readonly kind: string }>()
+  const undeclared = new Map<string, { readonly place: string; readonly kind: string }>()
   const children: { parent: string; child: string; place: string }[] = []
   let section: Section = { group: 'ungrouped', kind: 'hosts' }
   into.group('ungrouped', `${file}:1:1`)
@@ -25,18 +25,18 @@ export function readIni(text: string, file: string, into: AnsibleInventory): voi
     if (header) {
       section = header
       const { group, kind } = header
-      if (kind === 'vars' && !into.groups.has(group)) awaited.set(group, awaited.get(group) ?? { place, kind })
-      else if (kind !== 'vars') awaited.delete(group)
+      if (kind === 'vars' && !into.groups.has(group)) undeclared.set(group, undeclared.get(group) ?? { place, kind })
+      else if (kind !== 'vars') undeclared.delete(group)
       into.group(group, place)
     } else if (section.kind === 'hosts') readHost(line, place, into, section.group)
     else if (section.kind === 'vars') readVariable(line, place, into, section.group)
     else {
       const child = groupName(line, place)
-      if (!into.groups.has(child)) awaited.set(child, { place, kind: 'children' })
+      if (!into.groups.has(child)) undeclared.set(child, { place, kind: 'children' })
       children.push({ parent: section.group, child, place })
     }
   }
-  for (const [group, { place, kind }] of awaited) {
+  for (const [group, { place, kind }] of undeclared) {
     if (kind === 'vars') throw ansibleError(place, `[${group}:vars]: the group ${group} is not declared`)
     // Ansible refuses this, although its own guide has an example of it.
     into.note(place, `the group ${group} is not declared, and is empty`)
@@ -136,29 +136,29 @@ class Reader {
   /** Commas outside of brackets make it a tuple. */
   expression(): Json {
     const first = this.#value()
-    this.#space()
+    this.#skipSpace()
     if (!this.#take(',')) return first
     const all = [first]
     while (!this.#ended()) {
       all.push(this.#value())
-      this.#space()
+      this.#skipSpace()
       if (!this.#take(',')) break
     }
     return all
   }
 
   end(): void {
-    this.#space()
+    this.#skipSpace()
     if (this.#take('#')) return
     if (!this.#ended()) throw new NoLiteral()
   }
 
   #ended(): boolean {
-    this.#space()
+    this.#skipSpace()
     return this.#at >= this.#text.length || this.#text[this.#at] === '#'
   }
 
-  #space(): void {
+  #skipSpace(): void {
     while (/[ \t\n]/.test(this.#text[this.#at] ?? '')) this.#at += 1
   }
 
@@ -169,7 +169,7 @@ class Reader {
   }
 
   #value(): Json {
-    this.#space()
+    this.#skipSpace()
     if (this.#take('[')) return this.#list(']')
     if (this.#take('(')) return this.#inParentheses()
     if (this.#take('{')) return this.#inBraces()
@@ -185,7 +185,7 @@ class Reader {
   }
 
   #number(): number {
-    this.#space()
+    this.#skipSpace()
     const [text = ''] = number.exec(this.#text.slice(this.#at)) ?? []
     const after = this.#text[this.#at + text.length] ?? ''
     if (text === '' || /^0\d*[1-9]\d*$/.test(text.replaceAll('_', '')) || /[\w.]/.test(after)) throw new NoLiteral()
@@ -196,10 +196,10 @@ class Reader {
   #list(close: string): Json[] {
     const all: Json[] = []
     for (;;) {
-      this.#space()
+      this.#skipSpace()
       if (this.#take(close)) return all
       all.push(this.#value())
-      this.#space()
+      this.#skipSpace()
       if (!this.#take(',') && !this.#text.startsWith(close, this.#at)) throw new NoLiteral()
     }
   }
@@ -215,13 +215,13 @@ class Reader {
     const pairs: [string, Json][] = []
     const set: Json[] = []
     for (;;) {
-      this.#space()
+      this.#skipSpace()
       if (this.#take('}')) break
       const first = this.#value()
-      this.#space()
+      this.#skipSpace()
       if (this.#take(':')) pairs.push([String(first), this.#value()])
       else set.push(first)
-      this.#space()
+      this.#skipSpace()
       if (!this.#take(',') && this.#text[this.#at] !== '}') throw new NoLiteral()
     }
     if (set.length > 0 && pairs.length > 0) throw new NoLiteral()
@@ -236,7 +236,7 @@ class Reader {
       if (quote === undefined || prefix === undefined) return all
       this.#at += prefix.length + quote.length
       all += this.#string(quote, /r/i.test(prefix))
-      this.#space()
+      this.#skipSpace()
     }
   }
 

@@ -38,7 +38,7 @@ export interface HostContext {
 }
 
 /** If two variables set one field, the first counts, as for Ansible (`plugins/connection/ssh.py`). */
-const words = {
+const variableNames = {
   address: ['ansible_ssh_host', 'ansible_host'],
   port: ['ansible_ssh_port', 'ansible_port'],
   user: ['ansible_ssh_user', 'ansible_user'],
@@ -47,7 +47,7 @@ const words = {
   internal: ['ip', 'access_ip'],
 } as const
 const ssh = /^(ssh|smart|paramiko|paramiko_ssh|ansible\.builtin\.(ssh|paramiko_ssh))$/
-const harmless = /^(yes|true|1|on)$/i
+const truthy = /^(yes|true|1|on)$/i
 
 /** Variables for Ansible's connections; all others are for its playbooks. */
 export const isOfConnection = (name: string): boolean => /^ansible_/.test(name)
@@ -64,8 +64,8 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
     if (filled === undefined) notes.push(`${name}: only Ansible can fill in its template`)
     return filled
   }
-  const first = (field: keyof typeof words) => {
-    for (const name of words[field]) {
+  const first = (field: keyof typeof variableNames) => {
+    for (const name of variableNames[field]) {
       const value = text(name)
       if (value !== undefined) return { name, value }
     }
@@ -89,7 +89,7 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
   const internal = first('internal')?.value
   const isUsed = internal !== undefined && isIPv4(internal)
   const { user: loginUser, ...rest } = login
-  for (const [name, { value }] of vars) if (isOfConnection(name)) noteRest(name, value, notes)
+  for (const [name, { value }] of vars) if (isOfConnection(name)) noteUnconverted(name, value, notes)
   return {
     login: {
       address,
@@ -99,8 +99,8 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
     },
     ...(read.sshConfig === undefined ? {} : { sshConfig: read.sshConfig }),
     notes: [...new Set(notes)],
-    used: isUsed ? words.internal : [],
-    ...(ssh.test(connection) ? {} : { unfit: unfit(connection) }),
+    used: isUsed ? variableNames.internal : [],
+    ...(ssh.test(connection) ? {} : { unfit: describeUnsupported(connection) }),
   }
 }
 
@@ -132,7 +132,7 @@ function readDestination(text: string): { address: string; user?: string; port?:
 
 const isPort = (text: string): boolean => /^[1-9]\d{0,4}$/.test(text) && Number(text) <= 65535
 
-const unfit = (connection: string): string =>
+const describeUnsupported = (connection: string): string =>
   /(^|\.)local$/.test(connection)
     ? 'ansible_connection=local: it is the machine that runs Ansible'
     : `ansible_connection=${connection}: it is not reached by SSH`
@@ -209,14 +209,14 @@ function takeJump(name: string, text: string, login: Login, notes: string[]): vo
   }
   const jump = text.split(',').map(part => part.trim().replace(/^ssh:\/\//i, ''))
   if (jump.every(part => readJump(part))) login.jump ??= jump
-  else notes.push(`${name}: ${JSON.stringify(text)} is not a host to go through`)
+  else notes.push(`${name}: ${JSON.stringify(text)} is not a valid jump host`)
 }
 
-function noteRest(name: string, value: Json, notes: string[]): void {
+function noteUnconverted(name: string, value: Json, notes: string[]): void {
   if (/^ansible_(become|sudo|su)_pass/.test(name))
     notes.push(`${name}: set \`sudoPassword: ask\`, or name a secret there, as in secrets.age#sudo`)
   else if (/passw|_pass$/.test(name)) notes.push(`${name}: hosts must accept a key`)
-  else if (/^ansible_(become|sudo)$/.test(name) && !harmless.test(String(value)))
+  else if (/^ansible_(become|sudo)$/.test(name) && !truthy.test(String(value)))
     notes.push(`${name}: the login user always becomes root`)
   else if (/^ansible_(become|sudo|su)_user$/.test(name) && value !== 'root')
     notes.push(`${name}: the login user always becomes root, with sudo`)

@@ -37,10 +37,10 @@ interface Note {
   readonly text: string
 }
 
-/** A thousand hosts, each in a hundred groups. A range lists a thousand in one short line. */
+/** Allows a thousand hosts in a hundred groups each. A limit is needed because one short range lists a thousand. */
 const MAX_MENTIONS = 100 * MAX_STANDING_HOSTS
 
-/** Ends the import: it does not mean that the file has another format, or may be skipped. */
+/** Aborts the import. After other errors, the file is tried in another format, or skipped. */
 export class TooLarge extends AndamioError {
   constructor(place: string, message: string) {
     super(ansibleError(place, message, 'Import a part of the hosts at a time.').failure, exitCode.usage)
@@ -107,24 +107,24 @@ export class AnsibleInventory {
 
   /** Throws if this would create a cycle. */
   addChild(parent: string, child: string, place: string): void {
-    const way = child === parent ? [parent] : this.#wayDown(child, parent)
-    if (way !== undefined) {
-      const circle = [parent, ...(child === parent ? [] : way)]
+    const path = child === parent ? [parent] : this.#findPath(child, parent)
+    if (path !== undefined) {
+      const cycle = [parent, ...(child === parent ? [] : path)]
       throw ansibleError(
         place,
-        `the group ${parent} contains itself: ${[...circle, ...(child === parent ? [parent] : [])].join(' > ')}`,
+        `the group ${parent} contains itself: ${[...cycle, ...(child === parent ? [parent] : [])].join(' > ')}`,
       )
     }
     this.groups.get(parent)?.children.add(child)
   }
 
   /** Returns `[from, ..., to]` through children; undefined if there is no such path. */
-  #wayDown(from: string, to: string, seen = new Set<string>()): readonly string[] | undefined {
+  #findPath(from: string, to: string, seen = new Set<string>()): readonly string[] | undefined {
     if (from === to) return [from]
     if (seen.has(from)) return undefined
     seen.add(from)
     for (const child of this.groups.get(from)?.children ?? []) {
-      const rest = this.#wayDown(child, to, seen)
+      const rest = this.#findPath(child, to, seen)
       if (rest) return [from, ...rest]
     }
     return undefined

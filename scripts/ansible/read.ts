@@ -14,7 +14,7 @@ const ignored = /^\.|^(group_vars|host_vars|vars_plugins)$|(~|\.(pyc|pyo|swp|bak
  */
 const secretFolder = /^(credentials|artifacts)$/
 /** Extensions of files that Ansible reads as YAML or JSON (`YAML_FILENAME_EXTENSIONS`), in the order of its search. */
-const yamlEndings = ['', '.yml', '.yaml', '.json']
+const yamlExtensions = ['', '.yml', '.yaml', '.json']
 const MAX_BYTES = 4 * 1024 * 1024
 
 /**
@@ -66,17 +66,17 @@ const structure = /^\s*\[[^\]\n]+\]|^\s*[^\s#;=]+[ \t]+[\w.-]+=|\b(hosts|childre
 /** Returns a new inventory that includes this file. Both formats are tried, in Ansible's order. */
 function readInventory(file: string, before: AnsibleInventory, inFolder = false): AnsibleInventory {
   const text = textOf(file)
-  const askAnsible = `Have Ansible read it: ansible-inventory -i ${file} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`
-  if (text.startsWith('#!')) throw ansibleError(`${file}:1:1`, 'this is a program that prints hosts', askAnsible)
-  if (text.includes('\0')) throw ansibleError(file, 'this is not a text file', askAnsible)
+  const exportAdvice = `Have Ansible read it: ansible-inventory -i ${file} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`
+  if (text.startsWith('#!')) throw ansibleError(`${file}:1:1`, 'this is a program that prints hosts', exportAdvice)
+  if (text.includes('\0')) throw ansibleError(file, 'this is not a text file', exportAdvice)
   if (extname(file) === '.toml')
-    throw ansibleError(`${file}:1:1`, 'inventories in TOML are not supported here', askAnsible)
+    throw ansibleError(`${file}:1:1`, 'inventories in TOML are not supported here', exportAdvice)
   if (isVault(text)) throw ansibleError(`${file}:1:1`, 'this is encrypted', `Open it first: ansible-vault view ${file}`)
   if (inFolder && /^\s*[^\s#;]/m.test(text) && !structure.test(text))
     throw ansibleError(file, 'it has neither groups nor variables; if it lists hosts, name the file itself')
 
-  const endsAsYaml = yamlEndings.includes(extname(file))
-  const formats = endsAsYaml ? [readYaml, readIni] : inFolder ? [readIni] : [readIni, readYaml]
+  const hasYamlExtension = yamlExtensions.includes(extname(file))
+  const formats = hasYamlExtension ? [readYaml, readIni] : inFolder ? [readIni] : [readIni, readYaml]
   const failures = new Map<typeof readIni, AndamioError>()
   for (const read of formats) {
     const into = before.copy()
@@ -100,8 +100,8 @@ function looksLikeYaml(text: string): boolean {
 const isVault = (text: string): boolean => /^\s*\$ANSIBLE_VAULT;/.test(text)
 
 /** Reads variables of a group or host from `group_vars` or `host_vars`. */
-function readVariables(folder: string, of: AnsibleGroup | AnsibleHost, into: AnsibleInventory): void {
-  const { name, folderVars } = of
+function readVariables(folder: string, owner: AnsibleGroup | AnsibleHost, into: AnsibleInventory): void {
+  const { name, folderVars } = owner
   if (name.includes('/')) return
   for (const file of variableFiles(folder, name)) {
     const text = textOf(file)
@@ -118,8 +118,8 @@ function readVariables(folder: string, of: AnsibleGroup | AnsibleHost, into: Ans
  * files.
  */
 function variableFiles(folder: string, name: string): readonly string[] {
-  for (const ending of yamlEndings) {
-    const path = join(folder, `${name}${ending}`)
+  for (const extension of yamlExtensions) {
+    const path = join(folder, `${name}${extension}`)
     const found = statSync(path, { throwIfNoEntry: false })
     if (found) return found.isDirectory() ? variableFilesIn(path) : [path]
   }
@@ -132,7 +132,7 @@ function variableFilesIn(folder: string): readonly string[] {
     const path = join(folder, name)
     const found = statSync(path, { throwIfNoEntry: false })
     if (found?.isDirectory()) return extname(name) === '' ? variableFilesIn(path) : []
-    return found?.isFile() && yamlEndings.includes(extname(name)) ? [path] : []
+    return found?.isFile() && yamlExtensions.includes(extname(name)) ? [path] : []
   })
 }
 

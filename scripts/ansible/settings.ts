@@ -8,7 +8,7 @@ import type { AnsibleVars } from './model.ts'
  * Ansible's settings for logins (`plugins/connection/ssh.py`, `config/base.yml`), and the variable that each is the
  * default of.
  */
-const known = [
+const loginSettings = [
   { variable: 'ansible_user', env: 'ANSIBLE_REMOTE_USER', section: 'defaults', key: 'remote_user' },
   { variable: 'ansible_port', env: 'ANSIBLE_REMOTE_PORT', section: 'defaults', key: 'remote_port' },
   {
@@ -36,13 +36,13 @@ const known = [
 export interface AnsibleSettings {
   /** Defaults for all hosts, as variables. */
   readonly vars: AnsibleVars
-  /** Their sources, for people. */
+  /** Where the defaults come from, for messages. */
   readonly from: readonly string[]
   /** Folder in which Ansible is run, to which paths in variables are relative. */
   readonly folder: string
 }
 
-interface Surroundings {
+interface Environment {
   readonly cwd: string
   readonly env: Readonly<NodeJS.ProcessEnv>
 }
@@ -52,17 +52,17 @@ interface Surroundings {
  * the folder in which it is run, mostly the project's. The import may run elsewhere, so the folders from the inventory
  * upwards are searched as well.
  */
-export function readSettings(inventories: readonly string[], { cwd, env }: Surroundings): AnsibleSettings {
+export function readSettings(inventories: readonly string[], { cwd, env }: Environment): AnsibleSettings {
   const file = configFile(inventories, cwd, env)
   const config = file === undefined ? new Map<string, string>() : readConfig(textOfFile(readFileSync(file)))
   const vars: AnsibleVars = new Map()
   const from = new Map<string, string[]>()
-  const project = file !== undefined && !isOfUserOrSystem(file) ? dirname(file) : cwd
-  for (const { variable, env: name, section, key } of known) {
+  const project = file !== undefined && !isGlobalConfig(file) ? dirname(file) : cwd
+  for (const { variable, env: name, section, key } of loginSettings) {
     const [place, base] = env[name] ? [name, cwd] : [shownPath(`${file}`, cwd), dirname(`${file}`)]
     const value = env[name] || config.get(`${section}.${key}`)
     if (!value) continue
-    vars.set(variable, { value: key === 'private_key_file' ? withVariables(value, env) : value, place, base })
+    vars.set(variable, { value: key === 'private_key_file' ? expandVariables(value, env) : value, place, base })
     from.set(place, [...(from.get(place) ?? []), ...(env[name] ? [] : [key])])
   }
   return {
@@ -77,14 +77,14 @@ function configFile(inventories: readonly string[], cwd: string, env: NodeJS.Pro
   const folders = [cwd, ...inventories.flatMap(path => foldersAbove(resolve(cwd, path)))]
   const candidates = [
     ...(given === undefined ? [] : [given, join(given, 'ansible.cfg')]),
-    ...folders.filter(folder => !isOpenToAll(folder)).map(folder => join(folder, 'ansible.cfg')),
-    ...ofUserOrSystem(),
+    ...folders.filter(folder => !isWorldWritable(folder)).map(folder => join(folder, 'ansible.cfg')),
+    ...globalConfigFiles(),
   ]
   return candidates.find(path => statSync(path, { throwIfNoEntry: false })?.isFile())
 }
 
-const ofUserOrSystem = (): readonly string[] => [join(homedir(), '.ansible.cfg'), '/etc/ansible/ansible.cfg']
-const isOfUserOrSystem = (file: string): boolean => ofUserOrSystem().includes(file)
+const globalConfigFiles = (): readonly string[] => [join(homedir(), '.ansible.cfg'), '/etc/ansible/ansible.cfg']
+const isGlobalConfig = (file: string): boolean => globalConfigFiles().includes(file)
 
 /** Returns the inventory's folder and its parents, up to the root of the repository. */
 function foldersAbove(path: string): readonly string[] {
@@ -98,7 +98,7 @@ function foldersAbove(path: string): readonly string[] {
 }
 
 /** Ansible ignores an `ansible.cfg` in a folder that everyone may write to. */
-const isOpenToAll = (folder: string): boolean =>
+const isWorldWritable = (folder: string): boolean =>
   ((statSync(folder, { throwIfNoEntry: false })?.mode ?? 0) & 0o002) !== 0
 
 /** Returns `SECTION.KEY` and value, as Python's configparser reads them, with `;` for comments after a value. */
@@ -120,5 +120,5 @@ function readConfig(text: string): ReadonlyMap<string, string> {
   return found
 }
 
-const withVariables = (text: string, env: NodeJS.ProcessEnv): string =>
+const expandVariables = (text: string, env: NodeJS.ProcessEnv): string =>
   text.replace(/\$(?:\{(\w+)\}|(\w+))/g, (written, braced, bare) => env[braced ?? bare] ?? written)

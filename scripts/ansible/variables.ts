@@ -3,14 +3,14 @@ import type { Json } from '../../engine/report/events.ts'
 import { isOfConnection } from './login.ts'
 import type { AnsibleVars } from './model.ts'
 
-/** Variables belong to a role here, and to none in Ansible. */
+/** The placeholder role for imported variables: in andamio, unlike in Ansible, every variable belongs to a role. */
 export const importedRole = 'imported'
 
 export type PlainVars = Readonly<Record<string, Json>>
 
 export interface CarriedVars {
   readonly vars: PlainVars
-  /** Names of the others, by the reason. Never their values. */
+  /** Names of the omitted variables, by the reason. Their values may be secret. */
   readonly left: ReadonlyMap<string, readonly string[]>
 }
 
@@ -20,7 +20,7 @@ export function carryVars(layers: readonly AnsibleVars[], used: ReadonlySet<stri
   const left = new Map<string, string[]>()
   for (const [name, { value, vaulted }] of new Map(layers.flatMap(layer => [...layer]))) {
     if (isOfConnection(name) || used.has(name)) continue
-    const reason = vaulted ? secrets : findObstacle(name, value)
+    const reason = vaulted ? secretReason : findReasonToOmit(name, value)
     if (reason === undefined) vars.push([name, value])
     else
       left
@@ -31,7 +31,7 @@ export function carryVars(layers: readonly AnsibleVars[], used: ReadonlySet<stri
   return { vars: Object.fromEntries(vars), left }
 }
 
-const secrets = 'variables that may be secret, for `andamio secrets edit`'
+const secretReason = 'variables that may be secret, for `andamio secrets edit`'
 
 const secretName =
   /pass|pwd?(?![a-z])|secret|token|key|cred|auth|priv|salt|hash|vault|psk|cookie|licen[sc]e|webhook|dsn/i
@@ -40,14 +40,14 @@ const secretValue = /:\/\/[^/\s@]{1,200}@|(?:pass(?:word)?|pwd|token|secret|key)
 const looksRandom = (text: string): boolean =>
   text.split(/[^A-Za-z0-9+]/).some(word => word.length >= 20 && /\d/.test(word) && /\D/.test(word))
 
-function findObstacle(name: string, value: Json): string | undefined {
+function findReasonToOmit(name: string, value: Json): string | undefined {
   if (name === '__proto__' || /[\0-\x08\x0b-\x1f\x7f\uFFFD]/.test(typeof value === 'string' ? name + value : name))
     return 'variables with characters that an inventory cannot have'
   if (typeof value === 'string' && /\{[{%#]/.test(value)) return 'variables with templates'
-  if (secretName.test(name) && value !== null && typeof value !== 'boolean') return secrets
-  if (typeof value === 'string') return secretValue.test(value) || looksRandom(value) ? secrets : undefined
+  if (secretName.test(name) && value !== null && typeof value !== 'boolean') return secretReason
+  if (typeof value === 'string') return secretValue.test(value) || looksRandom(value) ? secretReason : undefined
   if (value === null || typeof value !== 'object') return undefined
   return Object.entries(value)
-    .map(([key, part]) => findObstacle('', key) ?? findObstacle(key, part))
+    .map(([key, part]) => findReasonToOmit('', key) ?? findReasonToOmit(key, part))
     .find(reason => reason !== undefined)
 }

@@ -10,7 +10,7 @@ import { ansibleError } from './model.ts'
 import { importedRole, type PlainVars } from './variables.ts'
 
 /** Number of problems to list; further ones are only counted. */
-const LISTED = 20
+const MAX_LISTED = 20
 
 export interface WriteOptions {
   readonly lab: string
@@ -41,12 +41,12 @@ export function write(converted: Converted, options: WriteOptions): string {
       parse(text)
       return text
     } catch (error) {
-      throw refusal(problemsOf(error), converted.hosts, options.from)
+      throw conversionError(problemsOf(error), converted.hosts, options.from)
     }
   }
 }
 
-/** Ansible ranks groups by other rules. Where another value would win here, the host gets Ansible's as its own. */
+/** Group precedence differs in Ansible. Where the results differ, sets Ansible's value as a host variable. */
 function pinVars(converted: Converted, lab: LabHosts): Converted {
   const given = new Map(lab.hosts.map(({ name, vars }) => [name, vars[importedRole] ?? {}]))
   const hosts = converted.hosts.map(host => {
@@ -66,7 +66,7 @@ const withoutVars = (converted: Converted, problem: string | undefined): Convert
   notes: [...converted.notes, `all your variables, with which this inventory would be refused: ${problem}`],
 })
 
-function refusal(
+function conversionError(
   problems: readonly InventoryProblem[],
   hosts: readonly ConvertedHost[],
   from: readonly string[],
@@ -79,8 +79,8 @@ function refusal(
       : { place: host.place, text: `${host.original}: ${field === undefined ? '' : `${field}: `}${message}` }
   })
   const [first] = found
-  const lines = found.slice(0, LISTED).map(({ place, text }) => `${place} ${text}`)
-  if (found.length > LISTED) lines.push(`and ${found.length - LISTED} more`)
+  const lines = found.slice(0, MAX_LISTED).map(({ place, text }) => `${place} ${text}`)
+  if (found.length > MAX_LISTED) lines.push(`and ${found.length - MAX_LISTED} more`)
   return ansibleError(
     first?.place ?? from.join(', '),
     found.length === 1 ? `${first?.text}` : `${found.length} settings cannot be used:\n${lines.join('\n')}`,
@@ -107,9 +107,9 @@ function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOpt
     'provider: static',
     ...common,
     'hosts:',
-    ...runs(hosts).flatMap(run => hostLines(run, login)),
+    ...groupByRange(hosts).flatMap(run => hostLines(run, login)),
     ...(groups.length > 0 ? ['groups:'] : []),
-    ...merged(groups).flatMap(groupLines),
+    ...mergeGroups(groups).flatMap(groupLines),
     ...varsLines(vars, ''),
     '',
   ].join('\n')
@@ -118,10 +118,10 @@ function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOpt
 function groupLines({ name, original, children, vars, notes }: Converted['groups'][number]): readonly string[] {
   const comments = notes.map(note => comment(`not carried over: ${note}`, '  '))
   if (!hasAny(vars))
-    return [...comments, `  ${name}: ${flow(children.length > 0 ? { children } : {})}${named(name, original)}`]
+    return [...comments, `  ${name}: ${flow(children.length > 0 ? { children } : {})}${noteRename(name, original)}`]
   return [
     ...comments,
-    `  ${name}:${named(name, original)}`,
+    `  ${name}:${noteRename(name, original)}`,
     ...(children.length > 0 ? [`    children: ${flow(children)}`] : []),
     ...varsLines(vars, '    '),
   ]
@@ -135,19 +135,19 @@ function varsLines(vars: PlainVars, indent: string): readonly string[] {
 }
 
 /** Groups hosts of one range in Ansible's inventory, to write them as a range again. */
-function runs(hosts: readonly ConvertedHost[]): readonly (readonly ConvertedHost[])[] {
+function groupByRange(hosts: readonly ConvertedHost[]): readonly (readonly ConvertedHost[])[] {
   const found: ConvertedHost[][] = []
   for (const host of hosts) {
     const last = found.at(-1)
     const before = last?.[0]
-    const alike = before !== undefined && before.writtenAs === host.writtenAs && host.writtenAs !== host.original
-    if (alike && JSON.stringify(rest(before)) === JSON.stringify(rest(host))) last?.push(host)
+    const isSameRange = before !== undefined && before.writtenAs === host.writtenAs && host.writtenAs !== host.original
+    if (isSameRange && JSON.stringify(sharedFields(before)) === JSON.stringify(sharedFields(host))) last?.push(host)
     else found.push([host])
   }
   return found.flatMap(run => (run.length > 1 && rangeOf(run) === undefined ? run.map(host => [host]) : [run]))
 }
 
-const rest = ({ groups, vars, notes, login }: ConvertedHost): unknown => ({
+const sharedFields = ({ groups, vars, notes, login }: ConvertedHost): unknown => ({
   groups,
   vars,
   notes,
@@ -159,13 +159,13 @@ const rest = ({ groups, vars, notes, login }: ConvertedHost): unknown => ({
 function rangeOf(run: readonly ConvertedHost[]): { readonly name: string; readonly address: string } | undefined {
   const range = run[0]?.writtenAs.replace(/:\d+$/, '').replaceAll('[:', '[0:') ?? ''
   const [short = range] = /^(?:\[[^\]]*\]|[^.[\]])+/.exec(range) ?? []
-  const is = (text: string, wanted: readonly (string | undefined)[]): boolean =>
-    JSON.stringify(expandRange(text)) === JSON.stringify(wanted)
+  const expandsTo = (text: string, expected: readonly (string | undefined)[]): boolean =>
+    JSON.stringify(expandRange(text)) === JSON.stringify(expected)
   const names = run.map(({ name }) => name)
   const dashed = range.replaceAll('.', '-')
-  const name = [short, dashed, short.toLowerCase(), short.replaceAll('_', '-')].find(text => is(text, names))
+  const name = [short, dashed, short.toLowerCase(), short.replaceAll('_', '-')].find(text => expandsTo(text, names))
   const addresses = run.map(({ login }) => login.address)
-  return name !== undefined && is(range, addresses) ? { name, address: range } : undefined
+  return name !== undefined && expandsTo(range, addresses) ? { name, address: range } : undefined
 }
 
 function hostLines(run: readonly ConvertedHost[], common: Login): readonly string[] {
@@ -178,17 +178,17 @@ function hostLines(run: readonly ConvertedHost[], common: Login): readonly strin
   )
   const name = range?.name ?? host.name
   // A range or an address already shows the original name.
-  const also = range === undefined && original !== login.address ? named(name, original) : ''
+  const tail = range === undefined && original !== login.address ? noteRename(name, original) : ''
   const fields = {
     ...(groups.length > 0 && { groups }),
     ...Object.fromEntries(own),
     ...(hasAny(vars) && { vars: { [importedRole]: vars } }),
   }
-  return [...notes.map(note => comment(`not carried over: ${note}`, '  ')), `  ${scalar(name)}: ${flow(fields)}${also}`]
+  return [...notes.map(note => comment(`not carried over: ${note}`, '  ')), `  ${scalar(name)}: ${flow(fields)}${tail}`]
 }
 
 /** Merges groups that got the same name. */
-function merged(groups: Converted['groups']): Converted['groups'] {
+function mergeGroups(groups: Converted['groups']): Converted['groups'] {
   const found = new Map<string, Converted['groups'][number]>()
   for (const group of groups) {
     const before = found.get(group.name)
@@ -203,12 +203,12 @@ function merged(groups: Converted['groups']): Converted['groups'] {
   return [...found.values()]
 }
 
-const named = (name: string, original: string): string =>
-  name === original ? '' : ` # ${legible(original)} in Ansible`
+const noteRename = (name: string, original: string): string =>
+  name === original ? '' : ` # ${printable(original)} in Ansible`
 
 /** Makes any text a single line, because names and places come from other people's files. */
-const comment = (text: string, indent = ''): string => `${indent}# ${legible(text)}`
-const legible = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]/gu, '\uFFFD')
+const comment = (text: string, indent = ''): string => `${indent}# ${printable(text)}`
+const printable = (text: string): string => text.replace(/[\p{Cc}\u2028\u2029]/gu, '\uFFFD')
 
 function flow(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(flow).join(', ')}]`

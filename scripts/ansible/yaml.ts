@@ -112,7 +112,7 @@ const pythonTypes: readonly (readonly [string, RegExp])[] = [
   ['1.5e+3', /^(?:[-+]?\d[\d_]*\.[\d_]*|\.\d[\d_]*)[eE][-+]\d+$/],
 ]
 
-function asForPython(tag: Tags[number]): Tags[number] {
+function matchPyYaml(tag: Tags[number]): Tags[number] {
   const known = typeof tag === 'object' && 'test' in tag ? tag.test : undefined
   const [, test] = pythonTypes.find(([value]) => known?.test(value)) ?? []
   return test === undefined ? tag : ({ ...(tag as ScalarTag), test } as ScalarTag)
@@ -120,7 +120,7 @@ function asForPython(tag: Tags[number]): Tags[number] {
 
 const vaulted = { resolve: () => new Vaulted() } as const
 const customTags = (known: Tags): Tags => [
-  ...known.map(asForPython),
+  ...known.map(matchPyYaml),
   { tag: '!vault', ...vaulted },
   { tag: '!vault-encrypted', ...vaulted },
   { tag: '!unsafe', resolve: (text: string) => text },
@@ -160,9 +160,9 @@ export class AnsibleYaml {
   constructor(file: string, text: string) {
     this.file = file
     try {
-      const asItIs = parse(text)
-      const indented = asItIs.document.errors.length > 0 ? parse(indentContinued(text)) : asItIs
-      const read = indented.document.errors.length > 0 ? asItIs : indented
+      const original = parse(text)
+      const indented = original.document.errors.length > 0 ? parse(indentContinued(text)) : original
+      const read = indented.document.errors.length > 0 ? original : indented
       this.#lines = read.lineCounter
       this.#document = read.document
     } catch {
@@ -216,19 +216,19 @@ export class AnsibleYaml {
   #plain(node: Node | null): { value: Json; vaulted: boolean } {
     let vaulted = false
     const value = this.#valueOf(node)
-    const open = (part: unknown): Json => {
+    const toJson = (part: unknown): Json => {
       if (part instanceof Vaulted) {
         vaulted = true
         return null
       }
       if (part instanceof Date) return part.toISOString().replace(/T00:00:00.000Z$/, '')
-      if (part instanceof Map) return Object.fromEntries([...part].map(([key, item]) => [String(key), open(item)]))
-      if (part instanceof Set || Array.isArray(part)) return [...part].map(open)
+      if (part instanceof Map) return Object.fromEntries([...part].map(([key, item]) => [String(key), toJson(item)]))
+      if (part instanceof Set || Array.isArray(part)) return [...part].map(toJson)
       if (typeof part === 'bigint') return Number(part)
       if (part === null || typeof part !== 'object') return (part ?? null) as Json
-      return Object.fromEntries(Object.entries(part).map(([key, item]) => [key, open(item)]))
+      return Object.fromEntries(Object.entries(part).map(([key, item]) => [key, toJson(item)]))
     }
-    return { value: open(value), vaulted }
+    return { value: toJson(value), vaulted }
   }
 
   #valueOf(node: Node | null): unknown {

@@ -66,7 +66,7 @@ interface Row {
 }
 
 const columns = ['ok', 'assumed', 'changed', 'unknown', 'unreachable', 'failed'] as const
-const themselves = Object.fromEntries(columns.map(column => [column, column]))
+const columnNames = Object.fromEntries(columns.map(column => [column, column]))
 
 /** Thinner bars are invisible, and a large run has thousands. */
 const MIN_BAR_SHARE = 0.001
@@ -90,7 +90,7 @@ export function pageOf(events: readonly Event[]): Page {
   const length = Math.max(timeline.seconds, 0.001)
   const percent = (seconds: number) => `${((100 * seconds) / length).toFixed(2)}%`
   const path = timeline.criticalPath()
-  const along = path.reduce((sum, span) => sum + span.end - span.start, 0)
+  const pathSeconds = path.reduce((sum, span) => sum + span.end - span.start, 0)
   return {
     title: `${start?.playbook ?? 'run'} ${start?.lab ?? ''}`.trim(),
     subtitle: [
@@ -110,8 +110,8 @@ export function pageOf(events: readonly Event[]): Page {
     ),
     checks: events.filter(event => event.type === 'check.end'),
     columns: columns.filter(column => column !== 'assumed' || [...tally.counts.values()].some(count => count.assumed)),
-    wordOf: { ...themselves, ...(tally.check ? { changed: 'would change' } : {}) },
-    toneOf: { ...themselves, ...(tally.check ? { changed: 'would-change' } : {}) },
+    wordOf: { ...columnNames, ...(tally.check ? { changed: 'would change' } : {}) },
+    toneOf: { ...columnNames, ...(tally.check ? { changed: 'would-change' } : {}) },
     hosts: Object.entries({ ...end?.hosts, ...end?.others }).map(([name, count]) => ({ name, count })),
     ticks: ticksOf(length).map(at => ({
       left: percent(at),
@@ -136,15 +136,15 @@ export function pageOf(events: readonly Event[]): Page {
     })),
     unfinished: timeline.spans.some(({ outcome }) => outcome === 'unfinished'),
     path: path
-      .filter(span => length >= MIN_SECONDS && isNoticeable(span) && (span.end - span.start) / along >= 0.005)
+      .filter(span => length >= MIN_SECONDS && isNoticeable(span) && (span.end - span.start) / pathSeconds >= 0.005)
       .map(({ lane, what, start, end, outcome }) => ({
         lane,
         what,
         time: duration(end - start),
-        share: `${((100 * (end - start)) / along).toFixed(1)}%`,
+        share: `${((100 * (end - start)) / pathSeconds).toFixed(1)}%`,
         tone: outcome,
       })),
-    pathSummary: `${duration(along)} of ${duration(length)}`,
+    pathSummary: `${duration(pathSeconds)} of ${duration(length)}`,
     groups: groupsOf(events, tally.check),
   }
 }
@@ -164,8 +164,8 @@ function statsOf(end: RunEnd | undefined, tally: Tally): Page['stats'] {
     [...tally.counts.values()].reduce((total, count) => total + (count[column] ?? 0), 0)
   const stat = (label: string, value: string, tone = '') => ({ label, value, tone })
   const { passed, failed } = tally.checks
-  const ofChecks = [stat('checks passed', String(passed), 'ok'), stat('failed', String(failed), 'failed')]
-  const ofHosts = [
+  const checkStats = [stat('checks passed', String(passed), 'ok'), stat('failed', String(failed), 'failed')]
+  const hostStats = [
     stat('hosts', String(Object.keys(end?.hosts ?? {}).length)),
     stat('ok', withThousands(sum('ok')), 'ok'),
     stat(
@@ -177,7 +177,7 @@ function statsOf(end: RunEnd | undefined, tally: Tally): Page['stats'] {
     stat('failed', String(sum('failed') + sum('unreachable')), 'failed'),
   ]
   const stats = [
-    ...(passed + failed > 0 ? ofChecks : ofHosts),
+    ...(passed + failed > 0 ? checkStats : hostStats),
     stat('time', duration(end?.seconds ?? 0)),
     stat('round trips', withThousands(end?.roundTrips ?? 0)),
   ]
@@ -221,8 +221,10 @@ function groupsOf(events: readonly Event[], check: boolean): Page['groups'] {
 }
 
 function rowOf(event: ResourceEnd): Row {
-  const unseen = event.changes.flatMap(({ attribute, noText }) => (noText ? [`${attribute} not shown: ${noText}`] : []))
-  const details = [...describeChanges(event.changes, event.outcome, '→'), ...unseen]
+  const hiddenDiffs = event.changes.flatMap(({ attribute, noText }) =>
+    noText ? [`${attribute} not shown: ${noText}`] : [],
+  )
+  const details = [...describeChanges(event.changes, event.outcome, '→'), ...hiddenDiffs]
   if (event.why) details.unshift(event.why)
   if (event.by) details.push(`by ${event.by}`)
   if (event.failure) details.unshift(event.failure.message)

@@ -135,7 +135,7 @@ export function sideBySideRun(began?: number, check = false): readonly Event[] {
   return script.events
 }
 
-/** Only reads. */
+/** A run of `status`, which has no plays. */
 export function readOnlyRun(began?: number): readonly Event[] {
   const script = new Script(began)
   const start = { playbook: 'status', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts }

@@ -3,7 +3,7 @@ import { Writable } from 'node:stream'
 interface Row {
   text: string
   /** The line was too long and continues in the next row. */
-  goesOn: boolean
+  isWrapped: boolean
 }
 
 /** Supported output: lines and these sequences; anything else throws. */
@@ -23,7 +23,7 @@ export class Screen extends Writable {
     ['25', true],
     ['2026', false],
   ])
-  #rows: Row[] = [{ text: '', goesOn: false }]
+  #rows: Row[] = [{ text: '', isWrapped: false }]
   #row = 0
   #column = 0
 
@@ -36,7 +36,7 @@ export class Screen extends Writable {
   /** All rows, including those scrolled away, without empty space at the end. */
   get text(): string {
     return this.#rows
-      .map(({ text, goesOn }) => (goesOn ? text : `${text.trimEnd()}\n`))
+      .map(({ text, isWrapped }) => (isWrapped ? text : `${text.trimEnd()}\n`))
       .join('')
       .trimEnd()
   }
@@ -46,10 +46,10 @@ export class Screen extends Writable {
     for (const match of chunk.toString().matchAll(token)) {
       if (match.index !== end) break
       end += match[0].length
-      const [all, own, number = '', letter] = match
+      const [all, prefix, number = '', letter] = match
       if (letter === undefined) this.#put(all)
-      else if (own === '?') this.#switch(number, letter)
-      else this.#steer(letter, number)
+      else if (prefix === '?') this.#setMode(number, letter)
+      else this.#applySequence(letter, number)
     }
     if (end < chunk.length)
       throw new Error(`the screen does not support ${JSON.stringify(chunk.slice(end).toString())}`)
@@ -60,7 +60,7 @@ export class Screen extends Writable {
   resize(columns: number, rows: number): void {
     const shown = Math.min(this.rows, this.#rows.length)
     this.#rows.length -= Math.min(Math.max(0, shown - rows), this.#rows.length - 1 - this.#row)
-    this.#layOutAnew(columns)
+    this.#reflow(columns)
     Object.assign(this, { columns, rows })
     if (this.#row < this.#top) [this.#row, this.#column] = [this.#top, 0]
     this.emit('resize')
@@ -71,7 +71,7 @@ export class Screen extends Writable {
   }
 
   #at(row: number): Row {
-    while (this.#rows.length <= row) this.#rows.push({ text: '', goesOn: false })
+    while (this.#rows.length <= row) this.#rows.push({ text: '', isWrapped: false })
     return this.#rows[row] as Row
   }
 
@@ -81,7 +81,7 @@ export class Screen extends Writable {
     else if (character === '\n') this.#newRow()
     else {
       if (this.#column === this.columns && this.modes.get('7')) {
-        this.#at(this.#row).goesOn = true
+        this.#at(this.#row).isWrapped = true
         this.#newRow()
       }
       const column = Math.min(this.#column, this.columns - 1)
@@ -97,39 +97,39 @@ export class Screen extends Writable {
     this.#at(this.#row)
   }
 
-  #switch(number: string, letter: string): void {
+  #setMode(number: string, letter: string): void {
     if (!this.modes.has(number) || !/[hl]/.test(letter)) throw new Error(`the screen has no mode ${number}${letter}`)
     this.modes.set(number, letter === 'h')
   }
 
-  #steer(letter: string, number: string): void {
+  #applySequence(letter: string, number: string): void {
     const count = number === '' ? 1 : Number(number)
     const row = this.#at(this.#row)
     if (letter === 'A') this.#row = Math.max(this.#top, this.#row - count)
     else if (letter === 'B') this.#row = Math.min(this.#top + this.rows - 1, this.#row + count)
     else if (letter === 'G') this.#column = count - 1
     else if ((letter === 'K' || letter === 'J') && number === '') {
-      Object.assign(row, { text: row.text.slice(0, this.#column), goesOn: false })
+      Object.assign(row, { text: row.text.slice(0, this.#column), isWrapped: false })
       if (letter === 'J')
-        for (const below of this.#rows.slice(this.#row + 1)) Object.assign(below, { text: '', goesOn: false })
+        for (const below of this.#rows.slice(this.#row + 1)) Object.assign(below, { text: '', isWrapped: false })
     } else if (letter === 'K' && number === '2') row.text = ''
     else if (letter !== 'm') throw new Error(`the screen does not support CSI ${number}${letter}`)
   }
 
-  #layOutAnew(columns: number): void {
+  #reflow(columns: number): void {
     const rows: Row[] = []
     let line = ''
     let before = 0
     let cursor = { row: 0, column: 0 }
-    for (const [i, { text, goesOn }] of this.#rows.entries()) {
+    for (const [i, { text, isWrapped }] of this.#rows.entries()) {
       if (i === this.#row) {
         const place = line.length + Math.min(this.#column, this.columns - 1)
         cursor = { row: before + Math.floor(place / columns), column: place % columns }
       }
       line += text
-      if (goesOn) continue
+      if (isWrapped) continue
       const pieces = line.trimEnd().match(new RegExp(`.{1,${columns}}`, 'gu')) ?? ['']
-      rows.push(...pieces.map((text, i) => ({ text, goesOn: i < pieces.length - 1 })))
+      rows.push(...pieces.map((text, i) => ({ text, isWrapped: i < pieces.length - 1 })))
       before = rows.length
       line = ''
     }

@@ -26,14 +26,14 @@ export class Script {
   /** Returns the counts for `run.end`, from the events so far. */
   counts(): Record<string, HostCount> {
     const counts: Record<string, HostCount> = {}
-    const of = (host: string) => {
+    const countOf = (host: string) => {
       counts[host] ??= { ok: 0, changed: 0, unknown: 0, failed: 0, unreachable: 0 }
       return counts[host]
     }
     for (const event of this.events) {
       if (event.type === 'resource.end')
-        add(of(event.host), event.outcome === 'would-change' ? 'changed' : event.outcome)
-      if (event.type === 'host.unreachable') of(event.host).unreachable += 1
+        add(countOf(event.host), event.outcome === 'would-change' ? 'changed' : event.outcome)
+      if (event.type === 'host.unreachable') countOf(event.host).unreachable += 1
     }
     return counts
   }

@@ -27,7 +27,7 @@ const lawless: readonly [string, Resource<PathState>, Resource<PathState>?][] = 
     },
   ],
   ['nothing to change', { ...lawful, diff: () => [] }],
-  ['its absence is met while it is there', lawful, { ...fileAbsent('/srv/it'), diff: () => [] }],
+  ['reports nothing to remove', lawful, { ...fileAbsent('/srv/it'), diff: () => [] }],
   [
     'does not undo',
     lawful,

@@ -21,51 +21,51 @@ export interface LawCase {
   readonly undo?: AnyResource
 }
 
-const nothing = { change: () => false }
+const noEarlierChanges = { change: () => false }
 
 /**
  * Checks on a real host that a resource obeys the laws of all resources: probing changes nothing, check mode never
  * applies, after apply nothing differs, applying twice equals once, and absent reverts present. Throws on the first
  * violation.
  */
-export async function obeysLaws(host: LawHost, { wish, undo }: LawCase): Promise<void> {
+export async function obeysLaws(host: LawHost, { wish: resource, undo }: LawCase): Promise<void> {
   const untouched = await host.written()
-  const start = await answerOf(host, wish)
-  await checkMode(wish, start)
-  deepStrictEqual(await host.written(), untouched, `${name(wish)}: probing or check mode wrote something`)
+  const start = await answerOf(host, resource)
+  await checkMode(resource, start)
+  deepStrictEqual(await host.written(), untouched, `${name(resource)}: probing or check mode wrote something`)
 
-  await wish.apply(host.writer, start)
-  const once = await answerOf(host, wish)
-  settled(wish, once)
+  await resource.apply(host.writer, start)
+  const once = await answerOf(host, resource)
+  assertConverged(resource, once)
 
-  await wish.apply(host.writer, once)
-  const twice = await answerOf(host, wish)
-  settled(wish, twice)
-  deepStrictEqual(twice, once, `${name(wish)}: applying twice is not the same as once`)
+  await resource.apply(host.writer, once)
+  const twice = await answerOf(host, resource)
+  assertConverged(resource, twice)
+  deepStrictEqual(twice, once, `${name(resource)}: applying twice is not the same as once`)
 
   const converged = await host.written()
-  deepStrictEqual(await answerOf(host, wish), twice, `${name(wish)}: two probes in a row disagree`)
-  deepStrictEqual(await host.written(), converged, `${name(wish)}: probing changed what was there`)
+  deepStrictEqual(await answerOf(host, resource), twice, `${name(resource)}: two probes in a row disagree`)
+  deepStrictEqual(await host.written(), converged, `${name(resource)}: probing changed what was there`)
 
   if (!undo) return
   const before = await answerOf(host, undo)
-  if (undo.diff(before, nothing).length === 0) throw new Error(`${name(undo)}: its absence is met while it is there`)
+  if (undo.diff(before, noEarlierChanges).length === 0) throw new Error(`${name(undo)}: reports nothing to remove`)
   await undo.apply(host.writer, before)
-  settled(undo, await answerOf(host, undo))
-  deepStrictEqual(await answerOf(host, wish), start, `${name(undo)}: absent does not undo present`)
+  assertConverged(undo, await answerOf(host, undo))
+  deepStrictEqual(await answerOf(host, resource), start, `${name(undo)}: absent does not undo present`)
 }
 
-async function checkMode(wish: AnyResource, start: Answer<Json>): Promise<void> {
-  const verdict = await converge(wish, {
+async function checkMode(resource: AnyResource, start: Answer<Json>): Promise<void> {
+  const verdict = await converge(resource, {
     check: true,
     start: () => start,
-    now: () => Promise.reject(new Error('check mode looked again')),
+    now: () => Promise.reject(new Error('check mode probed again')),
     again: () => Promise.reject(new Error('check mode applied')),
-    will: nothing,
+    will: noEarlierChanges,
     alteredBy: () => undefined,
     writerFor: () => Promise.reject(new Error('check mode asked for a writer')),
   })
-  if (verdict.outcome !== 'would-change') throw new Error(`${name(wish)}: nothing to change, so nothing is proven`)
+  if (verdict.outcome !== 'would-change') throw new Error(`${name(resource)}: nothing to change, so nothing is proven`)
 }
 
 /** Probes a resource again; the answer must not be unknown. */
@@ -79,9 +79,10 @@ export async function answerOf<S extends Json>(
   return answer as Present<S> | Absent
 }
 
-function settled(resource: AnyResource, answer: Present<Json> | Absent): void {
-  const left = resource.diff(answer, nothing)
-  if (left.length > 0) throw new Error(`${name(resource)} still differs after it was applied: ${JSON.stringify(left)}`)
+function assertConverged(resource: AnyResource, answer: Present<Json> | Absent): void {
+  const remaining = resource.diff(answer, noEarlierChanges)
+  if (remaining.length > 0)
+    throw new Error(`${name(resource)} still differs after it was applied: ${JSON.stringify(remaining)}`)
 }
 
 const name = ({ kind, id }: AnyResource): string => `${kind} ${id}`

@@ -22,29 +22,29 @@ class PrivateRoot {
   readonly writer: HostWriter
   /** Waits that the writer reported. */
   readonly waits: readonly string[]
-  readonly #keeper: ChildProcess
+  readonly #namespaceHolder: ChildProcess
   readonly #scratch: string
 
   private constructor(
     connection: Connection,
     writer: HostWriter,
     waits: string[],
-    keeper: ChildProcess,
+    namespaceHolder: ChildProcess,
     scratch: string,
   ) {
     this.connection = connection
     this.writer = writer
     this.waits = waits
-    this.#keeper = keeper
+    this.#namespaceHolder = namespaceHolder
     this.#scratch = scratch
   }
 
   static async open(): Promise<PrivateRoot> {
     const scratch = mkdtempSync(join(tmpdir(), 'andamio-root-'))
-    const apart = ['--mount', '--uts', '--net', '--propagation', 'private']
-    const keeper = spawn('unshare', [...apart, 'sh', '-c', setup, 'sh', scratch])
-    await waitForOutput(keeper, /^ready$/m)
-    const enter = ['nsenter', '--target', String(keeper.pid), '--mount', '--uts', '--net']
+    const namespaces = ['--mount', '--uts', '--net', '--propagation', 'private']
+    const namespaceHolder = spawn('unshare', [...namespaces, 'sh', '-c', setup, 'sh', scratch])
+    await waitForOutput(namespaceHolder, /^ready$/m)
+    const enter = ['nsenter', '--target', String(namespaceHolder.pid), '--mount', '--uts', '--net']
     const connection = connectLocal('private', { wrapper: enter })
     const waits: string[] = []
     const writer = new HostWriterOverSsh({
@@ -54,12 +54,12 @@ class PrivateRoot {
       emit: event => event.type === 'wait' && waits.push(`${event.what}: ${event.detail}`),
       writerOf: () => Promise.reject(new Error('no other target here')),
     })
-    return new PrivateRoot(connection, writer, waits, keeper, scratch)
+    return new PrivateRoot(connection, writer, waits, namespaceHolder, scratch)
   }
 
-  /** Prefix for a program that has these files, but this machine's network. */
+  /** Command prefix that runs a program in this mount namespace, but with this machine's network. */
   get withItsFiles(): readonly string[] {
-    return ['nsenter', '--target', String(this.#keeper.pid), '--mount']
+    return ['nsenter', '--target', String(this.#namespaceHolder.pid), '--mount']
   }
 
   /** Runs a script unchanged and returns its output; fails with its stderr. */
@@ -75,8 +75,8 @@ class PrivateRoot {
   }
 
   async close(): Promise<void> {
-    const ended = new Promise(resolve => this.#keeper.once('exit', resolve))
-    this.#keeper.stdin?.end()
+    const ended = new Promise(resolve => this.#namespaceHolder.once('exit', resolve))
+    this.#namespaceHolder.stdin?.end()
     await ended
     rmdirSync(this.#scratch)
   }

@@ -43,8 +43,8 @@ export async function runAsPredicted(host: LawHost, ...list: readonly AnyResourc
   const predicted = await runList(host, list, true)
   const { changes } = await runList(host, list)
   deepStrictEqual(changes, predicted.changes)
-  const left = (await runList(host, list, true)).outcomes.filter(outcome => !outcome.endsWith(': ok'))
-  deepStrictEqual(left, [])
+  const remaining = (await runList(host, list, true)).outcomes.filter(outcome => !outcome.endsWith(': ok'))
+  deepStrictEqual(remaining, [])
   return changes
 }
 

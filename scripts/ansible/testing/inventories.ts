@@ -45,25 +45,25 @@ const literal = fc.constantFrom(
   ...['192.0.2.1', 'a=b', '{{x}}', '1,2', "'s'", '"d"', "u'x'", "'a''b'", '[1', '1 2', '+4', '--1', 'true', '"a\\nb"'],
   ...["'it\\'s'", '00', '0_1', '1__0', 'inf', '1.2.3', '0b11', '5e', 'None.x', "'open", '\\x41', '...', '[1,]', '[,]'],
 )
-/** In the notation of a host's line. */
-const onLine = fc.oneof(
+/** A variable's value as it is written in a host's line. */
+const inlineValue = fc.oneof(
   literal.filter(value => !/[\s'"\\#]/.test(value)),
   literal.filter(value => !value.includes('"') && !value.includes('\\')).map(value => `"${value}"`),
   fc.constantFrom("'two words'", '"a # b"', 'a\\ b', "x'y'z", 'cut#off', "'it'\"'\"'s'"),
 )
 const hostLine = fc
-  .tuple(host, fc.array(fc.tuple(variable, onLine), { maxLength: 3 }), fc.constantFrom('', ' # said', '   '))
+  .tuple(host, fc.array(fc.tuple(variable, inlineValue), { maxLength: 3 }), fc.constantFrom('', ' # said', '   '))
   .map(([name, vars, end]) => `${[name, ...vars.map(([key, value]) => `${key}=${value}`)].join(' ')}${end}`)
 const varLine = fc
   .tuple(variable, fc.constantFrom('=', ' = ', '= '), literal)
-  .map(([name, is, value]) => `${name}${is}${value}`)
-const remark = fc.constantFrom('', '# a remark', '; another', '   ')
+  .map(([name, separator, value]) => `${name}${separator}${value}`)
+const comment = fc.constantFrom('', '# a remark', '; another', '   ')
 
 const hosts = fc
-  .tuple(group, fc.array(fc.oneof(hostLine, remark), { maxLength: 4 }))
+  .tuple(group, fc.array(fc.oneof(hostLine, comment), { maxLength: 4 }))
   .map(([name, lines]) => [`[${name}]`, ...lines])
 const vars = fc
-  .tuple(fc.oneof(group, fc.constant('all')), fc.array(fc.oneof(varLine, remark), { maxLength: 3 }))
+  .tuple(fc.oneof(group, fc.constant('all')), fc.array(fc.oneof(varLine, comment), { maxLength: 3 }))
   .map(([name, lines]) => [`[${name}:vars]`, ...lines])
 const priority = group.map(name => [`[${name}:vars]`, 'ansible_group_priority=10'])
 const children = fc
@@ -153,9 +153,9 @@ function yamlOf({ name, hosts, vars, children }: YamlGroup): readonly string[] {
 /** Text of an inventory in YAML. Ansible refuses some of them. */
 const yamlInventory: fc.Arbitrary<string> = fc
   .tuple(fc.uniqueArray(tree, { minLength: 1, maxLength: 3, selector: ({ name }) => name }), fc.boolean())
-  .map(([groups, whole]) => {
+  .map(([groups, isUnderAll]) => {
     const lines = groups.flatMap(yamlOf)
-    return `---\n${(whole ? ['all:', ...indent(['children:', ...indent(lines)])] : lines).join('\n')}\n`
+    return `---\n${(isUnderAll ? ['all:', ...indent(['children:', ...indent(lines)])] : lines).join('\n')}\n`
   })
 
 /** Names of files that Ansible reads as inventories, or ignores, whatever their content. */
@@ -210,7 +210,7 @@ const inventoryFolder: fc.Arbitrary<Readonly<Record<string, string>>> = fc
     // variables.
     const structured = inventories.filter(([, text]) => /^\s*\[|\[.* \w+=|(hosts|children|vars):/m.test(text))
     const files = new Map([['0-first', '[last]\nweb1\n'], ...structured])
-    for (const [of, name, vars] of variables) files.set(`${of}${name}`, `${pairs(vars).join('\n')}\n`)
+    for (const [owner, name, vars] of variables) files.set(`${owner}${name}`, `${pairs(vars).join('\n')}\n`)
     const paths = [...files.keys()]
     return Object.fromEntries([...files].filter(([path]) => !paths.some(other => other.startsWith(`${path}/`))))
   })
