@@ -62,7 +62,7 @@ export class MergedContext {
     for (const { path, config } of configs)
       if (indexOf(config, 'contexts', name) >= 0 && !this.#contextsIn(config).includes(name))
         throw nameTaken(path, name)
-    // First, so that `down` finds the context after a crash.
+    // The record is written first, so that `down` finds the context after a crash.
     this.#files = [...new Set([...this.#files, file])]
     await writePrivateFile(this.#record, `${JSON.stringify({ id: this.#id, files: this.#files })}\n`)
     await edit(file, (document, config) => {
@@ -138,7 +138,7 @@ function append(document: Document, list: List, entry: object): void {
   else document.set(list, document.createNode([entry]))
 }
 
-const largestMiB = 16
+const maxMiB = 16
 
 interface KubeconfigFile {
   readonly text: string
@@ -153,7 +153,7 @@ function read(path: string): KubeconfigFile {
   try {
     const stats = lstatSync(path, { throwIfNoEntry: false }) && statSync(path)
     if (stats && !stats.isFile()) throw new Error('it is not a regular file')
-    if (stats && stats.size > largestMiB * 2 ** 20) throw new Error(`it is larger than ${largestMiB} MiB`)
+    if (stats && stats.size > maxMiB * 2 ** 20) throw new Error(`it is larger than ${maxMiB} MiB`)
     const bytes = stats ? readFileSync(path) : Buffer.alloc(0)
     const text = new TextDecoder({ fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]).decode(bytes)
     const source = text.trim() === '' ? 'apiVersion: v1\nkind: Config\n' : text
@@ -171,15 +171,15 @@ function read(path: string): KubeconfigFile {
   }
 }
 
-/** Takes out the keys that a later one repeats, so that an edit finds the one that counts. The result puts them back. */
+/** Hides all but the last of duplicate keys, so that an edit changes the effective one. Returns an undo function. */
 function hideRepeatedKeys(document: Document): () => void {
   const restores: (() => void)[] = []
   visit(document, {
     Map(_, map) {
       const { items } = map
-      const counting = new Set(new Map(items.map(pair => [String(pair.key), pair])).values())
-      if (counting.size === items.length) return
-      map.items = items.filter(pair => counting.has(pair))
+      const effective = new Set(new Map(items.map(pair => [String(pair.key), pair])).values())
+      if (effective.size === items.length) return
+      map.items = items.filter(pair => effective.has(pair))
       restores.push(() => {
         map.items = [...new Set([...items, ...map.items])]
       })
@@ -200,7 +200,7 @@ export function needEditable(path: string): void {
   }
 }
 
-/** Takes kubectl's lock, and keeps a link, the owner and comments. */
+/** Takes kubectl's lock, and preserves a symlink, the owner and comments. */
 async function edit(path: string, change: (document: Document, config: Config) => void): Promise<void> {
   const lock = `${path}.lock`
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })

@@ -78,14 +78,14 @@ const notOurs = (path: string, existing: string): AndamioError =>
   new AndamioError(
     {
       code: 'kubeconfig-not-ours',
-      message: `${kindOf(existing)}, and was not overwritten`,
+      message: `${describeFile(existing)}, and was not overwritten`,
       place: path,
       next: "Set --out to a new file, or leave it out to write into the lab's folder.",
     },
     exitCode.usage,
   )
 
-function kindOf(text: string): string {
+function describeFile(text: string): string {
   const [, lab] = /^# Written by andamio for the lab "([^"]*)"/.exec(text) ?? []
   if (lab !== undefined) return `That file is the kubeconfig of the lab ${lab}`
   return /^kind: *"?Config"?\s*$/m.test(text) || /^\s*\{[\s\S]*"kind":\s*"Config"/.test(text)

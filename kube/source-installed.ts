@@ -14,7 +14,7 @@ export interface Installed {
   readonly keys: Readonly<Record<Vendor, string>>
 }
 
-/** By package: how a version that may stay begins. */
+/** For each package, the prefix of the versions that need no reinstall. */
 function acceptedVersions(pinned?: string): Readonly<Record<string, string>> {
   const anyPatch = ({ version }: { version: string }): string => `${minorOf(version)}.`
   const kubernetes = pinned ? `${pinned}-` : anyPatch(versions.kubernetes)

@@ -21,7 +21,7 @@ export interface AptOrigin {
 export interface RegistryMirror {
   /** `https://10.77.0.1:5000`, or with the path of that name: `https://10.77.0.1:5000/v2/ghcr.io`. */
   readonly url: string
-  /** PEM of the authority that signed its TLS certificate. */
+  /** PEM of the CA that signed its TLS certificate. */
   readonly ca: string
 }
 
@@ -36,9 +36,9 @@ export interface Source {
   readonly docker: AptOrigin
   /** By upstream name, e.g. `registry.k8s.io`; missing names are pulled from upstream itself. */
   readonly mirrors: Readonly<Record<string, RegistryMirror>>
-  /** Of the mirror: .deb files on this machine, for a release of Debian. */
+  /** Mirror only: .deb files on this machine, for a release of Debian. */
   readonly listHaproxyPackages?: (codename: string) => Promise<readonly string[]>
-  /** Of the mirror: where this machine has the program, once it is built. */
+  /** Mirror only: where this machine has the program, once it is built. */
   readonly crictlPath?: string
 }
 
@@ -71,7 +71,7 @@ export const kubernetesVars = {
 /** The version of Kubernetes that the inventory names, if any. */
 export function pinnedVersion({ lab }: Pick<RoleView, 'lab'>): string | undefined {
   const [host] = lab.hostsOf(controlPlaneGroup)
-  // YAML reads 1.37 as a number, and roles are asked before that is reported.
+  // YAML reads 1.37 as a number, and roles are evaluated before that is reported.
   return (host && String(lab.varsOf(host, kubernetesVars).version)) || undefined
 }
 

@@ -31,8 +31,8 @@ const credentials = {
 }
 type Credentials = z.infer<z.ZodObject<typeof credentials>>
 
-const hasWholeLogin = ({ user, passwordFile }: Credentials): boolean => !user === !passwordFile
-const halfLogin = { error: 'needs both user and passwordFile, or neither' }
+const hasCompleteLogin = ({ user, passwordFile }: Credentials): boolean => !user === !passwordFile
+const incompleteLogin = { error: 'needs both user and passwordFile, or neither' }
 
 /** Types of the variables `upstream.proxy` and `upstream.registries`. */
 export const accessFields = {
@@ -44,7 +44,7 @@ export const accessFields = {
     noProxy: listOf('names', matching(/^[\w.:/-]+$/, 'a host, a .domain or a network')).optional(),
     ...credentials,
   })
-    .refine(hasWholeLogin, halfLogin)
+    .refine(hasCompleteLogin, incompleteLogin)
     .nullable(),
   registries: z.record(
     z.string().regex(/^[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?$/),
@@ -55,7 +55,7 @@ export const accessFields = {
       ).optional(),
       ...credentials,
     })
-      .refine(hasWholeLogin, halfLogin)
+      .refine(hasCompleteLogin, incompleteLogin)
       .refine(({ mirror, user }) => !(user && mirror?.startsWith('http:')), {
         error: 'its login would go to the mirror in clear text; use https, or remove the login',
       }),

@@ -1,4 +1,4 @@
-// Reads the signing keys of upstream, and finds the extension of an expired one.
+// Reads the signing keys of upstream, and finds the renewed copy of an expired one.
 import { httpGet } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { checkedKey } from '../engine/resources/apt-repository.ts'
@@ -17,12 +17,12 @@ export class KeyUnreadable extends Error {
   }
 }
 
-/** Returns the key, extended if it has expired and an extension is published. Throws `KeyUnreadable`. */
+/** Returns the key, or its renewed copy if it has expired and one is published. Throws `KeyUnreadable`. */
 export async function readKey(url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
   const key = await download(url, signal).catch(error => {
     throw new KeyUnreadable(url, error)
   })
-  return expiresWithin(key, 0) ? extend(key, url, fingerprint, signal) : key
+  return expiresWithin(key, 0) ? findRenewedKey(key, url, fingerprint, signal) : key
 }
 
 /** pkgs.k8s.io answers 403 for a folder that does not exist. */
@@ -37,7 +37,7 @@ async function download(url: string, signal: AbortSignal): Promise<string> {
   return text
 }
 
-/** Publishers extend a key in place. In its last days, runs look for the extended one. */
+/** Publishers extend a key's expiry in place. This many days before it expires, runs look for the renewed key. */
 export const renewalDays = 30
 
 /** False for a text that is not a key: the repository's own check reports that. */
@@ -59,8 +59,8 @@ export function isPinned(key: string, pinned: string): boolean {
 }
 
 /**
- * The key's URLs in the folders of the next three minors. One key signs all minors of Kubernetes, but a folder gets its
- * extension only with its next packages (kubernetes/release#3818).
+ * The key's URLs in the folders of the next three minors. One key signs all minors of Kubernetes, but a folder gets the
+ * renewed key only with its next packages (kubernetes/release#3818).
  */
 export function laterKeyUrls(url: string): readonly string[] {
   const [, before, minor, after] = /^(.*\/v1\.)(\d+)(\/.*)$/.exec(url) ?? []
@@ -68,12 +68,12 @@ export function laterKeyUrls(url: string): readonly string[] {
 }
 
 /** Twenty years of releases. It ends the search on a server that answers for every folder. */
-const mostMinors = 60
+const maxMinors = 60
 
 /** Searches until a minor is missing. Returns the expired key itself only if every later folder has answered. */
-async function extend(expired: string, url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
+async function findRenewedKey(expired: string, url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
   const found = new AbortController()
-  const lookIn = async (later: string): Promise<string | KeyUnreadable | Missing | undefined> => {
+  const tryUrl = async (later: string): Promise<string | KeyUnreadable | Missing | undefined> => {
     try {
       const key = await download(later, AbortSignal.any([signal, found.signal]))
       if (expiresWithin(key, 0) || !isPinned(key, fingerprint)) return undefined
@@ -85,12 +85,12 @@ async function extend(expired: string, url: string, fingerprint: string, signal:
     }
   }
   let unread: KeyUnreadable | undefined
-  for (let urls = laterKeyUrls(url), searched = 0; urls.length > 0 && searched < mostMinors; searched += urls.length) {
-    const answers = await Promise.all(urls.map(lookIn))
-    const extended = answers.find(answer => typeof answer === 'string')
+  for (let urls = laterKeyUrls(url), searched = 0; urls.length > 0 && searched < maxMinors; searched += urls.length) {
+    const results = await Promise.all(urls.map(tryUrl))
+    const extended = results.find(result => typeof result === 'string')
     if (extended) return mergeKeys(expired, extended)
-    unread ??= answers.find(answer => answer instanceof KeyUnreadable)
-    if (answers.at(-1) instanceof Error) break
+    unread ??= results.find(result => result instanceof KeyUnreadable)
+    if (results.at(-1) instanceof Error) break
     urls = laterKeyUrls(urls.at(-1) ?? '')
   }
   if (unread) throw unread
@@ -100,7 +100,7 @@ async function extend(expired: string, url: string, fingerprint: string, signal:
 const signatureTag = 2
 
 /**
- * One key with the self-signatures of both, as `gpg --import` would keep them. An extension replaces the self-signature.
+ * One key with the self-signatures of both, as `gpg --import` would keep them. A renewal replaces the self-signature.
  * gpgv needs the new one; sqv, which apt uses in Debian 13, needs the one from the time when a list was signed.
  */
 function mergeKeys(earlier: string, later: string): string {

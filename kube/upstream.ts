@@ -67,15 +67,15 @@ export interface OtherWays {
 }
 
 /** Upstream as a lab's source, with the keys that it offers today. */
-export async function upstreamSource(signal: AbortSignal, origins: Origins, ways: OtherWays): Promise<Source> {
+export async function upstreamSource(signal: AbortSignal, origins: Origins, alternatives: OtherWays): Promise<Source> {
   const [kubernetes, docker] = await Promise.allSettled(vendors.map(name => withKey(origins[name], signal)))
   if (kubernetes?.status === 'fulfilled' && docker?.status === 'fulfilled')
     return { kubernetes: kubernetes.value, docker: docker.value, mirrors: {} }
   const failed = vendors.flatMap((name, i) => {
-    const answer = [kubernetes, docker][i]
-    return answer?.status === 'rejected' ? [{ name, url: origins[name].url, error: answer.reason }] : []
+    const result = [kubernetes, docker][i]
+    return result?.status === 'rejected' ? [{ name, url: origins[name].url, error: result.reason }] : []
   })
-  throw unreadable(failed, ways)
+  throw unreadable(failed, alternatives)
 }
 
 const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortSignal): Promise<AptOrigin> => ({
@@ -84,14 +84,14 @@ const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortS
   key: await readKey(keyUrl, fingerprint, signal),
 })
 
-interface Unread {
+interface KeyFailure {
   readonly name: Vendor
   readonly url: string
   readonly error: KeyUnreadable
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
-function unreadable(failed: readonly Unread[], { mirror }: OtherWays): AndamioError {
+function unreadable(failed: readonly KeyFailure[], { mirror }: OtherWays): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
   const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({
@@ -149,13 +149,13 @@ export async function upstreamOffer(
   const folders = [...new Set(platforms.map(dockerFolder))]
   const kubernetesBases = basesOf(kubernetes, upstreamOrigins.kubernetes, /\/core:\/.*$/)
   const dockerBases = basesOf(docker, upstreamOrigins.docker, /\/linux\/[^/]*\/gpg$/)
-  const [ofKubernetes, ...ofDocker] = await Promise.all([
+  const [kubernetesList, ...dockerLists] = await Promise.all([
     readList(kubernetesBases, `core:/stable:/v${minorOf(kubernetesVersion)}/deb`),
     ...folders.map(folder => readList(dockerBases, folder)),
   ])
   return {
-    kubernetes: ofKubernetes,
-    docker: platform => (platform ? ofDocker[folders.indexOf(dockerFolder(platform))] : undefined),
+    kubernetes: kubernetesList,
+    docker: platform => (platform ? dockerLists[folders.indexOf(dockerFolder(platform))] : undefined),
     unread,
   }
 }
@@ -165,9 +165,9 @@ export async function upstreamOffer(
  * resolve upstream's name to another server, so if only another key is set, with an unknown layout around it, no server
  * is used: upstream itself may be unreachable from here, or have other packages than the hosts see.
  */
-function basesOf({ url, keyUrl }: KeyedOrigin, usual: KeyedOrigin, below: RegExp): readonly string[] {
+function basesOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, below: RegExp): readonly string[] {
   const besideKey = below.test(keyUrl) ? [keyUrl.replace(below, '')] : []
-  return url === usual.url ? besideKey : [...new Set([url, ...besideKey])]
+  return url === official.url ? besideKey : [...new Set([url, ...besideKey])]
 }
 
 export interface NewHost {
@@ -209,11 +209,11 @@ export function notOffered(
   { names, minor, architecture }: PackageQuery,
 ): AndamioError {
   const others = list.filter(one => names.includes(one.name) && one.architecture === architecture)
-  const has = [...new Set(others.map(({ version }) => upstreamVersion(version)))]
+  const available = [...new Set(others.map(({ version }) => upstreamVersion(version)))]
   return new AndamioError({
     code: 'package-not-offered',
     message: `The repository offers no ${names.join(', ')} ${minor} for ${architecture}`,
-    cause: has.length > 0 ? `it has ${has.join(', ')}` : 'it has no version at all',
+    cause: available.length > 0 ? `it has ${available.join(', ')}` : 'it has no version at all',
     next: `This project is tested with ${minor}. Add it to your copy of upstream, or use hosts with a release of Debian or Ubuntu that has it.`,
   })
 }

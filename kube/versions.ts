@@ -45,7 +45,7 @@ export const supports = {
 export const minorOf = (version: string): string => version.split('.').slice(0, 2).join('.')
 
 interface KubernetesMinor {
-  /** As its kubeadm names them. */
+  /** The versions that its kubeadm uses by default. */
   readonly etcd: string
   readonly coredns: string
   /** Several members of etcd must all have this patch before their rolling upgrade (etcd's upgrade guide). */
@@ -62,7 +62,7 @@ export const kubernetesMinors: Readonly<Record<string, KubernetesMinor>> = {
 
 export const mirroredPatches: readonly string[] = Object.values(kubernetesMinors).flatMap(({ patches }) => patches)
 
-/** A minor that the table lacks gets the default's. */
+/** The etcd and CoreDNS versions for a Kubernetes version. An unknown minor gets the defaults. */
 export const companionsOf = (kubernetes: string): Omit<KubernetesMinor, 'patches'> =>
   kubernetesMinors[minorOf(kubernetes)] ?? { etcd: versions.etcd.version, coredns: versions.coredns.version }
 
@@ -113,7 +113,7 @@ export const officialImages: Readonly<Record<string, string>> = {
 }
 
 const day = 24 * 60 * 60 * 1000
-const nearDays = 60
+const warningDays = 60
 
 /** What decides the products that a lab runs. */
 interface LabProducts {
@@ -134,21 +134,21 @@ const otherProducts = ({ provider, source, kubernetes }: LabProducts): readonly 
 /** For what the lab runs, from 60 days before the end of its support: one line for Kubernetes, one for all else. */
 export function endOfLifeWarnings(now: Date, lab: LabProducts): readonly string[] {
   const daysLeft = ({ supportEnds }: Product): number => (Date.parse(supportEnds) + day - now.getTime()) / day
-  const isNear = (product: Product): boolean => daysLeft(product) <= nearDays
+  const isNearEndOfLife = (product: Product): boolean => daysLeft(product) <= warningDays
   const describeEnd = (product: Product): string =>
     `${daysLeft(product) <= 0 ? 'ended' : 'ends'} on ${product.supportEnds}`
   const warnings: string[] = []
   const minor = minorOf(versions.kubernetes.version)
-  if (lab.kubernetes && minorOf(lab.kubernetes) === minor && isNear(versions.kubernetes)) {
+  if (lab.kubernetes && minorOf(lab.kubernetes) === minor && isNearEndOfLife(versions.kubernetes)) {
     const later = mirroredPatches.find(patch => minorOf(patch) !== minor)
-    const next = later ? `To upgrade it, set vars: { kubernetes: { version: ${later} } } and run up.` : update
+    const next = later ? `To upgrade it, set vars: { kubernetes: { version: ${later} } } and run up.` : updateAdvice
     warnings.push(`Support for Kubernetes ${minor} ${describeEnd(versions.kubernetes)}. The lab keeps working. ${next}`)
   }
   const others = otherProducts(lab)
-    .filter(name => isNear(versions[name]))
+    .filter(name => isNearEndOfLife(versions[name]))
     .map(name => `for ${name} ${versions[name].version} ${describeEnd(versions[name])}`)
-  if (others.length > 0) warnings.push(`Support ${others.join(', ')}. The lab keeps working. ${update}`)
+  if (others.length > 0) warnings.push(`Support ${others.join(', ')}. The lab keeps working. ${updateAdvice}`)
   return warnings
 }
 
-const update = 'For newer versions, update andamio.'
+const updateAdvice = 'For newer versions, update andamio.'

@@ -22,7 +22,7 @@ interface Call {
   readonly noRetry?: boolean
 }
 
-/** More would only queue in the API server, where their timeouts run. Reads are cheap and not limited. */
+/** More writes would only queue in the API server, where their timeouts run. Reads are cheap and not limited. */
 const concurrentWrites = 16
 
 /** JSON requests to the API with retries. Maps kinds to paths, and failures to errors with advice. */
@@ -63,14 +63,14 @@ export class ApiClient {
     this.#wire.close()
   }
 
-  /** Throws `ApiRefusal` on a status of 400 and above, `ApiUnreachable` if there was no complete answer. */
+  /** Throws `ApiRefusal` on a status of 400 and above, `ApiUnreachable` if there was no complete response. */
   async call<T>(call: Call): Promise<T> {
-    let answer: unknown
+    let parsed: unknown
     const { status, body } = await this.send(call, response => {
-      if (response.status < 400) answer = parseAnswer(response.body)
+      if (response.status < 400) parsed = parseBody(response.body)
     })
     if (status >= 400) throw new ApiRefusal(`${call.method} ${call.path}`, status, readStatus(body))
-    return answer as T
+    return parsed as T
   }
 
   /** The body of a GET as it arrives, without retries. Throws `ApiRefusal` on a status of 400 and above. */
@@ -99,11 +99,11 @@ export class ApiClient {
       failsFast: this.#failsFast,
     }
     const exchange = async (): Promise<WireResponse> => {
-      if (writes(call))
+      if (isWrite(call))
         await this.#mayWrite().catch((reason: unknown) => {
           throw new NotPermitted(reason)
         })
-      const response = await unlessStarting(wire, request)
+      const response = await sendWithStartupCheck(wire, request)
       check(response)
       return response
     }
@@ -123,7 +123,7 @@ export class ApiClient {
   async #renewed(used: Wire): Promise<boolean> {
     // Concurrent requests fail together; the first of them reads the credentials again.
     if (this.#wire === used) {
-      this.#renewing ??= this.#takeNew(used)
+      this.#renewing ??= this.#reconnect(used)
       await this.#renewing.finally(() => {
         this.#renewing = undefined
       })
@@ -131,7 +131,7 @@ export class ApiClient {
     return this.#wire !== used
   }
 
-  async #takeNew(used: Wire): Promise<void> {
+  async #reconnect(used: Wire): Promise<void> {
     const wire = await this.#renew()
     if (!wire || wire.endpoint.ca + wire.endpoint.cert === used.endpoint.ca + used.endpoint.cert) return
     used.close()
@@ -141,7 +141,7 @@ export class ApiClient {
 
   /** How the API serves a kind. Throws `unknown-kind` if it does not. */
   async servedKind(kind: KindRef): Promise<ServedKind> {
-    const found = builtInKind(kind) ?? (await this.#discovered(kind)) ?? (await this.#discovered(kind, true))
+    const found = builtInKind(kind) ?? (await this.#findKind(kind)) ?? (await this.#findKind(kind, true))
     if (found) return found
     throw new AndamioError({
       code: 'unknown-kind',
@@ -151,8 +151,8 @@ export class ApiClient {
     })
   }
 
-  async #discovered(kind: KindRef, afresh = false): Promise<ServedKind | undefined> {
-    const cached = afresh ? undefined : this.#kinds.get(kind.apiVersion)
+  async #findKind(kind: KindRef, skipCache = false): Promise<ServedKind | undefined> {
+    const cached = skipCache ? undefined : this.#kinds.get(kind.apiVersion)
     const kinds = cached ?? this.#discover(kind.apiVersion)
     this.#kinds.set(kind.apiVersion, kinds)
     kinds.catch(() => this.#kinds.delete(kind.apiVersion))
@@ -176,7 +176,7 @@ export class ApiClient {
  * answers 403 to everyone, its own administrator included. `/readyz` distinguishes this from a real refusal: every user
  * may read it (`system:public-info-viewer`), and it is not 200 before the roles are loaded.
  */
-async function unlessStarting(wire: Wire, request: WireRequest): Promise<WireResponse> {
+async function sendWithStartupCheck(wire: Wire, request: WireRequest): Promise<WireResponse> {
   const response = await wire.send(request)
   if (response.status !== 403) return response
   const isReadiness = request.path.startsWith(readiness.path)
@@ -193,20 +193,20 @@ const readiness: WireRequest = { method: 'GET', path: '/readyz', timeoutSeconds:
  * A dry run counts as a read, whatever its method: probes make them, and asking for permission to write is itself a
  * write.
  */
-const writes = ({ method, query }: Call): boolean => method !== 'GET' && query?.dryRun !== 'All'
+const isWrite = ({ method, query }: Call): boolean => method !== 'GET' && query?.dryRun !== 'All'
 
 function queryOf(query: Call['query']): string {
   const entries = Object.entries(query ?? {}).filter((entry): entry is [string, string] => entry[1] !== undefined)
   return entries.length === 0 ? '' : `?${new URLSearchParams(entries)}`
 }
 
-/** Refuses truncated answers: to a successful request the API always answers with a complete JSON object. */
-function parseAnswer(body: string): unknown {
+/** Throws for a truncated body: a successful response of the API is always a complete JSON object. */
+function parseBody(body: string): unknown {
   try {
     return JSON.parse(body)
   } catch {
     throw new Error(
-      body === '' ? 'its answer is empty' : `its answer of ${body.length} characters is not complete JSON`,
+      body === '' ? 'its response is empty' : `its response of ${body.length} characters is not complete JSON`,
     )
   }
 }
@@ -222,10 +222,10 @@ function readStatus(body: string): ApiStatus {
 /** Statuses after which a retry may succeed: overload, leader election, conflicting writes. */
 const transientStatuses = new Set([429, 500, 502, 503, 504])
 
-/** Number of retries, as in client-go 0.36 (rest/request.go), if the API answers so or drops the connection. */
-const mostRetries = 10
+/** Number of retries, as in client-go 0.36 (rest/request.go), after a transient status or a connection reset. */
+const maxRetries = 10
 /** Number of retries if the API does not answer. client-go has no limit, but a run should report this soon. */
-const mostRetriesIfSilent = 4
+const maxRetriesIfUnreachable = 4
 
 interface RetryPolicy {
   /** Also retry on 409: another writer was faster. */
@@ -253,8 +253,8 @@ class TransientError extends Error {
 }
 
 /**
- * Retries while the API fails or throttles: after its `Retry-After`, plus 0.25 s growing to 2 s. Returns the
- * last answer or throws the last error.
+ * Retries while the API fails or throttles: after its `Retry-After`, plus 0.25 s growing to 2 s. Returns the last
+ * response or throws the last error.
  */
 export async function withRetries(
   send: () => Promise<WireResponse>,
@@ -269,7 +269,7 @@ export async function withRetries(
   }
   try {
     return await pRetry(attempt, {
-      retries: mostRetries,
+      retries: maxRetries,
       minTimeout: 250,
       factor: 2,
       maxTimeout: 2000,
@@ -281,8 +281,8 @@ export async function withRetries(
         if ((isCertificateError(error) && !hasPeers) || error instanceof NotPermitted) return false
         if (error instanceof ResponseTooLarge) return false
         if (failsFast && /ECONNREFUSED|connection refused/i.test(error.message)) return false
-        const isThere = error instanceof TransientError || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-        return isThere || retriesConsumed < mostRetriesIfSilent
+        const isReachable = error instanceof TransientError || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+        return isReachable || retriesConsumed < maxRetriesIfUnreachable
       },
     })
   } catch (error) {

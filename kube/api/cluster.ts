@@ -22,7 +22,7 @@ export function pickControlPlane({ lab, found }: Run): string {
 }
 
 export const apiPort = 6443
-/** With several control planes, the port on each node's loopback interface at which HAProxy leads to them. */
+/** With several control planes, the port on each node's loopback interface where HAProxy forwards to them. */
 export const proxyPort = 6444
 
 /**
@@ -39,8 +39,8 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
     const found = await adminConf(lab)
     if (found.is !== 'present') return found
     const renew = async (): Promise<Wire | undefined> => {
-      const again = await adminConf(lab)
-      return again.is === 'present' ? wireTo(lab, again.state) : undefined
+      const reloaded = await adminConf(lab)
+      return reloaded.is === 'present' ? wireTo(lab, reloaded.state) : undefined
     }
     const client = new ApiClient(wireTo(lab, found.state), renew, lab.mayWrite, { failsFast: lab.isCheck ?? false })
     return present({
@@ -69,7 +69,7 @@ export interface ReachedAdminConf {
   readonly port: number
 }
 
-/** How long a control plane may be silent after another has answered. */
+/** How long to wait for a control plane after another one has responded. */
 const graceMs = 2000
 
 /**
@@ -101,16 +101,16 @@ async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<Reac
   // An API server whose own etcd is down holds every request until it times out.
   const serving =
     "if pidof -q kube-apiserver && { [ ! -d /var/lib/etcd/member ] || pidof -q etcd; }; then echo '# serving'; fi\n"
-  const hasChoice = lab.hostsOf(controlPlaneGroup).length > 1
-  const script = `${hasChoice ? serving : ''}if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`
+  const hasPeers = lab.hostsOf(controlPlaneGroup).length > 1
+  const script = `${hasPeers ? serving : ''}if [ -e ${adminConfPath} ]; then cat ${adminConfPath}; fi`
   const output = await lab.readOn(host, script)
   if (output.is !== 'present') return { answer: output, isServing: false }
   const text = output.state.replace(/^# serving/, '')
-  const answer = reached(lab, host, text)
+  const answer = parseReachedConf(lab, host, text)
   return { answer, isServing: answer.is === 'present' && text !== output.state }
 }
 
-function reached(lab: Reach, host: string, text: string): Answer<ReachedAdminConf> {
+function parseReachedConf(lab: Reach, host: string, text: string): Answer<ReachedAdminConf> {
   if (text.trim() === '')
     return lab.takesPart(host) ? absent : unknown(`until ${host}, which is outside --limit, is a control plane`)
   const address = lab.addressOf(host)
@@ -124,8 +124,8 @@ function reached(lab: Reach, host: string, text: string): Answer<ReachedAdminCon
 }
 
 /**
- * Each new connection goes to the next control plane that accepts it, so a request that is retried leaves a dead one
- * behind. The API's certificate is verified on both routes, directly and through SSH.
+ * Each new connection goes to the next control plane that accepts it, so a retried request fails over from a dead one.
+ * The API's certificate is verified on both routes, directly and through SSH.
  */
 function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Wire {
   const { ca, cert, key } = conf
@@ -156,7 +156,7 @@ export const apiEndpointOf = (lab: Lab): { readonly address: Late<string>; reado
     ? { address: new Late('address of the API proxy', () => loopback), port: proxyPort }
     : { address: apiAddressOf(lab), port: apiPort }
 
-/** The same as `10.0.0.10:6443`. */
+/** The API endpoint as a string: `10.0.0.10:6443`. */
 export function apiServerOf(lab: Lab): Late<string> {
   const { address, port } = apiEndpointOf(lab)
   return address.map(known => `${known}:${port}`)
@@ -166,7 +166,7 @@ export function apiServerOf(lab: Lab): Late<string> {
 export interface AdminConf {
   /** `kubernetes`, or the lab's name if we created the cluster. */
   readonly clusterName: string
-  /** Of the host's own API server. */
+  /** The port of the host's own API server. */
   readonly port: number
   /** PEM. */
   readonly ca: string

@@ -85,7 +85,7 @@ describe('a list that the server ends early', () => {
     for (let i = 0; i < 5; i++) server.script.push({ request, instead: ends('') })
     await expect(new ClusterReader(new ApiClient(wire)).list(nodes)).rejects.toMatchObject({
       exit: 69,
-      failure: { code: 'cluster-unreachable', cause: 'its answer is empty' },
+      failure: { code: 'cluster-unreachable', cause: 'its response is empty' },
     })
   })
 })

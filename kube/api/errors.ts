@@ -54,15 +54,15 @@ export const isNotFound = (error: unknown): boolean => error instanceof ApiRefus
 export const isAlreadyThere = (error: unknown): boolean =>
   error instanceof ApiRefusal && error.reason === 'AlreadyExists'
 
-/** The definition of the kind does not exist, so neither does any object of it. */
+/** The kind's CRD does not exist, so neither does any object of it. */
 export const isUnknownKind = (error: unknown): boolean =>
   error instanceof AndamioError && error.failure.code === 'unknown-kind'
 
-/** No answer, or one that does not say whether the request is valid: a retry may succeed. */
+/** A transient error (no response, 429 or 5xx): a retry may succeed. */
 export const isPassing = (error: unknown): error is AndamioError =>
   error instanceof ApiUnreachable || (error instanceof ApiRefusal && (error.status === 429 || error.status >= 500))
 
-/** For a wait: why the API could not say what is missing. Throws all errors that a retry would not help. */
+/** Describes a transient error for the progress line of a wait. Rethrows any other error. */
 export function reasonToWait(error: unknown): string {
   if (!isPassing(error)) throw error
   const cause = error.failure.cause ?? error.message
@@ -80,10 +80,10 @@ export const isPortTaken = (error: unknown): error is ApiRefusal =>
 export const namesTakenPort = (cause: string): boolean => cause.includes('provided port is already allocated')
 
 /** Whether another Service in this list has one of the NodePorts that this one wants. */
-export function isHeldByAnother(wanted: AnyObject, services: readonly AnyObject[]): boolean {
-  const ports = new Set(nodePortsOf(wanted))
+export function isHeldByAnother(desired: AnyObject, services: readonly AnyObject[]): boolean {
+  const ports = new Set(nodePortsOf(desired))
   const others = services.filter(
-    ({ metadata: { namespace, name } }) => namespace !== wanted.metadata.namespace || name !== wanted.metadata.name,
+    ({ metadata: { namespace, name } }) => namespace !== desired.metadata.namespace || name !== desired.metadata.name,
   )
   return others.some(other => nodePortsOf(other).some(port => ports.has(port)))
 }

@@ -7,7 +7,7 @@ export interface ServedKind extends KindRef {
   readonly namespaced: boolean
 }
 
-const known = (apiVersion: string, namespaced: boolean, kinds: Readonly<Record<string, string>>): ServedKind[] =>
+const defineKinds = (apiVersion: string, namespaced: boolean, kinds: Readonly<Record<string, string>>): ServedKind[] =>
   Object.entries(kinds).map(([kind, resource]) => ({ apiVersion, kind, resource, namespaced }))
 
 /**
@@ -15,8 +15,8 @@ const known = (apiVersion: string, namespaced: boolean, kinds: Readonly<Record<s
  * Any other kind is looked up in the API's discovery document.
  */
 export const builtIn: readonly ServedKind[] = [
-  ...known('v1', false, { Namespace: 'namespaces', Node: 'nodes', PersistentVolume: 'persistentvolumes' }),
-  ...known('v1', true, {
+  ...defineKinds('v1', false, { Namespace: 'namespaces', Node: 'nodes', PersistentVolume: 'persistentvolumes' }),
+  ...defineKinds('v1', true, {
     ConfigMap: 'configmaps',
     LimitRange: 'limitranges',
     PersistentVolumeClaim: 'persistentvolumeclaims',
@@ -26,32 +26,32 @@ export const builtIn: readonly ServedKind[] = [
     Service: 'services',
     ServiceAccount: 'serviceaccounts',
   }),
-  ...known('admissionregistration.k8s.io/v1', false, {
+  ...defineKinds('admissionregistration.k8s.io/v1', false, {
     MutatingWebhookConfiguration: 'mutatingwebhookconfigurations',
     ValidatingAdmissionPolicy: 'validatingadmissionpolicies',
     ValidatingAdmissionPolicyBinding: 'validatingadmissionpolicybindings',
     ValidatingWebhookConfiguration: 'validatingwebhookconfigurations',
   }),
-  ...known('apiextensions.k8s.io/v1', false, { CustomResourceDefinition: 'customresourcedefinitions' }),
-  ...known('apiregistration.k8s.io/v1', false, { APIService: 'apiservices' }),
-  ...known('apps/v1', true, { DaemonSet: 'daemonsets', Deployment: 'deployments', StatefulSet: 'statefulsets' }),
-  ...known('autoscaling/v2', true, { HorizontalPodAutoscaler: 'horizontalpodautoscalers' }),
-  ...known('batch/v1', true, { CronJob: 'cronjobs', Job: 'jobs' }),
-  ...known('networking.k8s.io/v1', false, { IngressClass: 'ingressclasses' }),
-  ...known('networking.k8s.io/v1', true, { Ingress: 'ingresses', NetworkPolicy: 'networkpolicies' }),
-  ...known('node.k8s.io/v1', false, { RuntimeClass: 'runtimeclasses' }),
-  ...known('policy/v1', true, { PodDisruptionBudget: 'poddisruptionbudgets' }),
-  ...known('rbac.authorization.k8s.io/v1', false, {
+  ...defineKinds('apiextensions.k8s.io/v1', false, { CustomResourceDefinition: 'customresourcedefinitions' }),
+  ...defineKinds('apiregistration.k8s.io/v1', false, { APIService: 'apiservices' }),
+  ...defineKinds('apps/v1', true, { DaemonSet: 'daemonsets', Deployment: 'deployments', StatefulSet: 'statefulsets' }),
+  ...defineKinds('autoscaling/v2', true, { HorizontalPodAutoscaler: 'horizontalpodautoscalers' }),
+  ...defineKinds('batch/v1', true, { CronJob: 'cronjobs', Job: 'jobs' }),
+  ...defineKinds('networking.k8s.io/v1', false, { IngressClass: 'ingressclasses' }),
+  ...defineKinds('networking.k8s.io/v1', true, { Ingress: 'ingresses', NetworkPolicy: 'networkpolicies' }),
+  ...defineKinds('node.k8s.io/v1', false, { RuntimeClass: 'runtimeclasses' }),
+  ...defineKinds('policy/v1', true, { PodDisruptionBudget: 'poddisruptionbudgets' }),
+  ...defineKinds('rbac.authorization.k8s.io/v1', false, {
     ClusterRole: 'clusterroles',
     ClusterRoleBinding: 'clusterrolebindings',
   }),
-  ...known('rbac.authorization.k8s.io/v1', true, { Role: 'roles', RoleBinding: 'rolebindings' }),
-  ...known('scheduling.k8s.io/v1', false, { PriorityClass: 'priorityclasses' }),
-  ...known('storage.k8s.io/v1', false, { CSIDriver: 'csidrivers', StorageClass: 'storageclasses' }),
+  ...defineKinds('rbac.authorization.k8s.io/v1', true, { Role: 'roles', RoleBinding: 'rolebindings' }),
+  ...defineKinds('scheduling.k8s.io/v1', false, { PriorityClass: 'priorityclasses' }),
+  ...defineKinds('storage.k8s.io/v1', false, { CSIDriver: 'csidrivers', StorageClass: 'storageclasses' }),
 ]
 
 /** The other kinds of the core group that manifests have. Discovery under `/apis` does not list this group. */
-export const rareCoreKinds: readonly ServedKind[] = known('v1', true, {
+export const rareCoreKinds: readonly ServedKind[] = defineKinds('v1', true, {
   Endpoints: 'endpoints',
   PodTemplate: 'podtemplates',
   ReplicationController: 'replicationcontrollers',
@@ -82,8 +82,9 @@ export function pathOf(
   { namespace, name }: { readonly namespace?: string | undefined; readonly name?: string | undefined } = {},
 ): string {
   // A single namespaced object needs a namespace; a collection without one means all namespaces.
-  const space = namespace ?? (name === undefined ? undefined : 'default')
-  const scope = namespaced && space !== undefined ? `/namespaces/${encodeURIComponent(space)}` : ''
+  const effectiveNamespace = namespace ?? (name === undefined ? undefined : 'default')
+  const scope =
+    namespaced && effectiveNamespace !== undefined ? `/namespaces/${encodeURIComponent(effectiveNamespace)}` : ''
   const object = name === undefined ? '' : `/${encodeURIComponent(name)}`
   return `${groupPath(apiVersion)}${scope}/${resource}${object}`
 }

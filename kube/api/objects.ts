@@ -48,7 +48,7 @@ export interface KubeObject {
   readonly metadata: ObjectMeta
 }
 
-/** An object of any kind, as in a manifest or an answer. */
+/** An object of any kind, as in a manifest or a response. */
 export interface AnyObject extends KubeObject {
   readonly [field: string]: Json | ObjectMeta | undefined
 }

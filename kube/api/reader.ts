@@ -28,7 +28,7 @@ const metadataOnly = 'application/json;as=PartialObjectMetadataList;g=meta.k8s.i
 const aggregatedDiscovery = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList'
 
 /** From this number of objects on, listing their collection is cheaper than getting each. */
-const listFrom = 8
+const minNamesForList = 8
 
 /** Reads of one kind in one namespace that have not been sent yet. */
 interface PendingReads {
@@ -80,7 +80,7 @@ export class ClusterReader {
 
   async #findAll(sample: ObjectRef, names: readonly string[]): Promise<ReadonlyMap<string, AnyObject>> {
     try {
-      const objects = await (names.length < listFrom
+      const objects = await (names.length < minNamesForList
         ? Promise.all(names.map(name => this.get({ ...sample, name })))
         : this.list(sample, { namespace: sample.namespace }))
       return new Map(objects.flatMap(object => (object ? [[object.metadata.name, object]] : [])))
@@ -95,7 +95,7 @@ export class ClusterReader {
     return this.#items<T>(kind, where)
   }
 
-  /** The pods that a node's kubelet knows, by its own account. */
+  /** The pods of a node, as its kubelet reports them. */
   async listKubeletPods(node: string): Promise<readonly Pod[]> {
     const path = `/api/v1/nodes/${node}/proxy/pods`
     return (await this.client.call<{ items: readonly Pod[] | null }>({ method: 'GET', path })).items ?? []
@@ -166,7 +166,7 @@ export class ClusterReader {
   /** Every kind by the names that kubectl takes for it: `deploy`, `deployment`, `deployments`, `deployments.apps`. */
   async kindsByName(): Promise<ReadonlyMap<string, ServedKind>> {
     const groups = await Promise.all([this.#discover('/api'), this.#discover('/apis')])
-    // Of equal names the first counts: the API lists groups and versions by preference.
+    // If names collide, the first wins: the API lists groups and versions by preference.
     return new Map(groups.flat().flatMap(namesOfGroup).reverse())
   }
 
@@ -256,7 +256,7 @@ export class ClusterReader {
     return (await this.client.call<{ kubeletconfig: Record<string, unknown> }>(call)).kubeletconfig
   }
 
-  /** Answer of a pod's own HTTP server, whatever its status. The API server passes the request on. */
+  /** Sends a GET to a pod through the API server's proxy. Returns the response body, whatever the status. */
   async askPod(namespace: string, pod: string, port: number, path: string): Promise<string> {
     const to = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods/${encodeURIComponent(pod)}:${port}/proxy${path}`
     return (await this.client.send({ method: 'GET', path: to, accept: '*/*' })).body

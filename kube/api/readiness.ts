@@ -42,17 +42,17 @@ export function podStanding(pod: Pod): PodStanding {
   const { metadata, status } = pod
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])]
   const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
-  const stands = (reason: string, more: Partial<PodStanding> = {}) => ({ ready: false, reason, restarts, ...more })
-  if (metadata.deletionTimestamp !== undefined) return stands('Terminating')
-  if (status.phase === 'Succeeded') return stands('Completed', { ready: true })
-  if (status.phase === 'Failed') return stands(status.reason ?? 'Failed')
-  if (isReady(pod)) return stands(status.phase, { ready: true })
-  const ailing = containers.find(({ ready, state }) => !ready && state?.terminated?.exitCode !== 0)
-  if (ailing) return stands(reasonOf(ailing), { container: ailing.name, ...messageOf(ailing) })
+  const makeState = (reason: string, more: Partial<PodStanding> = {}) => ({ ready: false, reason, restarts, ...more })
+  if (metadata.deletionTimestamp !== undefined) return makeState('Terminating')
+  if (status.phase === 'Succeeded') return makeState('Completed', { ready: true })
+  if (status.phase === 'Failed') return makeState(status.reason ?? 'Failed')
+  if (isReady(pod)) return makeState(status.phase, { ready: true })
+  const failing = containers.find(({ ready, state }) => !ready && state?.terminated?.exitCode !== 0)
+  if (failing) return makeState(reasonOf(failing), { container: failing.name, ...messageOf(failing) })
   const scheduled = conditionOf(status.conditions, 'PodScheduled')
   if (scheduled?.status === 'False')
-    return stands(scheduled.reason ?? 'Unschedulable', scheduled.message ? { message: scheduled.message } : {})
-  return stands('Pending')
+    return makeState(scheduled.reason ?? 'Unschedulable', scheduled.message ? { message: scheduled.message } : {})
+  return makeState('Pending')
 }
 
 const reasonOf = ({ state }: ContainerStatus): string => {
@@ -71,15 +71,15 @@ export const formatRestarts = (restarts: number): string =>
 
 /** Whether a pod is ready; if not, the reason of its first failing container: `web: ImagePullBackOff: ...`. */
 export function podReadiness(pod: Pod): Readiness {
-  const standing = podStanding(pod)
-  if (standing.ready) return ready
-  const { container, reason, message, restarts } = standing
-  const summary = [container, plain[reason] ?? reason, message].filter(Boolean).join(': ')
+  const state = podStanding(pod)
+  if (state.ready) return ready
+  const { container, reason, message, restarts } = state
+  const summary = [container, reasonDescriptions[reason] ?? reason, message].filter(Boolean).join(': ')
   return notReady(restarts === 0 ? summary : `${summary} (${formatRestarts(restarts)})`)
 }
 
 /** Descriptions of states for which Kubernetes has no searchable reason. */
-const plain: Readonly<Record<string, string>> = {
+const reasonDescriptions: Readonly<Record<string, string>> = {
   Terminating: 'it is terminating',
   Failed: 'it failed',
   NotReady: 'it runs but is not ready yet',

@@ -17,7 +17,7 @@ export interface Endpoint {
   readonly key: string
   /** Sent with every request; `cert` and `key` may then be empty. */
   readonly token?: string | undefined
-  /** The next connection may reach another server, so one that answers 5xx is left. */
+  /** The next connection may reach another server, so the connection is dropped after a 5xx response. */
   readonly hasPeers?: boolean
 }
 
@@ -57,7 +57,7 @@ export class Wire {
   roundTrips = 0
   #session: ClientHttp2Session | undefined
   #opening: Promise<ClientHttp2Session> | undefined
-  #underWay = 0
+  #inFlight = 0
   #closed = false
   readonly #tunnel: Tunnel | undefined
 
@@ -66,10 +66,10 @@ export class Wire {
     this.#tunnel = tunnel
   }
 
-  /** Rejects if there is no complete answer within the limit; accepts any status. */
+  /** Rejects if there is no complete response before the timeout; accepts any status. */
   send(request: WireRequest): Promise<WireResponse> {
-    if (this.#underWay++ === 0) this.roundTrips++
-    return this.#exchange(request).finally(() => this.#underWay--)
+    if (this.#inFlight++ === 0) this.roundTrips++
+    return this.#exchange(request).finally(() => this.#inFlight--)
   }
 
   /** A GET whose body may never end. The timeout is for the headers. */
@@ -93,7 +93,7 @@ export class Wire {
   }
 
   #connect(request: WireRequest): ClientHttp2Session | Promise<ClientHttp2Session> {
-    return this.#standing() ?? (this.#tunnel ? this.#tunnelled(this.#tunnel, request) : this.#open())
+    return this.#activeSession() ?? (this.#tunnel ? this.#openTunnel(this.#tunnel, request) : this.#open())
   }
 
   #exchangeOn(
@@ -129,7 +129,7 @@ export class Wire {
         if (bytes > maxResponseBytes) stream.destroy(new ResponseTooLarge())
       })
       stream.on('end', () => {
-        // 'end' is also emitted if the connection fails: the answer is complete only if the connection is still open.
+        // 'end' is also emitted if the connection fails: the response is complete only if the connection is still open.
         ended = !stream.destroyed
       })
       stream.on('error', fail)
@@ -145,12 +145,12 @@ export class Wire {
     })
   }
 
-  #standing(): ClientHttp2Session | undefined {
+  #activeSession(): ClientHttp2Session | undefined {
     return this.#session && !this.#session.closed && !this.#session.destroyed ? this.#session : undefined
   }
 
   /** Requests that wait for the tunnel share the same one. */
-  #tunnelled(tunnel: Tunnel, { timeoutSeconds }: WireRequest): Promise<ClientHttp2Session> {
+  #openTunnel(tunnel: Tunnel, { timeoutSeconds }: WireRequest): Promise<ClientHttp2Session> {
     this.#opening ??= within(timeoutSeconds, tunnel())
       .then(stream => {
         if (!this.#closed) return this.#open(stream)
@@ -166,10 +166,10 @@ export class Wire {
   #open(stream?: Duplex): ClientHttp2Session {
     const { host, port, serverName, ca, cert, key } = this.endpoint
     const authority = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
-    const proof = { ca, cert, key, servername: serverName }
+    const tlsOptions = { ca, cert, key, servername: serverName }
     const session = connect(authority, {
-      ...proof,
-      ...(stream ? { createConnection: () => secure({ ...proof, socket: stream, ALPNProtocols: ['h2'] }) } : {}),
+      ...tlsOptions,
+      ...(stream ? { createConnection: () => secure({ ...tlsOptions, socket: stream, ALPNProtocols: ['h2'] }) } : {}),
     })
     session.setMaxListeners(0) // one for each request under way
     session.on('error', () => this.#drop(session))

@@ -149,23 +149,23 @@ export class ClusterWriter extends ClusterReader {
   }
 
   /**
-   * Repeats `ask` until it returns true, after 0.1 s growing to 2 s, and reports whenever the missing part changes;
-   * trouble with the control plane, on which everything depends, comes first. Throws `wait-timeout` with the last
-   * report. An API that does not answer, or cannot serve yet, is waited for too.
+   * Polls until `check` returns true, at intervals from 0.1 s to 2 s. Reports the reason for waiting whenever it
+   * changes, with problems of the control plane first. Throws `wait-timeout` with the last reason. Transient API errors
+   * do not end the wait.
    */
-  async until(what: string, limitSeconds: number, ask: () => Promise<Met>): Promise<void> {
+  async until(what: string, limitSeconds: number, check: () => Promise<Met>): Promise<void> {
     const signal = this.#signal
     const controlPlane = watchControlPlane(this)
     const onChange = (missing: string) => this.waiting(what, limitSeconds, missing)
     const timeoutError = (missing: string) => timedOut(what, limitSeconds, missing)
-    let seen = ''
+    let lastStateSuffix = ''
     await pollUntil({ limitSeconds, everySeconds: backoff(0.1, 2, 1.25), signal, onChange, timeoutError }, async () => {
-      const answer = ask().then(
+      const answer = check().then(
         met => {
-          if (met !== true) seen = `; before that: ${met}`
+          if (met !== true) lastStateSuffix = `; before that: ${met}`
           return met
         },
-        (error: unknown) => reasonToWait(error) + seen,
+        (error: unknown) => reasonToWait(error) + lastStateSuffix,
       )
       const met = await unlessAborted(signal, answer, () => undefined)
       return met === true || notYet([controlPlane(), met].filter(Boolean).join('; '))

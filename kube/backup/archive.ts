@@ -13,7 +13,7 @@ import type { BackupKey } from './key.ts'
 /** The section with `snapshot.db`, and the cluster's keys below their own paths. */
 export const controlPlaneSection = 'control-plane'
 
-/** The API server's EncryptionConfiguration. A backup without `encryptionFile` may have the second alone. */
+/** The API server's EncryptionConfiguration. A backup without `encryptionFile` may have only the second path. */
 const encryptionNames = [`${controlPlaneSection}/encryption.yaml`, controlPlaneSection + nodePaths().encryption]
 
 const indexName = 'backup.json'
@@ -80,7 +80,7 @@ export async function writeBackup(file: string, key: BackupKey, contents: Conten
   }
 }
 
-async function* tarOf({ state, sections: sources, ...about }: Contents): AsyncGenerator<Uint8Array> {
+async function* tarOf({ state, sections: sources, ...metadata }: Contents): AsyncGenerator<Uint8Array> {
   const sections: Index['sections'] = {}
   let position = 0
   for (const [name, open] of sources) {
@@ -91,7 +91,7 @@ async function* tarOf({ state, sections: sources, ...about }: Contents): AsyncGe
     }
     sections[name] = { start, bytes: position - start }
   }
-  const text = `${JSON.stringify({ format: 1, ...about, sections } satisfies Index, undefined, 2)}\n`
+  const text = `${JSON.stringify({ format: 1, ...metadata, sections } satisfies Index, undefined, 2)}\n`
   const files = [...state].map(([path, content]) => ({ path: `state/${path}`, mode: 0o600, content }))
   yield tar([...files, { path: indexName, mode: 0o600, content: text }])
 }
@@ -117,12 +117,12 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
   return { ...parsed.data, file, key, state, encryption: encryption && new Secret(encryption.toString()) }
 }
 
-/** Whether the file begins as one that this key opens. Reads only its first chunk. */
+/** Whether this key decrypts the file. Reads only its first chunk. */
 export async function opensWith(file: string, key: BackupKey): Promise<boolean> {
   try {
     for await (const _ of decrypt(file, key)) return true
   } catch {
-    // Every error of `decrypt` is a no.
+    // Any error means that the key does not decrypt this file.
   }
   return false
 }

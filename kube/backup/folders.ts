@@ -31,7 +31,7 @@ async function* outputOf(
  */
 export const recallDelegations = 'find . -type f -exec head -qc 0 {} + 2>/dev/null || :'
 
-/** What tar says of a file that has changed, and of one that an NFS client has opened for writing. */
+/** tar's messages for a file that has changed, and for one that an NFS client has opened for writing. */
 const [changing, delegated] = [
   '(file changed as we|File removed before|File shrank|Cannot stat: No such file)',
   'Cannot open: Resource temporarily unavailable',
@@ -73,18 +73,18 @@ export const emptySectionBytes: number = 2 * 3 * blockBytes
 
 /** Drops the zero blocks at the end of an archive whose last entry has no content, so that more entries can follow. */
 async function* withoutEndMarker(archive: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const held: Buffer[] = []
-  let heldBytes = 0
+  const buffered: Buffer[] = []
+  let bufferedBytes = 0
   for await (const chunk of archive) {
-    held.push(chunk)
-    heldBytes += chunk.length
-    for (let first = held[0]; first && heldBytes - first.length >= 2 * recordBytes; first = held[0]) {
-      held.shift()
-      heldBytes -= first.length
+    buffered.push(chunk)
+    bufferedBytes += chunk.length
+    for (let first = buffered[0]; first && bufferedBytes - first.length >= 2 * recordBytes; first = buffered[0]) {
+      buffered.shift()
+      bufferedBytes -= first.length
       yield first
     }
   }
-  const rest = Buffer.concat(held)
+  const rest = Buffer.concat(buffered)
   const zeros = rest.length - 1 - rest.findLastIndex(byte => byte !== 0)
   yield rest.subarray(0, rest.length - Math.floor(zeros / blockBytes) * blockBytes)
 }
@@ -127,13 +127,13 @@ export interface Usage {
   readonly hasFiles: boolean
 }
 
-/** A smaller difference between two clocks may be the time of the question. */
+/** A smaller difference between two clocks may be only the latency of the request. */
 export const leastLagSeconds = 5
 
 /**
  * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
- * Moving a folder changes only its own ctime, so all files in such a folder count. So do those that a clock
- * has dated too early, because it is behind now or was so by `lagSeconds` at that time.
+ * Moving a folder changes only its own ctime, so all files in such a folder count. The cutoff moves back if the host's
+ * clock is behind now, or was `lagSeconds` behind at that time.
  */
 export const usageScript = (folder: string, since: Date, lagSeconds = 0): string => sh`
 parent=${folder}

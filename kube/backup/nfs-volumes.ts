@@ -1,11 +1,11 @@
-// A PersistentVolume's server is immutable, so a volume follows its server to a new address by being created again.
+// A PersistentVolume's server is immutable, so the volume is recreated when its server gets a new address.
 import { type AnyResource, absent, type WillChange } from '../../engine/resource/resource.ts'
 import { isNotFound } from '../api/errors.ts'
 import { type AnyObject, type PersistentVolume, refOf } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { volumeKind } from '../nodes/data.ts'
 
-/** For a restore, which brings all volumes back if it is interrupted. */
+/** Only for a restore: if this is interrupted, restoring again brings all volumes back. */
 export async function moveNfsVolumes(api: ClusterWriter, from: string, to: string): Promise<void> {
   for (const volume of await api.list<PersistentVolume>(volumeKind)) {
     if (volume.spec.nfs?.server !== from) continue
@@ -33,29 +33,29 @@ async function deleteVolume(api: ClusterWriter, volume: PersistentVolume): Promi
   })
 }
 
-/** The kind of the resources that follow a new address. Each has the id of its volume, claim or workload. */
+/** The kind of the resources that apply a new NFS address. Each has the id of its volume, claim or workload. */
 export const followerKind = 'storage-address'
 
 /**
- * Tells a resource of the manifests what has followed the address earlier in the run. In check mode a volume still has its
- * old server, which its manifest would refuse. In both modes, these objects have to become ready again.
+ * Adapts a manifest resource to objects that were moved to a new NFS address earlier in the run. In check mode a volume
+ * still has its old server, which its manifest would refuse. In both modes, these objects have to become ready again.
  */
 export function afterAddressChange(resource: AnyResource): AnyResource {
-  const hasFollowed = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
+  const wasMoved = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
   if (resource.kind === 'manifest' && resource.id.startsWith('PersistentVolume '))
     return {
       ...resource,
-      diff: (current, will) => (hasFollowed(will, resource.id) ? [] : resource.diff(current, will)),
+      diff: (current, will) => (wasMoved(will, resource.id) ? [] : resource.diff(current, will)),
     }
   if (resource.kind === 'manifest' && resource.id.startsWith('Pod '))
     return {
       ...resource,
-      diff: (current, will) => resource.diff(hasFollowed(will, resource.id) ? absent : current, will),
+      diff: (current, will) => resource.diff(wasMoved(will, resource.id) ? absent : current, will),
     }
   if (resource.kind !== 'manifest-ready') return resource
   return {
     ...resource,
     diff: (current, will) =>
-      resource.diff(current, { ...will, change: ref => will.change(ref) || hasFollowed(will, ref.id) }),
+      resource.diff(current, { ...will, change: ref => will.change(ref) || wasMoved(will, ref.id) }),
   }
 }

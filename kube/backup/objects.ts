@@ -32,7 +32,7 @@ type Workload = Pick<Pod, 'apiVersion' | 'kind' | 'metadata'> & {
   readonly spec: Pod['spec'] & { template?: PodTemplate; jobTemplate?: { spec: { template: PodTemplate } } }
 }
 
-/** Pods, and the kinds that may have none at the moment. */
+/** Pods, and the workload kinds that may have no pod at the moment. */
 const workloadKinds = [
   { apiVersion: 'v1', kind: 'Pod' },
   { apiVersion: 'apps/v1', kind: 'Deployment' },
@@ -40,7 +40,7 @@ const workloadKinds = [
   { apiVersion: 'batch/v1', kind: 'CronJob' },
 ]
 
-/** Each folder with one of its users. kube-system has the control plane, with its keys and audit log. */
+/** Maps each hostPath to a workload that writes to it. Skips kube-system, which has the control plane's files. */
 async function listHostPaths(api: ClusterReader): Promise<ReadonlyMap<string, string>> {
   const users = new Map<string, string>()
   for (const kind of workloadKinds)
@@ -59,7 +59,7 @@ async function listHostPaths(api: ClusterReader): Promise<ReadonlyMap<string, st
 }
 
 /** Kinds that the cluster keeps writing by itself. */
-const bookkeeping = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningRequest', 'IPAddress', 'ServiceCIDR']
+const systemKinds = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningRequest', 'IPAddress', 'ServiceCIDR']
 
 interface Times {
   readonly creationTimestamp?: string
@@ -72,7 +72,7 @@ interface Times {
 
 /** Objects that were created or edited since `time`, as `Secret shop/db`. Without those of Kubernetes itself. */
 export async function editedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
-  const kinds = [...builtIn, ...(await api.otherKinds())].filter(({ kind }) => !bookkeeping.includes(kind))
+  const kinds = [...builtIn, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
   const objects = await Promise.all(kinds.map(kind => api.listMetadata(kind, {})))
   function isNewer({ creationTimestamp, managedFields = [] }: Times): boolean {
     const edits = managedFields
@@ -82,17 +82,17 @@ export async function editedSince(api: ClusterReader, time: Date): Promise<reado
     return [creationTimestamp, ...edits].some(edit => Date.parse(edit ?? '') + 1000 > time.getTime())
   }
   // The claims that a StatefulSet has made hold the user's files.
-  const isOfUser = (object: KubeObject): boolean =>
+  const isUserObject = (object: KubeObject): boolean =>
     !object.metadata.ownerReferences?.length && (object.kind === 'PersistentVolumeClaim' || !isMadeByKubernetes(object))
   return objects
     .flat()
-    .filter(object => isOfUser(object) && isNewer(object.metadata))
+    .filter(object => isUserObject(object) && isNewer(object.metadata))
     .map(({ kind, metadata: { namespace, name } }) => `${kind} ${namespace ? `${namespace}/` : ''}${name}`)
 }
 
 /**
- * The Nodes of a snapshot are Ready, although no kubelet serves them. This marks all but the founder as restored, so that
- * their hosts can join as these Nodes, even if they are other machines now.
+ * The Nodes of a snapshot are Ready, although no kubelet serves them. This marks all but `initHost` as restored, so
+ * that their hosts can join as these Nodes, even if they are other machines now.
  */
 export async function releaseNodes(api: ClusterWriter, initHost: string): Promise<void> {
   const conditions = [{ type: 'Ready', status: 'Unknown', reason: 'Restored', message: restored }]

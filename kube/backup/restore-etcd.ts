@@ -1,4 +1,4 @@
-// Makes one control plane the founder of a cluster with the data and keys of a backup. `kubeadm init` keeps both.
+// Puts the etcd data and keys of a backup on the first control plane. `kubeadm init` keeps both.
 import { dirname } from 'node:path/posix'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
@@ -13,18 +13,18 @@ import { copyOutput, unpackFolder } from './folders.ts'
 import type { StoredSnapshot } from './stored-snapshots.ts'
 
 const { ours, etcdMember, kubernetes, initConfig, joinBegun } = nodePaths()
-const stage = `${ours}/restore`
+const stagingDir = `${ours}/restore`
 
 /** Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image. */
 const inImageScript = (image: string): string => sh`
 ctr --namespace k8s.io images list --quiet | grep -qxF ${image} || ${raw(pullScript(image))}
 exec_in_image() {
   program=$1; shift
-  exec ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stage},dst=${stage},options=rbind:rw`} \
+  exec ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stagingDir},dst=${stagingDir},options=rbind:rw`} \
     ${image} "$program-$$" "/usr/local/bin/$program" "$@" </dev/null
 }`
 
-const socket = `unix://${stage}/etcd.sock`
+const socket = `unix://${stagingDir}/etcd.sock`
 
 /**
  * Starts etcd once on the staged data, without a network. A snapshot keeps its alarms, with which the restored cluster
@@ -32,14 +32,14 @@ const socket = `unix://${stage}/etcd.sock`
  * error, but waits for its end.
  */
 const disarmScript = sh`
-(exec_in_image etcd --data-dir ${stage}/etcd --listen-client-urls ${socket} --advertise-client-urls http://127.0.0.1:2379 \
-  --listen-peer-urls http://127.0.0.1:0 --enable-grpc-gateway=false) >${stage}/etcd.log 2>&1 9>&- &
+(exec_in_image etcd --data-dir ${stagingDir}/etcd --listen-client-urls ${socket} --advertise-client-urls http://127.0.0.1:2379 \
+  --listen-peer-urls http://127.0.0.1:0 --enable-grpc-gateway=false) >${stagingDir}/etcd.log 2>&1 9>&- &
 server=$!
 trap 'kill $server 2>/dev/null && wait $server || :' EXIT; trap 'exit 143' HUP INT TERM PIPE
 staged() (exec_in_image etcdctl --endpoints ${socket} "$@")
 end=$(($(date +%s) + 300))
-until [ -S ${stage}/etcd.sock ] && alarms=$(staged alarm list 2>/dev/null); do
-  if ! kill -0 $server 2>/dev/null || [ "$(date +%s)" -gt $end ]; then tail -n 5 ${stage}/etcd.log >&2; exit 1; fi
+until [ -S ${stagingDir}/etcd.sock ] && alarms=$(staged alarm list 2>/dev/null); do
+  if ! kill -0 $server 2>/dev/null || [ "$(date +%s)" -gt $end ]; then tail -n 5 ${stagingDir}/etcd.log >&2; exit 1; fi
   sleep 0.5
 done
 if [ -n "$alarms" ]; then
@@ -55,7 +55,7 @@ fi`
 const revisionsPerSecond = 100_000
 
 const stageBackup = (on: HostShell, backup: Backup): Promise<void> =>
-  unpackFolder(on, stage, controlPlaneSection, () => readSection(backup, controlPlaneSection))
+  unpackFolder(on, stagingDir, controlPlaneSection, () => readSection(backup, controlPlaneSection))
 
 /**
  * Prepares the data of a cluster with one member beside that of the running one, which is not disturbed. `snapshot`
@@ -67,7 +67,7 @@ export async function stageEtcd(
   backup: Backup,
   snapshot?: StoredSnapshot & { readonly on: HostShell },
 ): Promise<void> {
-  const file = `${stage}/snapshot.db`
+  const file = `${stagingDir}/snapshot.db`
   await stageBackup(on, backup)
   if (snapshot) await copyOutput(snapshot.on, snapshot.print, on, file)
   const peer = `https://${address}:2380`
@@ -77,7 +77,7 @@ etcdutl() (exec_in_image etcdutl "$@")
 status=$(etcdutl snapshot status ${file})
 now=$(date +%s)
 bump=$((now * ${revisionsPerSecond} - $(echo "$status" | cut -d , -f 2)))
-etcdutl snapshot restore ${file} --data-dir ${stage}/etcd --name ${on.host} \
+etcdutl snapshot restore ${file} --data-dir ${stagingDir}/etcd --name ${on.host} \
   --initial-cluster ${`${on.host}=${peer}`} --initial-advertise-peer-urls ${peer} --initial-cluster-token "restored-$now" \
   --bump-revision $((bump > 0 ? bump : 1)) --mark-compacted ${snapshot?.isDataFolder ? ['--skip-hash-check'] : []} >&2
 ${raw(disarmScript)}`
@@ -96,20 +96,20 @@ sync -f ${etcdMember}`
 /** One command, which also completes if this run is killed: the host never looks blank to another run. */
 async function install(on: HostShell, what: string, keys: readonly string[], more: string): Promise<void> {
   const script = sh`${raw(clearNodeScript)}
-cd ${stage}
+cd ${stagingDir}
 for file in ${keys}; do
   if [ -e ".$file" ]; then cp -p --parents ".$file" /; fi
 done
 ${raw(more)}
 sync -f ${kubernetes}
-rm -rf ${stage}`
+rm -rf ${stagingDir}`
   await on.run(script, { what, timeoutSeconds: 900 })
 }
 
 export const installEtcd = (on: HostShell): Promise<void> =>
   install(on, "replace etcd's data", sharedFiles, moveDataScript)
 
-/** Leaves the host as an unfinished founder of this lab's external etcd, which the next play completes. */
+/** Prepares the host as the first member of this lab's external etcd. The next play starts the member. */
 export function installExternalEtcd(on: HostShell, lab: string): Promise<void> {
   const mark = sh`: >${joinBegun}; echo ${`clusterName: ${lab}`} >${initConfig}`
   return install(on, "replace etcd's data", etcdCaFiles, `${mark}\n${moveDataScript}`)
@@ -123,7 +123,7 @@ else mv --backup=numbered ${path}.new ${path}; fi`
   await on.run(script, { what: `write ${path}`, stdin: config.reveal() })
 }
 
-/** For the founder of a control plane whose etcd is external. */
+/** Installs the keys on the host that runs `kubeadm init`, if etcd is external. */
 export async function installKeys(on: HostShell, backup: Backup): Promise<void> {
   await stageBackup(on, backup)
   await install(on, "replace the cluster's keys", sharedFiles, '')

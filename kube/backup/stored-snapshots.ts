@@ -13,7 +13,7 @@ const automaticFolder = '/var/backups/andamio'
 
 interface ListedSnapshot {
   readonly host: string
-  /** Of its file or folder: `etcd-TIME.db`, `before-change-TIME`. */
+  /** The name of its file or folder: `etcd-TIME.db`, `before-change-TIME`. */
   readonly name: string
   readonly path: string
   readonly time: Date
@@ -28,7 +28,7 @@ export interface StoredSnapshot extends ListedSnapshot {
   readonly isDataFolder: boolean
   readonly bytes: number
   readonly kubernetesVersion: string | undefined
-  /** Those that its Secrets are stored with, as `keysOf` names them. */
+  /** The encryption keys of its Secrets, as `keysOf` names them. */
   readonly keys: readonly string[]
 }
 
@@ -37,7 +37,7 @@ const listScript = sh`for file in ${timerFolder}/etcd-*.db ${automaticFolder}/et
   if [ -f "$file" ]; then echo "$file"; fi
 done`
 
-/** Oldest first. `unread` has the reason for each host that could not be asked. */
+/** Oldest first. `unread` has the reason for each host that could not be read. */
 export async function listSnapshots(
   lab: Pick<Reach, 'readOn'>,
   hosts: readonly string[],
@@ -57,8 +57,8 @@ export async function listSnapshots(
 }
 
 /**
- * Finds a snapshot by its name or path, and searches its bytes, which needs no program of etcd. It belongs to a cluster
- * if it contains that CA, as every namespace does. Throws `backup-mismatch`.
+ * Finds a snapshot by its name or path, and searches its bytes, which needs no etcd tools. It belongs to a cluster if
+ * it contains that CA, as every namespace does. Throws `backup-mismatch`.
  */
 export async function findSnapshot(
   lab: Pick<Reach, 'readOn' | 'hostsOf'>,
@@ -79,7 +79,7 @@ ${raw(intactScript)}
 ${raw(isDataFolder ? print : sh`intact ${file}`)} >/dev/null || echo damaged:
 ${raw(print)} | grep -qF -e ${ca.trim().split('\n').at(-3) ?? ''} || echo foreign:
 echo "bytes:$(${raw(print)} | wc -c)"
-${raw(print)} | grep -aoP ${marks.join('|')} | tr -d '\002\006\022' | sort -uV`
+${raw(print)} | grep -aoP ${searchPatterns.join('|')} | tr -d '\002\006\022' | sort -uV`
   const output = expectPresent(await lab.readOn(host, script, 600), `${file} on ${host}`)
   const findings = parseFiles(output)
   if (findings.has('damaged')) throw unusableSnapshot(name, 'its checksum is wrong')
@@ -100,7 +100,7 @@ ${raw(print)} | grep -aoP ${marks.join('|')} | tr -d '\002\006\022' | sort -uV`
 }
 
 /** A line of the ConfigMap kubeadm-config, the prefix of an encrypted object, and the protobuf header of a plain Secret. */
-const marks: readonly string[] = [
+const searchPatterns: readonly string[] = [
   String.raw`^kubernetesVersion: v[\d.]+`,
   String.raw`k8s:enc:\w+:v\d:[\w .-]+:`,
   String.raw`^\x02v1\x12\x06Secret(?=\x12)`,

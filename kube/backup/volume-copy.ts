@@ -13,13 +13,13 @@ export const longestPauseSeconds = 15
 
 const copySeconds = 24 * 3600
 
-/** Places on a host. Tests have their own. */
+/** Paths on a host. Tests override them. */
 export interface CopyPaths {
   readonly work: string
   readonly cgroups: string
   /** Has a file for each pause, which lists its cgroups. */
   readonly pauses: string
-  /** These exist if the host is a container, and if it is a node. */
+  /** `container` exists if the host is a container, and `kubelet` if it is a node. */
   readonly container: string
   readonly kubelet: string
 }
@@ -58,7 +58,7 @@ for container in $(find ${paths.cgroups} -type d -name 'cri-containerd-*' 2>/dev
   ' "/proc/$pid/mountinfo" || :
 done 2>/dev/null | sort -u`
 
-/** For what pods write while the copy exists. */
+/** Space reserved for what pods write while the copy exists. */
 const reserveBytes = 2e8
 
 /** A node also keeps 15 % of its disk free, below which the kubelet evicts pods. In a container it evicts none. */
@@ -115,7 +115,7 @@ export async function copyVolume(
 
 export const folderOfCopy = ({ work }: CopyPaths = copyPaths): string => `${work}/copy`
 
-/** With `trims`, a virtual disk gives the freed blocks back to its machine, if it can. */
+/** With `trims`, runs fstrim, so that a virtual disk can release the freed blocks. */
 export async function removeCopy(on: HostShell, { trims }: { readonly trims: boolean }): Promise<void> {
   const { work } = copyPaths
   const trim = sh`sync -f ${dirname(work)}; fstrim "$(findmnt -no TARGET -T ${dirname(work)})" || :`
@@ -124,7 +124,7 @@ export async function removeCopy(on: HostShell, { trims }: { readonly trims: boo
 }
 
 /**
- * Starts the process that ends the pause before the pause begins, in a session of its own and without the host's lock: so
+ * Freezes the pods' cgroups. First starts a timer that thaws them, in its own session and without the host's lock, so
  * the pods resume even if the run is killed or its connection breaks. A pod that has ended since is no error.
  */
 export const pauseScript = (record: string, cgroups: readonly string[], seconds = longestPauseSeconds): string => sh`

@@ -23,8 +23,8 @@ export async function listWebhookConfigurations(reader: ClusterReader): Promise<
 }
 
 /**
- * Exempts Nodes, other objects without a namespace, and the namespaces kube-*. Applications stay guarded, so none of their
- * pods starts without its sidecar. The condition is its own record: any later run can remove it.
+ * Exempts Nodes, other objects without a namespace, and the namespaces kube-*. Webhooks still apply to applications, so
+ * none of their pods starts without its sidecar. Any later run can find the condition by its name and remove it.
  */
 const exemption: MatchCondition = {
   name: 'andamio.dev/restoring',

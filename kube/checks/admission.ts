@@ -29,7 +29,7 @@ const pod: AnyObject = {
   },
 }
 
-/** The webhook that keeps pods from being created because it does not answer. A quota or a policy that says no works. */
+/** Finds an unreachable webhook that blocks pod creation. A denial by a quota or a policy is not a failure. */
 export async function findFailingWebhook(reader: ClusterReader): Promise<FailingWebhook | undefined> {
   const refusal = await reader.dryRunCreate(pod, { noRetry: true }).then(
     () => '',

@@ -35,7 +35,7 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
   return new Map(addresses)
 }
 
-/** A request got no answer. This fails a check, unless the check is waiting for something. */
+/** A request got no response. This fails a check, unless the check is waiting for something. */
 export class NoResponse extends CheckFailed {}
 
 /** What a wait needs of a run. */
@@ -44,14 +44,14 @@ export interface WaitingRun extends Pick<Run, 'signal'> {
 }
 
 /**
- * Polls until `ask` returns true, and returns the seconds it took: every second, and up to every five in a long wait. The
- * check fails with the last missing part. An API or a port that does not answer yet is waited for too.
+ * Polls until `check` returns true, at intervals from 1 s to 5 s, and returns the elapsed seconds. On timeout, fails
+ * with the last reason that `check` returned. An unreachable API or port does not end the wait.
  */
 export async function until(
   run: WaitingRun,
   what: string,
   limitSeconds: number,
-  ask: () => Promise<Met>,
+  check: () => Promise<Met>,
 ): Promise<number> {
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000
@@ -64,7 +64,7 @@ export async function until(
     signal: run.signal,
   }
   return pollUntil({ ...polling, timeoutError }, async () => {
-    const missing = await ask().catch(error => (error instanceof NoResponse ? error.message : reasonToWait(error)))
+    const missing = await check().catch(error => (error instanceof NoResponse ? error.message : reasonToWait(error)))
     if (missing === true) return seconds()
     if (run.signal.aborted) throw timeoutError(missing)
     return notYet(missing)
@@ -80,7 +80,7 @@ export async function untilGone(run: Run, ref: ObjectRef): Promise<void> {
   )
 }
 
-interface Bound extends AnyObject {
+interface VolumeOrClaim extends AnyObject {
   readonly spec: {
     readonly accessModes: readonly string[]
     readonly capacity?: { readonly storage: string }
@@ -96,9 +96,9 @@ export async function boundTo(
 ): Promise<string> {
   const reader = await clusterOf(run)
   const [volume, claim] = await Promise.all([
-    reader.get({ apiVersion: 'v1', kind: 'PersistentVolume', name }) as Promise<Bound | undefined>,
+    reader.get({ apiVersion: 'v1', kind: 'PersistentVolume', name }) as Promise<VolumeOrClaim | undefined>,
     reader.get({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', name: claimName, namespace }) as Promise<
-      Bound | undefined
+      VolumeOrClaim | undefined
     >,
   ])
   expect(

@@ -29,7 +29,7 @@ export async function resolveAt(ports: Ports, server: string, name: string, port
 export const clusterName = 'kubernetes.default.svc.cluster.local'
 
 /** RFC 1035, 4.1: a header with one question, the name's labels, then type A and class IN. */
-const question = Buffer.concat([
+const clusterNameQuery = Buffer.concat([
   Buffer.from('000101000001000000000000', 'hex'),
   ...clusterName.split('.').map(label => Buffer.concat([Buffer.of(label.length), Buffer.from(label)])),
   Buffer.from('0000010001', 'hex'),
@@ -45,7 +45,7 @@ export interface Reply {
   readonly isProhibited?: true
 }
 
-/** Asks for `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
+/** Resolves `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
 export async function lookUp(connect: () => Promise<Duplex>, seconds: number): Promise<Reply> {
   const stream = await within(seconds, connect()).catch((error: Error) => error)
   if (stream instanceof Error) {
@@ -56,7 +56,7 @@ export async function lookUp(connect: () => Promise<Duplex>, seconds: number): P
     return { is: 'not sent', why, ...(/open failed|prohibited/i.test(why) && { isProhibited: true }) }
   }
   const timer = setTimeout(() => stream.destroy(), seconds * 1000)
-  const response = await queryByTcp(stream, question).catch(() => Buffer.of())
+  const response = await queryByTcp(stream, clusterNameQuery).catch(() => Buffer.of())
   clearTimeout(timer)
   stream.destroy()
   if (response.length < 12) return { is: 'unresolved', why: 'it does not answer' }

@@ -23,11 +23,11 @@ export function needsSpareWorker(run: Run, check: Check): Check {
 
 /** Powers a host off without a clean shutdown, and waits until its provider reports it as stopped. */
 export async function stopHost(run: Run, host: string, command = 'systemctl poweroff --force'): Promise<void> {
-  await lastWords(run, host, command)
+  await runAndDisconnect(run, host, command)
   await until(run, `${host} to stop`, stopSeconds, async () => {
     await run.find()
-    const is = run.found.get(host)?.is
-    return is === 'stopped' ? true : `${host} is ${is ?? 'unknown'}`
+    const state = run.found.get(host)?.is
+    return state === 'stopped' ? true : `${host} is ${state ?? 'unknown'}`
   })
 }
 
@@ -49,7 +49,7 @@ async function cutPower(run: Run, host: string): Promise<void> {
   }
 }
 
-/** Cuts a worker's power while `write` sends load through another one, if there is one. Returns what `write` saw. */
+/** Cuts a worker's power while `write` sends load through another one, if there is one. Returns `write`'s summary. */
 export async function underPowerFailure(
   run: Run,
   worker: string,
@@ -62,13 +62,15 @@ export async function underPowerFailure(
 
 /** Reboots hosts, all at once, and waits for them. */
 export async function rebootHosts(run: Run, names: readonly string[]): Promise<void> {
-  const before = await bootsOf(run, names)
+  const before = await readBoots(run, names)
   // A container ends instead of rebooting.
   const inContainers = run.provider.name === 'docker'
-  await Promise.all(names.map(host => (inContainers ? stopHost : lastWords)(run, host, 'systemctl reboot --force')))
+  await Promise.all(
+    names.map(host => (inContainers ? stopHost : runAndDisconnect)(run, host, 'systemctl reboot --force')),
+  )
   if (inContainers) await startHosts(run)
   await until(run, `${names.join(', ')} to reboot`, rebootSeconds, async () => {
-    const now = await bootsOf(run, names)
+    const now = await readBoots(run, names)
     const waiting = names.filter(host => (now.get(host)?.id ?? before.get(host)?.id) === before.get(host)?.id)
     return waiting.length === 0 ? true : `${waiting.join(', ')} did not reboot yet`
   })
@@ -80,20 +82,20 @@ export async function settled(run: Run): Promise<number> {
   const reader = await clusterOf(run)
   let boots: ReadonlyMap<string, Boot> = new Map()
   return until(run, 'nodes and pods', settleSeconds(run), async () => {
-    // A question every second would take a tenth of the processor that a host needs to start its pods.
-    if (boots.size < nodes.length) boots = await bootsOf(run, nodes)
-    const silent = nodes.filter(node => !boots.has(node))
-    if (silent.length > 0) return `${silent.join(', ')} does not answer`
-    const [there, pods] = await Promise.all([
+    // Polling the hosts every second would take 10% of the CPU that they need to start their pods.
+    if (boots.size < nodes.length) boots = await readBoots(run, nodes)
+    const unreachable = nodes.filter(node => !boots.has(node))
+    if (unreachable.length > 0) return `${unreachable.join(', ')} does not answer`
+    const [liveNodes, pods] = await Promise.all([
       reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
       reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     ])
-    return unsettled(nodes, there, pods, boots) ?? true
+    return unsettled(nodes, liveNodes, pods, boots) ?? true
   })
 }
 
 /** Current boot of each host that answers. */
-async function bootsOf(run: Run, names: readonly string[]): Promise<ReadonlyMap<string, Boot>> {
+async function readBoots(run: Run, names: readonly string[]): Promise<ReadonlyMap<string, Boot>> {
   const answers = await Promise.all(
     names.map(async (host): Promise<(readonly [string, Boot])[]> => {
       const answer = await run
@@ -107,7 +109,7 @@ async function bootsOf(run: Run, names: readonly string[]): Promise<ReadonlyMap<
 }
 
 /** Runs a command that ends the connection. */
-async function lastWords(run: Run, host: string, command: string): Promise<void> {
+async function runAndDisconnect(run: Run, host: string, command: string): Promise<void> {
   const { connection } = await run.session(host)
   await connection.exec('sh -s', { stdin: `${command}\n`, timeoutSeconds: 30 }).catch(() => undefined)
 }

@@ -13,7 +13,7 @@ import { NoResponse, until, type WaitingRun } from './cluster-reader.ts'
 export interface Way {
   /** IP address of the URL's host, so that its name needs no resolution. */
   readonly address?: string
-  /** Certificate of the authority that signed the host's, PEM. */
+  /** The CA that signed the host's certificate, PEM. */
   readonly ca?: string
 }
 
@@ -23,43 +23,43 @@ interface HttpOptions extends Way {
   readonly insecure?: boolean
   /** Sent in chunks, as fast as the peer reads them. */
   readonly body?: Iterable<Buffer>
-  /** Limit for the whole exchange, including the answer's body. */
+  /** Timeout for the whole request, including the response body. */
   readonly limitMs: number
   readonly run: Pick<Run, 'ports' | 'signal'>
 }
 
 /**
  * Sends a request on a new connection, so that a Service forwards each one independently. The check fails if there is
- * no answer. The caller must read or destroy the answer's body.
+ * no response. The caller must read or destroy the response body.
  */
 export async function sendRequest(
   method: 'GET' | 'POST' | 'PUT' | 'DELETE',
   url: string,
   { headers = {}, body, limitMs, run, ca, address, insecure }: HttpOptions,
 ): Promise<IncomingMessage> {
-  const limit = withTimeout(run.signal, limitMs)
+  const timeout = withTimeout(run.signal, limitMs)
   const { protocol, hostname, port } = new URL(url)
   const host = hostname.replace(/^\[|\]$/g, '')
   const secure = protocol === 'https:'
   const defaultPort = secure ? 443 : 80
   try {
     const connecting = run.ports.connect(address ?? host, Number(port || defaultPort))
-    const socket = await unlessAborted(limit, connecting, late => late.destroy())
+    const socket = await unlessAborted(timeout, connecting, late => late.destroy())
     const createConnection = () =>
       secure
         ? connectTls({ socket, host, ca, servername: isIP(host) ? undefined : host, rejectUnauthorized: !insecure })
         : socket
     const send = secure ? requestByTls : request
-    const question = send(url, { method, headers, defaultPort, createConnection, signal: limit })
-    if (body) pipeline(Readable.from(body), question).catch(() => undefined)
-    else question.end()
-    return await waitForResponse(question)
+    const outgoing = send(url, { method, headers, defaultPort, createConnection, signal: timeout })
+    if (body) pipeline(Readable.from(body), outgoing).catch(() => undefined)
+    else outgoing.end()
+    return await waitForResponse(outgoing)
   } catch (error) {
-    throw new NoResponse(`${method} ${url}: ${reason(error, limit)}`)
+    throw new NoResponse(`${method} ${url}: ${reason(error, timeout)}`)
   }
 }
 
-/** Like `sendRequest`, but returns the whole answer. */
+/** Like `sendRequest`, but returns the whole response. */
 export async function requestText(
   ...request: Parameters<typeof sendRequest>
 ): Promise<{ status: number; text: string }> {
@@ -67,16 +67,16 @@ export async function requestText(
   return { status: response.statusCode ?? 0, text: Buffer.concat(await response.toArray()).toString() }
 }
 
-/** The beginning of an answer's text. */
+/** The beginning of a response body. */
 export async function readBodyPrefix(response: IncomingMessage): Promise<string> {
-  let words = ''
-  for await (const chunk of response) if (words.length < 500) words += chunk
-  return words.slice(0, 500).trim()
+  let text = ''
+  for await (const chunk of response) if (text.length < 500) text += chunk
+  return text.slice(0, 500).trim()
 }
 
 /** The signal has the reason for the abort; the error does not. */
-export function reason(error: unknown, limit?: AbortSignal): string {
-  if (limit?.aborted) return (limit.reason as Error).message
+export function reason(error: unknown, timeout?: AbortSignal): string {
+  if (timeout?.aborted) return (timeout.reason as Error).message
   const { message, code } = error as NodeJS.ErrnoException
   return message || code || String(error)
 }
@@ -91,17 +91,17 @@ export async function untilAllRespond(
   limitSeconds: number,
 ): Promise<void> {
   await until(run, 'the NodePort on every node', limitSeconds, async () => {
-    const silent = await Promise.all(urls.map(url => trouble(url, run)))
-    return silent.filter(words => words !== undefined).join(', ') || true
+    const failures = await Promise.all(urls.map(url => findRequestFailure(url, run)))
+    return failures.filter(text => text !== undefined).join(', ') || true
   })
 }
 
 /** Describes why a request failed; undefined if it succeeded. */
-async function trouble(url: string, run: HttpOptions['run']): Promise<string | undefined> {
+async function findRequestFailure(url: string, run: HttpOptions['run']): Promise<string | undefined> {
   try {
     const response = await sendRequest('GET', url, { limitMs: 20_000, run })
-    const words = await readBodyPrefix(response)
-    return response.statusCode === 200 ? undefined : `GET ${url}: ${response.statusCode} ${words}`
+    const text = await readBodyPrefix(response)
+    return response.statusCode === 200 ? undefined : `GET ${url}: ${response.statusCode} ${text}`
   } catch (error) {
     return (error as Error).message
   }

@@ -11,21 +11,21 @@ interface Request extends Way {
   readonly body?: string
   /** Requests a second. Default: 10. */
   readonly rate?: number
-  /** No request is sent while this many are in flight. By default the rate holds however long the answers take. */
+  /** No request is sent while this many are in flight. By default the rate holds however long responses take. */
   readonly concurrency?: number
   /** Milliseconds after which a request has failed. Default: 10,000. */
   readonly limitMs?: number
-  /** Gets the beginning of each answer with a status below 300. An error that it throws counts as a failure. */
+  /** Gets the beginning of each response with a status below 300. An error that it throws counts as a failure. */
   answered?(text: string): void
 }
 
-/** What users would have noticed. */
+/** The result of a load test. */
 export interface Load {
   readonly requests: number
   readonly failed: number
   /** Number of failures of each kind, such as `status 503`. */
   readonly failures: ReadonlyMap<string, number>
-  /** Longest time without a good answer. */
+  /** Longest time without a successful response. */
   readonly pauseSeconds: number
 }
 
@@ -33,7 +33,7 @@ export interface Load {
  * Sends requests from this machine until the action has ended, each on a new connection, as new users do.
  * `https://name.lab.test` needs `address`, that of a worker, and `ca`.
  */
-export async function underLoad(run: Run, request: Request, act: () => Promise<unknown>): Promise<Load> {
+export async function underLoad(run: Run, request: Request, action: () => Promise<unknown>): Promise<Load> {
   const { rate = 10, concurrency = Infinity } = request
   const failures = new Map<string, number>()
   const sent: Promise<void>[] = []
@@ -47,22 +47,22 @@ export async function underLoad(run: Run, request: Request, act: () => Promise<u
   let inFlight = 0
   const send = async () => {
     inFlight++
-    const trouble = await failureOf(run, request)
+    const failure = await tryRequest(run, request)
     inFlight--
-    if (trouble === undefined) endPause()
-    else failures.set(trouble, (failures.get(trouble) ?? 0) + 1)
+    if (failure === undefined) endPause()
+    else failures.set(failure, (failures.get(failure) ?? 0) + 1)
   }
 
-  const over = new AbortController()
+  const stop = new AbortController()
   const sending = (async () => {
-    for await (const _ of setInterval(1000 / rate, undefined, { signal: over.signal })) {
+    for await (const _ of setInterval(1000 / rate, undefined, { signal: stop.signal })) {
       if (inFlight < concurrency) sent.push(send())
     }
   })().catch(() => undefined)
   try {
-    await act()
+    await action()
   } finally {
-    over.abort()
+    stop.abort()
     await sending
     endPause()
     await Promise.all(sent)
@@ -74,22 +74,22 @@ export async function underLoad(run: Run, request: Request, act: () => Promise<u
 type Writes = Load & { readonly acknowledged: readonly string[] }
 
 /**
- * Writes before, during and after a fault. `idOf` reads from an answer what was acknowledged, for the caller to look
- * for afterwards.
+ * Writes before, during and after a fault. `idOf` extracts the id of an acknowledged write from its response, so that
+ * the caller can verify it afterwards.
  */
 export async function underWrites(
   run: Run,
-  { idOf, ...request }: Omit<Request, 'answered'> & { idOf(answer: string): string },
+  { idOf, ...request }: Omit<Request, 'answered'> & { idOf(response: string): string },
   fault: () => Promise<unknown>,
 ): Promise<Writes> {
   const acknowledged: string[] = []
-  const more = (enough = acknowledged.length + 8) =>
+  const waitForWrites = (enough = acknowledged.length + 8) =>
     until(run, 'writes to be acknowledged', 600, async () => (acknowledged.length < enough ? 'too few so far' : true))
-  const answered = (answer: string): void => void acknowledged.push(idOf(answer))
+  const answered = (response: string): void => void acknowledged.push(idOf(response))
   const load = await underLoad(run, { method: 'POST', ...request, answered }, async () => {
-    await more()
+    await waitForWrites()
     await fault()
-    await more()
+    await waitForWrites()
   })
   return { ...load, acknowledged }
 }
@@ -99,31 +99,31 @@ export function noneLost(writes: Writes, kept: readonly string[]): string {
   const unclaimed = new Set(kept)
   // A database that has lost a row may give its number to a later one.
   const lost = writes.acknowledged.filter(id => !unclaimed.delete(id))
-  const saw = `${describeLoad(writes)}; ${writes.acknowledged.length} acknowledged, ${lost.length} lost`
-  expect(lost.length === 0, saw)
-  return saw
+  const summary = `${describeLoad(writes)}; ${writes.acknowledged.length} acknowledged, ${lost.length} lost`
+  expect(lost.length === 0, summary)
+  return summary
 }
 
 /** Describes the load. The check fails unless requests were served, without a longer pause than this. */
 export function expectServed(load: Load, maxPauseSeconds: number): string {
-  const saw = describeLoad(load)
-  expect(load.failed < load.requests, saw)
-  expect(load.pauseSeconds <= maxPauseSeconds, `${saw}; the limit is ${maxPauseSeconds} s`)
-  return saw
+  const summary = describeLoad(load)
+  expect(load.failed < load.requests, summary)
+  expect(load.pauseSeconds <= maxPauseSeconds, `${summary}; the limit is ${maxPauseSeconds} s`)
+  return summary
 }
 
 /** Sends one request, and returns the kind of its failure. */
-async function failureOf(run: Run, request: Request): Promise<string | undefined> {
+async function tryRequest(run: Run, request: Request): Promise<string | undefined> {
   const { method = 'GET', url, body, limitMs = 10_000, answered, ...others } = request
   try {
-    const answer = await sendRequest(method, url, {
+    const response = await sendRequest(method, url, {
       ...others,
       ...(body && { body: [Buffer.from(body)] }),
       limitMs,
       run,
     })
-    const text = await readBodyPrefix(answer)
-    if ((answer.statusCode ?? 0) >= 300) return `status ${answer.statusCode}`
+    const text = await readBodyPrefix(response)
+    if ((response.statusCode ?? 0) >= 300) return `status ${response.statusCode}`
     answered?.(text)
     return undefined
   } catch (error) {

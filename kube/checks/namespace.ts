@@ -21,7 +21,7 @@ import { kubectlOf } from './scene.ts'
 /** Seconds until new pods run, on a lab of small hosts. */
 export const limitSeconds = 300
 
-/** A kind of Kubernetes itself, by its name. */
+/** Looks up a built-in kind by its name. */
 export function kindOf(kind: string): KindRef {
   const found = builtIn.find(known => known.kind === kind)
   if (!found) throw new TypeError(`${kind} is not a built-in kind`)
@@ -106,7 +106,7 @@ export class Namespace {
     run: Run,
     app: string,
     request: Parameters<typeof underLoad>[1],
-    mostSeconds: number,
+    timeoutSeconds: number,
   ): Promise<string> {
     let [before, after, seconds] = [0, 0, 0]
     // Earlier load may have added replicas, which stay for five minutes.
@@ -117,22 +117,22 @@ export class Namespace {
     })
     // An autoscaler needs busy pods. A fixed rate beyond what the hosts can serve would only pile up timeouts.
     const load = await underLoad(run, { concurrency: 4, ...request }, async () => {
-      seconds = await until(run, 'more replicas', mostSeconds, async () => {
+      seconds = await until(run, 'more replicas', timeoutSeconds, async () => {
         after = (await this.pods(run, app)).filter(pod => podReadiness(pod).ready).length
         return after > before ? true : `${after} replicas`
       })
     })
-    const saw = `${before} -> ${after} replicas after ${seconds.toFixed(0)} s; ${describeLoad(load)}`
-    expect(load.requests > 0 && load.failed === 0, saw)
-    return saw
+    const summary = `${before} -> ${after} replicas after ${seconds.toFixed(0)} s; ${describeLoad(load)}`
+    expect(load.requests > 0 && load.failed === 0, summary)
+    return summary
   }
 
   /** Runs the Job of a CronJob once, under this name, and returns the last line of its log. */
   async runJob(run: Run, name: string, cronJob: string, command?: readonly string[]) {
     const writer = await writerOf(run)
     const [job, namespace] = [this.ref('Job', name), this.name]
-    const planned = (await this.get<CronJob>(run, 'CronJob', cronJob)).spec.jobTemplate.spec
-    const spec = command ? withCommand(planned, command) : planned
+    const template = (await this.get<CronJob>(run, 'CronJob', cronJob)).spec.jobTemplate.spec
+    const spec = command ? withCommand(template, command) : template
     await untilGone(run, job)
     await writer.create({ ...kindOf('Job'), metadata: { name, namespace }, spec })
     const log = () => kubectlOf(run, ['-n', namespace, 'logs', `job/${name}`, '--tail=1'])

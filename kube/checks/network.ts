@@ -1,6 +1,7 @@
 /**
  * Tests the network with real requests: each node asks each DNS server for a cluster name, directly and through their
- * Service. That takes Flannel, kube-proxy and CoreDNS, which every lab has, and needs no program on the node: sshd connects.
+ * Service. That exercises Flannel, kube-proxy and CoreDNS, which every lab has, and needs no program on the node: sshd
+ * connects.
  */
 import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -78,7 +79,7 @@ export async function checkNetwork(
   })
   const ready = members.filter(member => member.isReady)
   const unready = members.flatMap(member => (member.isReady ? [] : member.name))
-  // All else follows from either of these.
+  // Either of these faults would make the requests below fail too, so it is reported alone.
   for (const faults of [members.flatMap(findStaleBridge), ready.flatMap(member => findMissingRoutes(member, ready))])
     if (faults.length > 0) return { faults, unready }
 
@@ -90,12 +91,13 @@ export async function checkNetwork(
   // The Service may choose any server.
   const targets = tested.length === servers.length ? [...tested, { address, port: 53 }] : tested
   const results = await Promise.all(ready.flatMap(({ name }) => targets.map(to => request(access, name, to))))
-  const verdict = judgeResults(results)
+  const verdict = evaluateResults(results)
   // A policy that admits all pods to the DNS servers still refuses other nodes, so their requests prove nothing.
-  const isClosed = verdict.faults.length > 0 && (await reader.list(networkPolicies, { namespace })).some(selectsDns)
+  const isBlockedByPolicy =
+    verdict.faults.length > 0 && (await reader.list(networkPolicies, { namespace })).some(selectsDns)
   const withoutForwarding = [...new Set(results.flatMap(({ from, isProhibited }) => (isProhibited ? from : [])))]
   return {
-    ...(isClosed ? { faults: [] } : verdict),
+    ...(isBlockedByPolicy ? { faults: [] } : verdict),
     unready,
     ...(withoutForwarding.length > 0 && { withoutForwarding }),
   }
@@ -149,7 +151,7 @@ function findMissingRoutes(member: Member, all: readonly Member[]): readonly Nod
 interface Target {
   readonly address: string
   readonly port: number
-  /** Of a pod; the Service has none. */
+  /** The node of a pod. Undefined for the Service. */
   readonly node?: string
 }
 
@@ -162,7 +164,7 @@ const serversIn = ({ endpoints, ports }: EndpointSlice): readonly Target[] => {
 
 type Result = Reply & { readonly from: string; readonly to: Target }
 
-/** Seconds for the first attempt and for the second, which is what a busy machine needs. */
+/** Timeouts of the two attempts. The second is long enough for a busy machine. */
 const attemptSeconds = [4, 10] as const
 
 async function request(access: NodeAccess, from: string, to: Target): Promise<Result> {
@@ -172,12 +174,12 @@ async function request(access: NodeAccess, from: string, to: Target): Promise<Re
   return { ...(isFinal ? first : await sleep(500).then(() => attempt(attemptSeconds[1]))), from, to }
 }
 
-function judgeResults(results: readonly Result[]): Omit<NetworkState, 'unready'> {
+function evaluateResults(results: readonly Result[]): Omit<NetworkState, 'unready'> {
   const direct = results.filter(({ to }) => to.node !== undefined)
-  const cutOff = direct.flatMap(({ is, why, from, to: { node = '' } }): NodeFault[] =>
+  const unreachable = direct.flatMap(({ is, why, from, to: { node = '' } }): NodeFault[] =>
     is === 'unreachable' ? [{ node: from, why: `cannot reach the pods of ${node}: ${why}`, peer: node }] : [],
   )
-  if (cutOff.length > 0) return { faults: [...new Map(cutOff.map(fault => [fault.node, fault])).values()] }
+  if (unreachable.length > 0) return { faults: [...new Map(unreachable.map(fault => [fault.node, fault])).values()] }
   const wrong = direct.find(({ is }) => is === 'refused' || is === 'unresolved')
   if (wrong) return { faults: [], dns: `CoreDNS on ${wrong.to.node} does not resolve ${clusterName}: ${wrong.why}` }
   const unrouted = results.filter(({ is, to }) => to.node === undefined && (is === 'unreachable' || is === 'refused'))

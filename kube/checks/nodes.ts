@@ -12,12 +12,12 @@ import { clusterOf } from './cluster-reader.ts'
 /** Seconds for a lab to settle, e.g. after a stopped host was started. */
 const settleSeconds = 180
 
-/** A1: every host answers, every node is Ready, and every pod of every namespace runs. */
+/** Checks that every host answers, every node is Ready, and every pod of every namespace runs. */
 export const nodesAndPods: Check = {
   id: 'S1-A1',
   title: 'Hosts answer, nodes are Ready, pods run',
   async look(run: Run): Promise<string> {
-    const boots = await bootsOf(run)
+    const boots = await readBoots(run)
     const reader = await clusterOf(run)
     const onWait = (missing: string) => run.reach().waiting('cluster', 'nodes and pods', settleSeconds, missing)
     const timeoutError = (missing: string) => new CheckFailed(missing)
@@ -29,26 +29,26 @@ export const nodesAndPods: Check = {
       ])
       const missing = unsettled(run.lab.groups.get('cluster') ?? [], nodes, pods, boots)
       if (missing !== undefined) return notYet(missing)
-      return `${nodes.length} nodes Ready (${nodes.map(shown).join(', ')}), ${pods.length} pods run`
+      return `${nodes.length} nodes Ready (${nodes.map(describeNode).join(', ')}), ${pods.length} pods run`
     })
   },
 }
 
 /** The current boot of each host, read in parallel. Fails with the reason if a host does not answer. */
-async function bootsOf(run: Run): Promise<ReadonlyMap<string, Boot>> {
-  const asked = run.lab.hosts.map(async ({ name }) => {
+async function readBoots(run: Run): Promise<ReadonlyMap<string, Boot>> {
+  const reads = run.lab.hosts.map(async ({ name }) => {
     await run.session(name)
     const answer = await run.reach().readOn(name, bootScript)
     return [name, readBoot(expectPresent(answer, `The boot id of ${name}`))] as const
   })
-  const answers = await Promise.allSettled(asked)
-  const silent = answers.flatMap(answer => {
+  const results = await Promise.allSettled(reads)
+  const failures = results.flatMap(answer => {
     if (answer.status === 'fulfilled') return []
     const { message, cause } = failureOf(answer.reason)
     return [cause ? `${message}: ${cause}` : message]
   })
-  expect(silent.length === 0, silent.join('; '))
-  return new Map(answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : [])))
+  expect(failures.length === 0, failures.join('; '))
+  return new Map(results.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : [])))
 }
 
 /** What is not ready yet, or was last reported before its host restarted; undefined if everything is ready. */
@@ -58,8 +58,9 @@ export function unsettled(
   pods: readonly Pod[],
   boots: ReadonlyMap<string, Boot>,
 ): string | undefined {
-  const [wanted, there] = [[...hosts].sort(), nodes.map(({ metadata }) => metadata.name).sort()]
-  if (String(there) !== String(wanted)) return `nodes are ${there.join(', ')}; the inventory has ${wanted.join(', ')}`
+  const [expected, actual] = [[...hosts].sort(), nodes.map(({ metadata }) => metadata.name).sort()]
+  if (String(actual) !== String(expected))
+    return `nodes are ${actual.join(', ')}; the inventory has ${expected.join(', ')}`
   const notReady = nodes.filter(({ status }) => conditionOf(status.conditions, 'Ready')?.status !== 'True')
   if (notReady.length > 0) return `not Ready: ${notReady.map(({ metadata }) => metadata.name).join(', ')}`
   const stale = nodes.flatMap(node => {
@@ -78,5 +79,5 @@ export function unsettled(
   return `not running: ${shortened(notRunning, 3).join(', ')}`
 }
 
-const shown = ({ metadata, status }: Node): string =>
+const describeNode = ({ metadata, status }: Node): string =>
   `${metadata.name} ${status.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '?'}`

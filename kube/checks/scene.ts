@@ -5,11 +5,11 @@ import { adminConfPath, pickControlPlane } from '../api/cluster.ts'
 import { NoResponse } from './cluster-reader.ts'
 
 /** Part of a demo: commands as a user would type them, with their output. */
-export const scene = (id: string, title: string, act: () => Promise<void>): Check => ({
+export const scene = (id: string, title: string, action: () => Promise<void>): Check => ({
   id,
   title,
   async look() {
-    await act()
+    await action()
     return 'as shown'
   },
 })
@@ -19,9 +19,9 @@ export const followed = (check: Check, after: () => Promise<void>, before?: () =
   ...check,
   async look(run) {
     await before?.()
-    const saw = await check.look(run)
+    const message = await check.look(run)
     await after()
-    return saw
+    return message
   },
 })
 
@@ -42,14 +42,14 @@ export async function onHost(run: Run, host: string, command: string): Promise<v
 export const kubectl = (run: Run, args: string): Promise<string> =>
   outputOf(run, pickControlPlane(run), kubectlScript(args))
 
-/** Like a command of kubectl there that may change something, such as `exec`; each word is quoted. */
+/** Runs a kubectl command that may change something, such as `exec`, on the control plane. Quotes each argument. */
 export async function kubectlOf(run: Run, args: readonly string[], timeoutSeconds = 120): Promise<string> {
   const { connection } = await run.session(pickControlPlane(run))
   const stdin = kubectlScript(args.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
   if (code === 0) return stdout.toString().trim()
-  const saw = `kubectl ${args.join(' ')}: ${stderr.trim() || `status ${code}`}`
-  throw hasLostApi(stderr) ? new NoResponse(saw) : new CheckFailed(saw)
+  const message = `kubectl ${args.join(' ')}: ${stderr.trim() || `status ${code}`}`
+  throw hasLostApi(stderr) ? new NoResponse(message) : new CheckFailed(message)
 }
 
 /** HAProxy cuts the connections to an API server that is not ready for a moment. `stderr` is that of kubectl. */
@@ -68,11 +68,11 @@ export async function outputOf(run: Run, host: string, script: string): Promise<
   return answer.state
 }
 
-const shows = (run: Run, text: string): void => run.emit({ type: 'notice', level: 'info', text, shown: true })
+const showLine = (run: Run, text: string): void => run.emit({ type: 'notice', level: 'info', text, shown: true })
 
 /** Printed before the command runs, so that the viewer sees what the demo waits for. */
-export const typed = (run: Run, command: string, on = ''): void => shows(run, `${on}$ ${command}`)
+export const typed = (run: Run, command: string, on = ''): void => showLine(run, `${on}$ ${command}`)
 
 export function printed(run: Run, output: string): void {
-  for (const line of output.split('\n')) if (line.trim() !== '') shows(run, line)
+  for (const line of output.split('\n')) if (line.trim() !== '') showLine(run, line)
 }

@@ -9,18 +9,20 @@ export interface CrowdedPod {
 }
 
 /**
- * Kubernetes does not move pods back to a node that has returned. One for each ReplicaSet; none whose pods are tied to
- * some nodes, or would lose an emptyDir.
+ * Kubernetes does not move pods back to a node that has returned. Returns at most one pod per ReplicaSet, and skips
+ * those whose pods are tied to some nodes, or would lose an emptyDir.
  */
 export function findCrowdedPods(pods: readonly Pod[], nodes: readonly Node[]): readonly CrowdedPod[] {
-  const open = nodes.filter(node => readiness(node).ready && !node.spec.unschedulable && !node.spec.taints?.length)
+  const schedulable = nodes.filter(
+    node => readiness(node).ready && !node.spec.unschedulable && !node.spec.taints?.length,
+  )
   const ownerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.uid
   const spreading = pods.filter(pod => ownerOf(pod) && prefersOwnNode(pod) && !pod.metadata.deletionTimestamp)
   return [...new Set(spreading.map(ownerOf))].flatMap(owner => {
     const replicas = spreading.filter(pod => ownerOf(pod) === owner)
     const used = replicas.map(({ spec }) => spec.nodeName)
     const pod = replicas.find(({ spec }, index) => used.indexOf(spec.nodeName) < index)
-    const freeNode = open.find(({ metadata }) => !used.includes(metadata.name))?.metadata.name
+    const freeNode = schedulable.find(({ metadata }) => !used.includes(metadata.name))?.metadata.name
     return pod && freeNode && replicas.every(replica => podStanding(replica).ready) ? [{ pod, freeNode }] : []
   })
 }

@@ -22,7 +22,7 @@ async function readHealth(socket: Duplex): Promise<string> {
   return text(await waitForResponse(request))
 }
 
-/** From the first of these members that answers; null if there is no alarm. etcdctl is slow to start, so it comes second. */
+/** Reads the alarm from the first member that responds; null if there is none. The slow etcdctl is the fallback. */
 export async function readAlarm(nodes: NodesReader, hosts: readonly string[]): Promise<Answer<Alarm | null>> {
   for (const host of hosts) {
     const health = await nodes
@@ -74,13 +74,13 @@ export function etcdWritable(members: readonly string[]): Resource<Alarm | null,
   return {
     kind: 'etcd-writable',
     id: 'etcd',
-    // An alarm is raised by the next write, which may come after this resource's turn.
+    // An alarm is raised by the next write, which may come after this resource was checked.
     waits: true,
     probe: onNodes(nodes => readAlarm(nodes, members).then(alarm => (alarm.is === 'present' ? alarm : present(null)))),
     diff: current =>
       current.is === 'present' && current.state ? [{ attribute: 'alarm', before: current.state, after: null }] : [],
     refuse: current => (current.is === 'present' && current.state === 'CORRUPT' ? alarmFailures.CORRUPT : undefined),
-    // In turn, so that the other members have a raised quota first.
+    // Queued behind the rolling restarts, so that the other members have a raised quota first.
     apply: nodes => nodes.inTurn(members[0] ?? '', () => reclaimSpace(nodes, members)),
   }
 }

@@ -14,7 +14,7 @@ export interface Credential {
   /** The `kubeadm init phase` that creates it if it is missing. */
   readonly phase: string
   readonly ca: string
-  /** It is read at the start of this component. */
+  /** The component that reads it at startup. */
   readonly usedBy?: Component
 }
 
@@ -32,18 +32,18 @@ const kubeconfig = (name: string, usedBy?: Component): Credential => ({
   ...(usedBy && { usedBy }),
 })
 
-const serving = pair('apiserver', 'ca', 'kube-apiserver')
+const servingCert = pair('apiserver', 'ca', 'kube-apiserver')
 export const etcdClient = pair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver')
-const ofEtcdMember = [pair('etcd/server', 'etcd/ca', 'etcd'), pair('etcd/peer', 'etcd/ca', 'etcd')]
+const etcdMemberCerts = [pair('etcd/server', 'etcd/ca', 'etcd'), pair('etcd/peer', 'etcd/ca', 'etcd')]
 /** Only an init creates it, and kubeadm's manual advises moving it off the host. */
 const superAdmin = kubeconfig('super-admin')
 
 export const credentials: readonly Credential[] = [
-  serving,
+  servingCert,
   pair('apiserver-kubelet-client', 'ca', 'kube-apiserver'),
   etcdClient,
   pair('front-proxy-client', 'front-proxy-ca', 'kube-apiserver'),
-  ...ofEtcdMember,
+  ...etcdMemberCerts,
   pair('etcd/healthcheck-client', 'etcd/ca'),
   kubeconfig('admin'),
   superAdmin,
@@ -51,10 +51,10 @@ export const credentials: readonly Credential[] = [
   kubeconfig('scheduler', 'kube-scheduler'),
 ]
 
-/** Those that a host with these settings has. */
+/** The credentials that a host with these settings has. */
 export function credentialsOf({ isEtcdHost, etcdServers }: NodeSettings): readonly Credential[] {
-  const isOfMember = ({ file }: Credential): boolean => file.startsWith('pki/etcd/')
-  return credentials.filter(credential => (isOfMember(credential) ? !etcdServers : !isEtcdHost))
+  const isEtcdCert = ({ file }: Credential): boolean => file.startsWith('pki/etcd/')
+  return credentials.filter(credential => (isEtcdCert(credential) ? !etcdServers : !isEtcdHost))
 }
 
 /**
@@ -71,15 +71,15 @@ ${raw(isSkipped ? sh`rm ${config}` : '')}`
 }
 
 const isKubeconfig = ({ file }: Credential): boolean => file.endsWith('.conf')
-const authorities = [...new Set(credentials.map(({ ca }) => ca))]
+const caFiles = [...new Set(credentials.map(({ ca }) => ca))]
 
-/** With its key, if that is in a file of its own. */
+/** The files of a credential: its certificate, and its key if that is a separate file. */
 export const filesOf = ({ file }: Credential): readonly string[] => [...new Set([file, file.replace(/crt$/, 'key')])]
 
 /** Prints the certificates, and of each private key only its first line. */
 export function certificatesScript({ kubernetes }: NodePaths): string {
   const paths = (files: readonly string[]) => files.map(file => `${kubernetes}/${file}`)
-  const all = paths([...credentials.flatMap(filesOf), ...authorities])
+  const all = paths([...credentials.flatMap(filesOf), ...caFiles])
   const withKeys = all.filter(path => !path.endsWith('.crt'))
   return sh`${raw(filesScript(all.filter(path => path.endsWith('.crt'))))}
 ${raw(filesScript(withKeys, '^ *(server|client-certificate-data): |^-----BEGIN'))}`
@@ -117,8 +117,8 @@ export function compareCredential(
     return [{ attribute: `${file} issuer`, before: 'another CA', after: credential.ca }]
   const names = namesOf(certificate)
   return [
-    ...(ofEtcdMember.includes(credential) ? compareNames(file, names, sortNames([...names, settings.address])) : []),
-    ...(credential === serving ? compareNames(file, names, servingNames(settings)) : []),
+    ...(etcdMemberCerts.includes(credential) ? compareNames(file, names, sortNames([...names, settings.address])) : []),
+    ...(credential === servingCert ? compareNames(file, names, servingNames(settings)) : []),
     ...(isKubeconfig(credential) ? compareServer(file, read(file), serverOf(credential, settings)) : []),
     ...(isDue(certificate, now) ? [renewal(file, certificate)] : []),
   ]
@@ -152,7 +152,7 @@ export interface Expiry {
 
 /** The certificate or CA that expires first. */
 export const nextExpiry = (files: Files, { kubernetes }: NodePaths): Expiry | undefined =>
-  [...credentials.map(({ file }) => file), ...authorities]
+  [...credentials.map(({ file }) => file), ...caFiles]
     .flatMap(file => {
       const certificate = certificateIn(files.get(`${kubernetes}/${file}`))
       return certificate ? [{ file, at: new Date(certificate.validTo) }] : []

@@ -59,15 +59,16 @@ export function clusterSettings(wanted: WantedSettings, addon: AddonSettings): R
     async apply(nodes) {
       const api = await nodes.apiWriter()
       const fixes = (await findFixes(api, desiredObjects(await render().files(nodes), addon), settings.now())) ?? []
-      const isOf = (objects: readonly ObjectRef[], { ref }: Fix): boolean =>
+      const isFixFor = (objects: readonly ObjectRef[], { ref }: Fix): boolean =>
         objects.some(own => showRef(own) === showRef(ref))
       const all = Object.values(addons)
-      for (const fix of fixes) if (!all.some(({ objects }) => isOf(objects, fix))) await api.patch(fix.ref, fix.patch)
+      for (const fix of fixes)
+        if (!all.some(({ objects }) => isFixFor(objects, fix))) await api.patch(fix.ref, fix.patch)
       for (const addon of all)
         await rollOut(
           api,
           addon,
-          fixes.filter(fix => isOf(addon.objects, fix)),
+          fixes.filter(fix => isFixFor(addon.objects, fix)),
         )
       await render().record(nodes, await nodes.shell(host))
     },
@@ -104,8 +105,8 @@ async function findFixes(
   )
 }
 
-/** A whole init uploads what it has found on its own host, and every join decides it again. */
-const ofEachNode = 'kubelet-config resolvConf'
+/** Not compared: `kubeadm init` uploads its own host's value, and every join detects the value again. */
+const perNodeSetting = 'kubelet-config resolvConf'
 
 export function fixData(actual: ConfigMap, desired: ConfigMap): Fix {
   const entries = Object.entries(desired.data ?? {})
@@ -118,7 +119,7 @@ export function fixData(actual: ConfigMap, desired: ConfigMap): Fix {
           ? compareLines(`${name} ${key}`, actual.data?.[key] ?? '', text)
           : compareYaml(entries.length > 1 ? `${name} ${key}` : name, actual.data?.[key], text),
       )
-      .filter(({ attribute }) => attribute !== ofEachNode),
+      .filter(({ attribute }) => attribute !== perNodeSetting),
     patch: { data: desired.data },
     undo: { data: actual.data },
   }
@@ -192,15 +193,15 @@ async function rollOut(
       api.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
       api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: workload.namespace, labelSelector: selector }),
     ])
-    const fresh = pods.filter(({ metadata }) => metadata.annotations?.[restartAnnotation] === id)
-    const crashing = fresh.filter(({ status }) =>
+    const newPods = pods.filter(({ metadata }) => metadata.annotations?.[restartAnnotation] === id)
+    const crashing = newPods.filter(({ status }) =>
       status.containerStatuses?.some(({ restartCount }) => restartCount > 1),
     )
     if (crashing.length > 0) {
-      const troubles = await podTroubles(api, crashing.slice(0, 1))
+      const problems = await podTroubles(api, crashing.slice(0, 1))
       await restart('undo')
       await setPending(null)
-      throw rolledBack(workload.name, troubles.join('; '))
+      throw rolledBack(workload.name, problems.join('; '))
     }
     // A node that is not ready holds a rollout up, and may be repaired only later in this run.
     if (!found || !nodes.every(node => readiness(node).ready)) return true

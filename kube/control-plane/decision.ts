@@ -1,5 +1,5 @@
-// Decides from what the hosts and etcd show who initializes, joins or leaves the control plane, or why nothing may change.
-// Pure functions: lab/steps/survey.ts does the reading.
+// Decides from the state of the hosts and of etcd which hosts run init, join or leave, or what blocks any change. Pure
+// functions: lab/steps/survey.ts does the reading.
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
 import { type EtcdMember, hasQuorum } from './etcd.ts'
@@ -35,13 +35,13 @@ export interface Observed {
   readonly addressOf: (host: string) => string | undefined
   /** The members that etcd lists, if `planEtcdQuery` names hosts to ask. */
   readonly etcd?: Answer<readonly EtcdMember[]> | undefined
-  /** The same from the hosts of `findUnlisted`. */
+  /** The member list from the hosts of `findUnlisted`. */
   readonly rivalEtcd?: Answer<readonly EtcdMember[]>
 }
 
 export interface Decision {
   readonly survey: Survey
-  /** Nothing may change. */
+  /** If set, the run must not change anything. */
   readonly blocker: Failure | undefined
   /** kubeadm's files must stay as they are: writing them would abandon data or keys. */
   readonly repairBlocker: Failure | undefined
@@ -50,11 +50,11 @@ export interface Decision {
 export function decide(observed: Observed): Decision {
   const { lab, controlPlanes, etcdHosts, takeOver } = observed
   const findings = etcdFindingsOf(observed)
-  const ofEtcd = summarizeEtcd(observed)
+  const etcdSurvey = summarizeEtcd(observed)
   const moved = findMovedData(lab, findings)
   if (isExternal(observed)) {
     const byKeys = withKeysAsData(controlPlanes)
-    const survey = withExternalEtcd(summarize(lab.name, byKeys), ofEtcd)
+    const survey = withExternalEtcd(summarize(lab.name, byKeys), etcdSurvey)
     const blocker =
       findMembershipBlocker(survey, byKeys, undefined, observed.addressOf) ??
       findForeignMember(lab.name, etcdHosts) ??
@@ -64,11 +64,11 @@ export function decide(observed: Observed): Decision {
     return { survey, blocker, repairBlocker: findLostKeys(survey) }
   }
   const blocker = findMissingEtcd(controlPlanes) ?? (moved ? undefined : findEtcdBlocker(observed))
-  const remains = ofEtcd.members.length === 0 ? findRemains(lab, findings) : undefined
-  if (moved || !remains?.hosts.every(host => takeOver.includes(host)))
-    return { survey: ofEtcd, blocker, repairBlocker: moved ?? remains?.failure ?? findLostKeys(ofEtcd) }
-  const cleared = new Map([...findings].map(([host, found]) => [host, remains.hosts.includes(host) ? absent : found]))
-  const survey = { ...summarize(lab.name, cleared), version: listEvidence(findings)[0]?.version, resets: remains.hosts }
+  const partial = etcdSurvey.members.length === 0 ? findPartialCluster(lab, findings) : undefined
+  if (moved || !partial?.hosts.every(host => takeOver.includes(host)))
+    return { survey: etcdSurvey, blocker, repairBlocker: moved ?? partial?.failure ?? findLostKeys(etcdSurvey) }
+  const cleared = new Map([...findings].map(([host, found]) => [host, partial.hosts.includes(host) ? absent : found]))
+  const survey = { ...summarize(lab.name, cleared), version: listEvidence(findings)[0]?.version, resets: partial.hosts }
   return { survey, blocker, repairBlocker: undefined }
 }
 
@@ -76,7 +76,7 @@ export function decide(observed: Observed): Decision {
 const isExternal = ({ lab, controlPlanes, etcdHosts }: Observed): boolean =>
   etcdHosts.size > 0 && !isStacked(lab.name, controlPlanes)
 
-/** Of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
+/** The findings of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
 function etcdFindingsOf(observed: Observed): Findings {
   if (isExternal(observed)) return observed.etcdHosts
   return new Map(
@@ -101,10 +101,10 @@ function summarizeEtcd(observed: Observed): Survey {
 export function switchesEndpoint(observed: Observed): boolean {
   const findings = isExternal(observed) ? withKeysAsData(observed.controlPlanes) : etcdFindingsOf(observed)
   const { members, hasProxy } = summarize(observed.lab.name, findings)
-  const isSeveral = findings.size > 1
+  const isHighlyAvailable = findings.size > 1
   return (
-    (isSeveral || hasProxy) &&
-    listEvidence(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isSeveral)
+    (isHighlyAvailable || hasProxy) &&
+    listEvidence(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isHighlyAvailable)
   )
 }
 
@@ -150,7 +150,7 @@ function findMovedData(lab: Observed['lab'], findings: Findings): Failure | unde
   }
 }
 
-/** No cluster is initialized while `nodes` of the lab's earlier one are left, unless the user gives up each of them. */
+/** No cluster is initialized while `nodes` of the lab's earlier one are left, unless `--take-over` names them all. */
 export function findOrphanedNodes(
   lab: Observed['lab'],
   controlPlanes: readonly string[],
@@ -168,7 +168,7 @@ export function findOrphanedNodes(
 }
 
 /** For a control plane without members: the hosts that have a cluster's keys without its data, or the reverse. */
-function findRemains(
+function findPartialCluster(
   lab: Observed['lab'],
   findings: Findings,
 ): { readonly hosts: readonly string[]; readonly failure: Failure } | undefined {
@@ -177,16 +177,16 @@ function findRemains(
   )
   // Keys on a host that has never been in the cluster are the user's own CA, which an init uses.
   const hadData = (found: Evidence): boolean => hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)
-  const remains = ours.filter(found => hadData(found) || (found.hasData && !hasKeys(found)))
-  const hosts = remains.map(({ host }) => host)
+  const partial = ours.filter(found => hadData(found) || (found.hasData && !hasKeys(found)))
+  const hosts = partial.map(({ host }) => host)
   const next = `Put the files back if you have moved them.\n${adviseRestoreOrRestart(lab)}`
   if (hosts.length === 0) return undefined
-  if (!remains.some(hadData)) return { hosts, failure: { ...keysLost(hosts, ["the keys of etcd's data"]), next } }
+  if (!partial.some(hadData)) return { hosts, failure: { ...keysLost(hosts, ["the keys of etcd's data"]), next } }
   const failure = {
     code: 'etcd-data-lost',
     message: `The cluster's data is gone from /var/lib/etcd on ${hosts.join(', ')}`,
     place: hosts.join(', '),
-    cause: `Its keys are still there${remains.some(({ isEmpty }) => isEmpty) ? ', and etcd has started empty' : ''}. The control plane was left unchanged.`,
+    cause: `Its keys are still there${partial.some(({ isEmpty }) => isEmpty) ? ', and etcd has started empty' : ''}. The control plane was left unchanged.`,
     next,
   }
   return { hosts, failure }

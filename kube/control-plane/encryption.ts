@@ -22,7 +22,7 @@ import { restartComponents } from './restart.ts'
 const paths = nodePaths()
 const apiServerManifest = `${paths.manifests}/kube-apiserver.yaml`
 
-/** A host without the file stores Secrets as they are. */
+/** A host without the file stores Secrets unencrypted. */
 export const hasOnly = (key: string, namesByHost: readonly (readonly string[])[]): boolean =>
   namesByHost.every(names => (names.join() || identity) === key)
 
@@ -42,9 +42,9 @@ export function secretsEncrypted(
       const answers = await Promise.all(
         hosts.map(host => nodes.read(host, filesScript([paths.encryption], keyNameLine))),
       )
-      const silent = answers.find(answer => answer.is === 'unknown')
+      const unreadable = answers.find(answer => answer.is === 'unknown')
       return (
-        silent ?? present(answers.flatMap(answer => (answer.is === 'present' ? [parseKeyNames(answer.state)] : [])))
+        unreadable ?? present(answers.flatMap(answer => (answer.is === 'present' ? [parseKeyNames(answer.state)] : [])))
       )
     }),
     diff(current) {

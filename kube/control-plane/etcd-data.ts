@@ -8,7 +8,7 @@ import { type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { type Files, filesScript } from '../nodes/target.ts'
 
 export interface EtcdData {
-  /** In /var/lib/etcd. */
+  /** /var/lib/etcd contains data. */
   readonly hasData: boolean
   /** That data has no object of kubeadm, as after etcd has started on an empty folder. */
   readonly isEmpty: boolean
@@ -69,7 +69,7 @@ export interface AdvisedLab {
   readonly groups: ReadonlyMap<string, readonly string[]>
 }
 
-/** For the whole lab, whatever part of it the run was limited to. */
+/** Builds a command for the whole lab, ignoring this run's `--limit`. */
 const command = ({ asked }: AdvisedLab, playbook: string, ...args: readonly string[]): string =>
   commandFor({ asked: { inventory: asked?.inventory, source: asked?.source } }, playbook, ...args)
 
@@ -79,7 +79,7 @@ export function adviseRestoreOrRestart(lab: AdvisedLab): string {
   return `${adviseRestore(lab, 'objects')}\nOr give up all of the cluster's objects, and start an empty one: ${command(lab, 'up', ...flags)}`
 }
 
-/** Each stops etcd, leaves one state in /var/lib/etcd, and moves the other to /var/backups/andamio. */
+/** Each script stops etcd, keeps one copy of the data in /var/lib/etcd, and moves the other to /var/backups/andamio. */
 export function choiceScripts(otherFolder: string): { readonly keep: string; readonly revert: string } {
   const { etcdMember, manifests } = nodePaths()
   const other = `${otherFolder}/member`
@@ -87,7 +87,7 @@ export function choiceScripts(otherFolder: string): { readonly keep: string; rea
     sh`set -e; ls -d ${kept}; rm -f ${manifests}/etcd.yaml; while pidof -q etcd; do sleep 1; done; to=/var/backups/andamio/unused-$(date -u +%Y%m%dT%H%M%SZ); mkdir -p ${dropped} $to; mv ${dropped} $to`
   return {
     keep: sh`${raw(choose(other, etcdMember))}; mv ${other} ${etcdMember}`,
-    // Their caches hold revisions that the earlier data does not have.
+    // These components' caches hold revisions that the earlier data does not have.
     revert: `${choose(etcdMember, other)}; pidof kube-apiserver kube-controller-manager kube-scheduler | xargs -r kill -9`,
   }
 }

@@ -25,7 +25,7 @@ export const externalEtcdHostsOf = (lab: Groups): readonly string[] =>
 export const etcdHostsOf = (lab: Groups): readonly string[] =>
   lab.hostsOf(hasExternalEtcd(lab) ? etcdGroup : controlPlaneGroup)
 
-/** The hosts that run it in fact: a lab that was initialized with stacked etcd ignores the group `etcd`. */
+/** The hosts that actually run etcd: a lab that was initialized with stacked etcd ignores the group `etcd`. */
 export async function findEtcdHosts(lab: Groups & Pick<Reach, 'readOn'>): Promise<readonly string[]> {
   const controlPlanes = lab.hostsOf(controlPlaneGroup)
   if (!hasExternalEtcd(lab)) return controlPlanes
@@ -75,7 +75,7 @@ export function parseMembers(output: string): readonly EtcdMember[] {
   }))
 }
 
-/** The members of etcd, as the first of these hosts sees them that has a quorum, or else answers. */
+/** Reads etcd's member list from the first host that has a quorum, or else from one that responds. */
 export async function readMembers(
   nodes: NodesReader,
   hosts: readonly string[],
@@ -99,13 +99,13 @@ export const nameOf = ({ name, address }: EtcdMember): string => name || address
 
 /** `2 of 3 members are healthy; cp2 is not`. */
 export function describeHealth(members: readonly EtcdMember[]): string {
-  const sick = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
-  const others = sick.length === 0 ? '' : `; ${sick.join(', ')} ${sick.length === 1 ? 'is' : 'are'} not`
-  return `${members.length - sick.length} of ${members.length} members are healthy${others}`
+  const unhealthy = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
+  const others = unhealthy.length === 0 ? '' : `; ${unhealthy.join(', ')} ${unhealthy.length === 1 ? 'is' : 'are'} not`
+  return `${members.length - unhealthy.length} of ${members.length} members are healthy${others}`
 }
 
 /** The first of these hosts on which `etcdctl` works and finds its own member healthy. */
-async function askHealthyMember(nodes: NodesReader, hosts: readonly string[]) {
+async function queryHealthyMember(nodes: NodesReader, hosts: readonly string[]) {
   for (const host of hosts) {
     const answer = await readMembers(nodes, [host])
     if (answer.is !== 'present') continue
@@ -117,14 +117,14 @@ async function askHealthyMember(nodes: NodesReader, hosts: readonly string[]) {
 
 /** A healthy member among these hosts, or else the first of them. */
 export async function findHealthyMember(nodes: NodesWriter, hosts: readonly string[]) {
-  const found = await askHealthyMember(nodes, hosts)
+  const found = await queryHealthyMember(nodes, hosts)
   const all = found?.all ?? expectPresent(await readMembers(nodes, hosts), 'etcd')
   return { all, self: found?.self, shell: await nodes.shell(found?.self.name ?? hosts[0] ?? '') }
 }
 
 /** Where `etcdctl` works for a control plane: on a healthy member of an external etcd, or else on its own host. */
 export const findEtcdHost = async (nodes: NodesWriter, host: string): Promise<string> =>
-  (await askHealthyMember(nodes, externalEtcdHostsOf(nodes)))?.self.name ?? host
+  (await queryHealthyMember(nodes, externalEtcdHostsOf(nodes)))?.self.name ?? host
 
 /**
  * Repeats `etcdctl member ARGS` until `isDone` succeeds with the list of members as its input. etcd refuses a change until
@@ -149,8 +149,8 @@ export async function removeMember(
   successor: EtcdMember | undefined,
 ): Promise<void> {
   if (member.isHealthy && successor) {
-    const handOver = sh`etcdctl --endpoints ${`https://${member.address}:2379`} move-leader ${successor.id} >/dev/null 2>&1 || :`
-    await on.run(`${etcdctlScript}\n${handOver}`, { what: 'etcdctl move-leader' })
+    const moveLeader = sh`etcdctl --endpoints ${`https://${member.address}:2379`} move-leader ${successor.id} >/dev/null 2>&1 || :`
+    await on.run(`${etcdctlScript}\n${moveLeader}`, { what: 'etcdctl move-leader' })
   }
   await changeMembers(on, ['remove', member.id], sh`! grep -q ^${member.id},`)
 }
@@ -180,7 +180,7 @@ export async function addLearner(
 
 const catchUpLimitSeconds = 480
 
-/** Gives a learner its vote, as soon as it has started and has all data. */
+/** Promotes a learner to a voting member, as soon as it has caught up. */
 export async function promoteLearner(on: HostShell, id: string): Promise<void> {
   on.waiting('the new member of etcd to catch up', catchUpLimitSeconds)
   await changeMembers(on, ['promote', id], sh`grep -q ${`^${id},.*false$`}`, catchUpLimitSeconds)
@@ -203,7 +203,7 @@ keep_newest 3 ${snapshotFolder}/before-change-*`
   await nodes.once('snapshot', () => on.run(script, { what: 'etcdctl snapshot save', timeoutSeconds: 600 }))
 }
 
-/** In place of a snapshot, where etcd does not answer. */
+/** Copies etcd's data folder. The fallback for a snapshot if etcd does not respond. */
 export async function copyEtcdData(on: HostShell, paths = nodePaths()): Promise<void> {
   const script = sh`if [ -e ${paths.etcdMember}/wal ]; then sh -euc ${snapshotScript(paths)}; fi`
   await on.run(script, { what: "copy etcd's data", timeoutSeconds: 300 })

@@ -77,10 +77,10 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
 const becomesMember = [{ attribute: 'member', before: null, after: 'voting' }]
 
 /** Starts the first member, with the CA and the data that its host has after a restore or an interrupted run. */
-export function initEtcd(wanted: WantedSettings): Resource<boolean, NodesWriter> {
-  return task({ kind: 'etcd-member', id: wanted.host }, nodesTarget, becomesMember, async nodes => {
-    await startMember(await nodes.shell(wanted.host), resolveSettings(wanted).now(), {})
-    await finish(nodes, wanted.host)
+export function initEtcd(desired: WantedSettings): Resource<boolean, NodesWriter> {
+  return task({ kind: 'etcd-member', id: desired.host }, nodesTarget, becomesMember, async nodes => {
+    await startMember(await nodes.shell(desired.host), resolveSettings(desired).now(), {})
+    await finish(nodes, desired.host)
   })
 }
 
@@ -88,17 +88,17 @@ const clearFormerMemberScript = sh`if [ -e ${paths.initConfig} ]; then
 ${raw(clearNodeScript)}
 fi`
 
-/** Adds a member, one host at a time. It is a learner until it has all data, so a failure costs no quorum. */
+/** Adds a member, one host at a time. It is a learner until it has all data, so a failure cannot break the quorum. */
 export function joinEtcd(
-  wanted: WantedSettings,
-  through: readonly string[],
+  desired: WantedSettings,
+  memberHosts: readonly string[],
   holders: Holders,
 ): Resource<boolean, NodesWriter> {
-  const { host } = wanted
+  const { host } = desired
   return task({ kind: 'etcd-member', id: host }, nodesTarget, becomesMember, nodes =>
     nodes.inTurn(host, async () => {
-      const settings = resolveSettings(wanted).now()
-      const [on, { shell: member }] = await Promise.all([nodes.shell(host), findHealthyMember(nodes, through)])
+      const settings = resolveSettings(desired).now()
+      const [on, { shell: member }] = await Promise.all([nodes.shell(host), findHealthyMember(nodes, memberHosts)])
       await saveSnapshot(nodes, member.host)
       await on.run(clearFormerMemberScript, { what: 'kubeadm reset', timeoutSeconds: 900 })
       await copySharedFiles(nodes, holders, on)
@@ -130,9 +130,9 @@ async function finish(nodes: NodesWriter, host: string): Promise<void> {
   await (await nodes.shell(host)).run(sh`rm ${paths.joinBegun}`, { what: 'end the join' })
 }
 
-/** Gives the founder of a control plane etcd's CA and a client certificate, which `kubeadm init` expects to find. */
-export async function admitClient(on: HostWriter, wanted: WantedSettings, holders: Holders): Promise<void> {
-  const settings = resolveSettings(wanted).now()
+/** Gives the first control plane etcd's CA and a client certificate, which `kubeadm init` expects to find. */
+export async function admitClient(on: HostWriter, desired: WantedSettings, holders: Holders): Promise<void> {
+  const settings = resolveSettings(desired).now()
   await copySharedFiles(await on.on(nodesTarget), holders, on)
   const script = sh`mkdir -p ${paths.ours}
 ${raw(issueScript(etcdClient, settings, paths))}`

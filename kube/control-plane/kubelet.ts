@@ -125,7 +125,7 @@ export function compareKubelet(
     ...compareYaml('config.yaml', files.get(paths.kubeletConfig), rendered.get('config.yaml') ?? ''),
     ...compareFields(flagsFile, flagsOf(files.get(`${paths.kubelet}/${flagsFile}`)), flagsOf(rendered.get(flagsFile))),
     ...compareServer('kubelet.conf', files.get(paths.kubeletConf), desired.server.now()),
-    // The kubelet rotates its client certificate until that has expired, and never the one that it serves with.
+    // The kubelet rotates its client certificate until that has expired, and never its serving certificate.
     ...(client ? [] : [{ attribute: clientCertificate, before: null, after: 'issued' }]),
     ...(client && new Date(client.validTo) < now ? [renewal(clientCertificate, client)] : []),
     ...(serving && isDue(serving, now) ? [renewal(servingCertificate, serving)] : []),
@@ -137,12 +137,12 @@ export function compareKubelet(
 }
 
 function kubeconfigOf({ settings: { lab, host }, server, ca }: Kubelet, { kubelet }: NodePaths): string {
-  const authority = Buffer.from(expectPresent(ca, "The cluster's CA")).toString('base64')
+  const caData = Buffer.from(expectPresent(ca, "The cluster's CA")).toString('base64')
   const [user, pem] = [`system:node:${host}`, `${kubelet}/${clientCertificate}`]
   const config = {
     apiVersion: 'v1',
     kind: 'Config',
-    clusters: [{ name: lab, cluster: { 'certificate-authority-data': authority, server: `https://${server.now()}` } }],
+    clusters: [{ name: lab, cluster: { 'certificate-authority-data': caData, server: `https://${server.now()}` } }],
     contexts: [{ name: lab, context: { cluster: lab, user } }],
     'current-context': lab,
     users: [{ name: user, user: { 'client-certificate': pem, 'client-key': pem } }],
@@ -160,7 +160,7 @@ async function signClient(nodes: NodesWriter, { settings, signer = '' }: Kubelet
 
 const rolledBack = 'The previous settings are back in place.'
 
-/** Reads a new client certificate from stdin, if there is one. Some settings end the kubelet only after it has answered. */
+/** Reads a new client certificate from stdin, if there is one. Some settings crash the kubelet after a health check. */
 function restartScript(files: Files, settings: NodeSettings, renewsServing: boolean, paths: NodePaths): string {
   const pki = `${paths.kubelet}/pki`
   return sh`trap '' PIPE HUP

@@ -26,14 +26,14 @@ import type { Survey } from './survey.ts'
 
 const paths = nodePaths()
 
-/** With what its drain loses. */
-type Leaver = EtcdMember & { readonly loses?: readonly Readonly<HostLoss>[] }
+/** A member to remove, with the data that draining its node would lose. */
+type LeavingMember = EtcdMember & { readonly loses?: readonly Readonly<HostLoss>[] }
 
 /**
- * Removes the members of etcd that the survey has found to be leaving, with their nodes if etcd is stacked. The dead go
- * first, which makes the quorum smaller; a living one is drained, and removed while it runs.
+ * Removes the members of etcd that the survey has found to be leaving, with their nodes if etcd is stacked. Unhealthy
+ * members go first, which makes the quorum smaller. A healthy one is drained, and removed while it runs.
  */
-export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leaver[], NodesWriter> {
+export function onlyMembers(lab: string, survey: Survey): Resource<readonly LeavingMember[], NodesWriter> {
   const { members: staying, leavers } = survey.etcd ?? survey
   const isDrained = ({ name, isHealthy }: EtcdMember): boolean => !survey.etcd && isHealthy && name !== ''
   return {
@@ -44,7 +44,7 @@ export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leav
       if (etcd.is !== 'present') return etcd
       const leaving = etcd.state
         .filter(({ id }) => leavers.some(leaver => leaver.id === id))
-        .map(async (member): Promise<Leaver> => {
+        .map(async (member): Promise<LeavingMember> => {
           if (!isDrained(member)) return member
           return {
             ...member,
@@ -76,7 +76,7 @@ export function onlyMembers(lab: string, survey: Survey): Resource<readonly Leav
   }
 }
 
-/** If either fails, the node takes pods again, unless it was cordoned before. */
+/** If the drain or the removal fails, the node is uncordoned, unless it was cordoned before. */
 async function drainAndRemove(api: ClusterWriter, name: string, remove: () => Promise<void>): Promise<void> {
   const ref = { apiVersion: 'v1', kind: 'Node', name }
   const before = await api.get<Node>(ref)
@@ -106,7 +106,7 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
   const isStacked = settings.etcdServers === undefined
   const joining = kubeadmJoin({ ...desired, controlPlane: { ignorePreflightErrors, leave, prepare } })
 
-  /** A member whose data is wiped while it has a vote costs a cluster of two its quorum. */
+  /** Removes the host's old etcd member: wiping a voting member would break the quorum of a two-member cluster. */
   async function leave(on: HostWriter): Promise<void> {
     if (!isStacked) return
     const { all, self, shell } = await findHealthyMember(await on.on(nodes), through)
@@ -124,7 +124,7 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
 
   return {
     ...joining,
-    probe: isStacked ? withVote(joining.probe as JointProbe<Worker>, desired) : joining.probe,
+    probe: isStacked ? withEtcdMembership(joining.probe as JointProbe<Worker>, desired) : joining.probe,
     async apply(on, current) {
       const writer = await on.on(nodes)
       await writer.inTurn(host, async () => {
@@ -138,8 +138,8 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
   }
 }
 
-/** With stacked etcd, a control plane has joined when etcd counts its vote. */
-const withVote = (asNode: JointProbe<Worker>, { host, through }: ControlPlaneJoin): JointProbe<Worker> => ({
+/** With stacked etcd, a control plane has joined when it is a voting member. */
+const withEtcdMembership = (asNode: JointProbe<Worker>, { host, through }: ControlPlaneJoin): JointProbe<Worker> => ({
   ...asNode,
   api: onNodes(async reader => {
     const api = await reader.api()

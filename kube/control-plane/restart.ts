@@ -29,7 +29,7 @@ export interface Restart {
 }
 
 /**
- * The rolling procedure: waits for this host's turn and until etcd can spare it, saves a snapshot, restarts the
+ * A rolling restart: waits for this host's turn and until etcd has a quorum without it, saves a snapshot, restarts the
  * components and waits until all are healthy. If one is not, the previous manifests are put back.
  *
  * A host that does not serve has nothing to protect, and may need others to come back with it, so it does not wait.
@@ -38,16 +38,16 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   const { host, manifests } = restart
   const on = await nodes.shell(host)
   if (manifests.size === 0) return replaceManifests(on, restart)
-  const onWait = (obstacle: string) => on.waiting('the other members of etcd', quorumLimitSeconds, obstacle)
-  const timeoutError = (obstacle: string) => quorumAtRisk(host, obstacle)
+  const onWait = (risk: string) => on.waiting('the other members of etcd', quorumLimitSeconds, risk)
+  const timeoutError = (risk: string) => quorumAtRisk(host, risk)
   const polling = { limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }
   const result = await pollUntil(polling, () =>
     // Health is checked during this host's turn, because another host's restart disturbs it.
     nodes.inTurn(host, async () => {
       if (!(await isServing(on))) return 'down'
       const member = await findEtcdHost(nodes, host)
-      const obstacle = await whyNotSpare(nodes, host, member)
-      if (obstacle !== undefined) return notYet(obstacle)
+      const risk = await findQuorumRisk(nodes, host, member)
+      if (risk !== undefined) return notYet(risk)
       await saveSnapshot(nodes, member)
       await replaceManifests(on, await addControllerManager(on, restart))
       return 'done'
@@ -59,8 +59,8 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
 }
 
 /**
- * Without leader election, it must not run while the API is away: see `stop_controller_manager` in restart.sh. It returns
- * with a new annotation, by which the last check of `up` tells its pod from the old one.
+ * Without leader election, the controller manager must stop while the API is down (`stop_controller_manager` in
+ * restart.sh). It restarts with a new annotation, by which the last check of `up` recognises the new pod.
  */
 async function addControllerManager(on: HostShell, restart: Restart): Promise<Restart> {
   const name = 'kube-controller-manager'
@@ -73,8 +73,8 @@ async function addControllerManager(on: HostShell, restart: Restart): Promise<Re
 }
 
 /**
- * Defines the shell functions `get`, which succeeds if a URL on this host answers 200, and `healthy`, which also does for a
- * component of another host. Hosts need not have curl.
+ * Defines the shell functions `get`, which succeeds if a URL on this host answers 200, and `healthy`, which also
+ * succeeds for a component of another host. Hosts need not have curl.
  */
 const getScript = sh`${raw(runsHereScript(paths))}
 get() {
@@ -99,9 +99,9 @@ async function isServing(on: HostShell): Promise<boolean> {
 
 const quorumLimitSeconds = 240
 
-/** With two members, any restart interrupts the API: then it is enough that both are healthy. One has no others to wait for. */
-async function whyNotSpare(nodes: NodesWriter, host: string, asked: string): Promise<string | undefined> {
-  const answer = await readMembers(nodes, [asked])
+/** With two members, any restart interrupts the API, so it is enough that both are healthy. */
+async function findQuorumRisk(nodes: NodesWriter, host: string, etcdHost: string): Promise<string | undefined> {
+  const answer = await readMembers(nodes, [etcdHost])
   if (answer.is !== 'present') return answer.is === 'unknown' ? answer.why : 'etcd does not run'
   const members = answer.state
   if (members.length === 1) return undefined
@@ -161,7 +161,7 @@ type Container = { ports?: { name: string; containerPort: number }[] } & {
   [probe in 'livenessProbe' | 'readinessProbe']?: { httpGet?: HttpGet }
 }
 
-/** The server and the path that the kubelet asks whether a component is ready, or else alive. */
+/** The server and path of a component's readiness probe, or else of its liveness probe. */
 function probeOf(manifest: string): readonly string[] {
   const { ports, readinessProbe, livenessProbe } = parse(manifest).spec.containers[0] as Container
   const probe = (readinessProbe ?? livenessProbe)?.httpGet

@@ -15,7 +15,7 @@ export const sharedFiles: readonly string[] = [
   .map(name => `${kubernetes}/pki/${name}`)
   .concat(encryption)
 
-/** Those that the members of an external etcd have too. */
+/** The shared files that the members of an external etcd have too. */
 export const etcdCaFiles: readonly string[] = sharedFiles.filter(path => path.includes('/pki/etcd/'))
 
 /** Prints the path of the API server's EncryptionConfiguration, which may be the user's own; nothing if it has none. */

@@ -30,7 +30,7 @@ interface StaticPods {
   readonly holders: Holders
 }
 
-/** Differences from what kubeadm would write, and what removes them. */
+/** Differences from what kubeadm would write, and the actions that repair them. */
 export type Repair = {
   readonly changes: readonly Difference[]
   readonly restart: readonly Component[]
@@ -50,20 +50,20 @@ type State = Repair & {
   readonly keepsKeys?: boolean
 }
 
-/** Without its data, a member with this flag fails. Without the flag it would found an empty cluster. */
-const neverFound = { 'initial-cluster-state': 'existing' }
+/** Without its data, a member with this flag fails. Without the flag it would bootstrap an empty cluster. */
+const existingClusterFlag = { 'initial-cluster-state': 'existing' }
 
 /** The manifests, certificates and kubeconfigs of one control plane, as kubeadm writes them for the inventory. */
 export function staticPods(
-  { settings: wanted, is: kind, holders }: StaticPods,
+  { settings: desired, is: kind, holders }: StaticPods,
   paths = nodePaths(),
 ): Resource<State, NodesWriter> {
-  const { host, isHighlyAvailable, flags } = wanted
-  const settings = resolveSettings(wanted)
+  const { host, isHighlyAvailable, flags } = desired
+  const settings = resolveSettings(desired)
   const ownKeys = flags?.apiServer?.[encryptionFlag]
   let rendering: Rendering | undefined
   function render(): Rendering {
-    const etcd = { ...flags?.etcd, ...(isHighlyAvailable && neverFound) }
+    const etcd = { ...flags?.etcd, ...(isHighlyAvailable && existingClusterFlag) }
     rendering ??= new Rendering('static-pods', { ...settings.now(), flags: { ...flags, etcd } }, paths)
     return rendering
   }
@@ -73,11 +73,11 @@ export function staticPods(
     // A controller exits when it loses its leadership, as while another host's etcd restarts.
     waits: true,
     probe: onNodes(async nodes => {
-      const script = staticPodsScript(paths, Object.keys(holders), wanted.isEtcdHost)
+      const script = staticPodsScript(paths, Object.keys(holders), desired.isEtcdHost)
       const output = await nodes.read(host, ownKeys ? `${sameKeysScript(paths, String(ownKeys))}\n${script}` : script)
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
-      if (kind !== 'member' && files.get('cluster')?.trim() !== wanted.lab) return absent
+      if (kind !== 'member' && files.get('cluster')?.trim() !== desired.lab) return absent
       if (settings.value === undefined) return unknown(`until ${settings.what} are known`)
       const rendered = await render().read(nodes, files)
       if (rendered.is !== 'present') return rendered
@@ -89,7 +89,7 @@ export function staticPods(
       if (current.is === 'present')
         return current.state.changes.filter(change => kind === 'member' || !isStopped(change))
       // A join writes this flag itself, and an init cannot have it.
-      return isHighlyAvailable && kind === 'first' && !wanted.etcdServers
+      return isHighlyAvailable && kind === 'first' && !desired.etcdServers
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
     },

@@ -13,19 +13,19 @@ import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
 import { type EtcdData, etcdDataScript, parseEtcdData } from './etcd-data.ts'
 import { type Holders, sharedFiles } from './shared-files.ts'
 
-/** What one host has of a control plane. */
+/** The control plane files and state that were found on one host. */
 export interface Evidence extends EtcdData {
-  /** By admin.conf, or else by the configuration that we gave kubeadm. */
+  /** The cluster's name, from admin.conf or else from the configuration that we gave kubeadm. */
   readonly cluster: string | undefined
   /** Its API server has been set up for an external etcd. */
   readonly usesExternalEtcd: boolean
   /** An init or join of ours has begun and not ended. */
   readonly isUnfinished: boolean
-  /** It is an init. */
+  /** The unfinished operation is `kubeadm init`. */
   readonly isFounding: boolean
   readonly hasKubelet: boolean
   readonly ca: string | undefined
-  /** Of its kubeadm. */
+  /** The version of the host's kubeadm. */
   readonly version: string | undefined
   /** This release, or a later one, has compared the host's settings. */
   readonly isAdopted: boolean
@@ -35,7 +35,7 @@ export interface Evidence extends EtcdData {
   readonly encrypts: boolean
   readonly keys: readonly string[]
   readonly sharedFiles: readonly string[]
-  /** By the configuration that we gave kubeadm, or else by the API server's manifest, which users may edit. */
+  /** From the configuration that we gave kubeadm, or else from the API server's manifest, which users may edit. */
   readonly serviceSubnet?: string | undefined
 }
 
@@ -80,7 +80,7 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
 
 /** The hosts of the control plane, or of an external etcd, as a run has found them. */
 export interface Members {
-  /** Hosts that are complete members in this lab, and those that cannot be asked: silence proves nothing. */
+  /** Hosts that are complete members in this lab, and unreachable hosts, which may still be members. */
   readonly members: readonly string[]
   /** The host on which a cluster is initialized, if there is no member. */
   readonly initHost: string | undefined
@@ -130,24 +130,24 @@ export const listEvidence = (findings: Findings): readonly (Evidence & { readonl
 export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evidence): boolean =>
   cluster === lab && hasData && !isUnfinished
 
-/** `etcd` are its members, if it has answered. */
+/** `etcd` is the member list, if etcd has responded. */
 export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdMember[]): Survey {
-  const answered = listEvidence(findings)
+  const reachable = listEvidence(findings)
   const isListed = (host: string): boolean => !etcd || !hasQuorum(etcd) || etcd.some(({ name }) => name === host)
-  const complete = answered.filter(found => isComplete(lab, found) && isListed(found.host))
+  const complete = reachable.filter(found => isComplete(lab, found) && isListed(found.host))
   const members = [...findings].flatMap(([host, { is }]) =>
     is === 'unknown' || complete.some(found => found.host === host) ? [host] : [],
   )
-  const withData = answered.find(({ hasData }) => hasData)
-  const initHost = withData ?? answered.find(({ isUnfinished }) => isUnfinished)
+  const withData = reachable.find(({ hasData }) => hasData)
+  const initHost = withData ?? reachable.find(({ isUnfinished }) => isUnfinished)
   const sources = members.length === 0 && initHost ? [initHost] : complete
   const ca = complete.find(found => found.ca)?.ca
-  const silent = members.length > complete.length && unknown(`until ${members.join(' or ')} answers`)
+  const unreachable = members.length > complete.length && unknown(`until ${members.join(' or ')} answers`)
   return {
     members,
     initHost: members.length > 0 ? undefined : (initHost?.host ?? [...findings.keys()][0]),
     leavers: etcd?.filter(({ name }) => !members.includes(name)) ?? [],
-    ca: ca === undefined ? silent || absent : present(ca),
+    ca: ca === undefined ? unreachable || absent : present(ca),
     version: complete[0]?.version,
     holders: Object.fromEntries(
       complete.toReversed().flatMap(({ host, sharedFiles }) => sharedFiles.map(path => [path, host])),
@@ -167,19 +167,19 @@ export function findMembershipBlocker(
   etcd: Answer<readonly EtcdMember[]> | undefined,
   addressOf: (host: string) => string | undefined,
 ): Failure | undefined {
-  const answered = listEvidence(findings).filter(({ host }) => survey.members.includes(host))
-  if (answered.length === 0) return undefined
-  const other = answered.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
+  const reachable = listEvidence(findings).filter(({ host }) => survey.members.includes(host))
+  if (reachable.length === 0) return undefined
+  const other = reachable.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
   if (other) return twoClusters(other.host, survey.holders[nodePaths().ca] ?? '')
   if (etcd === undefined) return undefined
   if (etcd.is !== 'present' || !hasQuorum(etcd.state))
     return noQuorum(
       etcd.is === 'present' ? describeHealth(etcd.state) : etcd.is === 'unknown' ? etcd.why : 'it does not run',
     )
-  const twin = survey.leavers.find(
+  const duplicate = survey.leavers.find(
     ({ name, address, isHealthy }) => isHealthy && findings.has(name) && address !== (addressOf(name) ?? ''),
   )
-  if (twin) return aliveElsewhere(twin)
+  if (duplicate) return duplicateMember(duplicate)
   const staying = etcd.state.filter(member => !survey.leavers.includes(member))
   return hasQuorum(staying) ? undefined : quorumLost(survey.leavers, staying)
 }
@@ -221,7 +221,7 @@ const quorumLost = (leavers: readonly EtcdMember[], staying: readonly EtcdMember
   next: 'Repair those first, with the previous inventory.',
 })
 
-const aliveElsewhere = ({ name, address }: EtcdMember): Failure => ({
+const duplicateMember = ({ name, address }: EtcdMember): Failure => ({
   code: 'duplicate-node',
   message: `Another running machine, ${address}, is already the control plane ${name} of this cluster`,
   place: name,

@@ -13,11 +13,11 @@ export const staysStacked = `The group etcd is not used: this lab's etcd runs on
 export const isStacked = (lab: string, findings: Findings): boolean =>
   listEvidence(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
 
-/** etcd's CA does not count: a founder gets that before its init begins. */
+/** etcd's CA does not count: the first control plane gets it before `kubeadm init`. */
 export const hasKeys = ({ sharedFiles }: Evidence): boolean =>
   sharedFiles.some(path => path.endsWith('.key') && !etcdCaFiles.includes(path))
 
-/** A control plane without etcd is a member by its keys. */
+/** With an external etcd, a control plane counts as a member if it has the cluster's keys. */
 export const withKeysAsData = (findings: Findings): Findings =>
   new Map(
     [...findings].map(([host, answer]) => [
@@ -28,12 +28,18 @@ export const withKeysAsData = (findings: Findings): Findings =>
 
 /** Both groups have etcd's CA, so either can give it to the other. */
 export function withExternalEtcd(survey: Survey, { members, initHost, leavers, holders }: Members): Survey {
-  const ofControlPlanes = Object.entries(survey.holders).filter(([path]) => etcdCaFiles.includes(path))
-  const ofEtcd = initHost ? heldBy(initHost, etcdCaFiles) : { ...Object.fromEntries(ofControlPlanes), ...holders }
-  return { ...survey, holders: { ...ofEtcd, ...survey.holders }, etcd: { members, initHost, leavers, holders: ofEtcd } }
+  const controlPlaneHolders = Object.entries(survey.holders).filter(([path]) => etcdCaFiles.includes(path))
+  const etcdHolders = initHost
+    ? heldBy(initHost, etcdCaFiles)
+    : { ...Object.fromEntries(controlPlaneHolders), ...holders }
+  return {
+    ...survey,
+    holders: { ...etcdHolders, ...survey.holders },
+    etcd: { members, initHost, leavers, holders: etcdHolders },
+  }
 }
 
-/** For an inventory without external etcd: its control planes would found an empty cluster. */
+/** For an inventory without external etcd: its control planes would initialize an empty cluster. */
 export function findMissingEtcd(findings: Findings): Failure | undefined {
   const user = listEvidence(findings).find(found => found.usesExternalEtcd && hasKeys(found))
   if (!user) return undefined

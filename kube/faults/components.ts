@@ -27,7 +27,7 @@ export const isUnit = (name: Part['name']): name is Unit => units.some(unit => u
 /** Where the manifest of a stopped component is kept: beside the kubelet's folder, where administrators put it too. */
 export const asidePath = (name: Component, paths = nodePaths()): string => `${paths.kubernetes}/${name}.yaml`
 
-/** The kubelet starts a container again that ends before it has seen the manifest go, so the process must stay away. */
+/** Kills the process repeatedly, because the kubelet restarts it until it notices that the manifest is gone. */
 export function stopScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
   if (isUnit(name)) return sh`systemctl stop ${name}`
   const manifest = `${paths.manifests}/${name}.yaml`
@@ -39,7 +39,7 @@ while [ "$quiet" -lt 3 ]; do
 done`
 }
 
-/** Keeps a manifest that is back already. An etcd without data stays off, because it may found an empty cluster. */
+/** Keeps a manifest that is back already. Does not start etcd without data: it could create an empty cluster. */
 export function startScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
   if (isUnit(name)) return sh`systemctl start ${name}`
   const [manifest, aside] = [`${paths.manifests}/${name}.yaml`, asidePath(name, paths)]
@@ -59,7 +59,7 @@ async function runOnAll(run: Run, parts: readonly Part[], verb: string, scriptOf
   for (const result of results) if (result.status === 'rejected') throw result.reason
 }
 
-/** A component ends as in a crash, so a leader does not release its lease. The pods of a stopped unit keep running. */
+/** Components are killed, so a leader does not release its lease. The pods of a stopped unit keep running. */
 export const stopParts = (run: Run, parts: readonly Part[]): Promise<void> => runOnAll(run, parts, 'stop', stopScript)
 
 /** Does not wait; see `untilHealthy`. Starting a part that runs changes nothing. */
@@ -69,11 +69,11 @@ export const startParts = (run: Run, parts: readonly Part[]): Promise<void> =>
 /** Returns the seconds that it took. */
 export const untilHealthy = (run: Run, parts: readonly Part[], limitSeconds = 300): Promise<number> =>
   until(run, parts.map(({ host, name }) => `${name} on ${host}`).join(', '), limitSeconds, async () => {
-    const troubles = parts.map(async part => {
-      const trouble = await whyUnhealthy(run, part)
-      return trouble === undefined ? [] : `${part.name} on ${part.host}: ${trouble}`
+    const problems = parts.map(async part => {
+      const problem = await whyUnhealthy(run, part)
+      return problem === undefined ? [] : `${part.name} on ${part.host}: ${problem}`
     })
-    return (await Promise.all(troubles)).flat().join('; ') || true
+    return (await Promise.all(problems)).flat().join('; ') || true
   })
 
 /** Stops the parts during `work`. They are started again in any case, also after an interrupt, and then awaited. */
@@ -95,26 +95,26 @@ const healthUrls = {
   kubelet: `http://${loopback}:10248/healthz`,
 }
 
-/** Asks the part itself, through SSH, so it needs no API. Undefined if it is healthy. */
+/** Checks the component's health directly, through SSH, so it needs no API. Undefined if it is healthy. */
 export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds = 10): Promise<string | undefined> {
   if (name === 'containerd') {
     const answer = await run.reach().readOn(host, 'systemctl is-active --quiet containerd')
     return answer.is === 'present' ? undefined : 'it is not active'
   }
-  const limit = withTimeout(run.signal, limitSeconds * 1000)
+  const timeout = withTimeout(run.signal, limitSeconds * 1000)
   const { protocol, port, pathname: path } = new URL(healthUrls[name])
   try {
     const { connection } = await run.session(host)
-    const socket = await unlessAborted(limit, connection.forward(loopback, Number(port)), late => late.destroy())
+    const socket = await unlessAborted(timeout, connection.forward(loopback, Number(port)), late => late.destroy())
     // SSH has authenticated the host, nothing secret is sent, and the controllers sign their own certificates.
     const createConnection = () => (protocol === 'https:' ? connect({ socket, rejectUnauthorized: false }) : socket)
-    const answer = await waitForResponse(request({ path, createConnection, signal: limit }).end())
+    const answer = await waitForResponse(request({ path, createConnection, signal: timeout }).end())
     const failing = [...(await readBodyPrefix(answer)).matchAll(/^\[-\](\S+)/gm)].map(([, check]) => check)
-    // An API server without anonymous access does not say more than that it answers.
+    // Without anonymous access, a 401 is the only sign that the API server is up.
     if (answer.statusCode === 200 || answer.statusCode === 401) return undefined
     return `${path} answers ${answer.statusCode}${failing.length > 0 ? ` (${failing.join(', ')})` : ''}`
   } catch (error) {
-    return reason(error, limit)
+    return reason(error, timeout)
   }
 }
 

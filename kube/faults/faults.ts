@@ -22,7 +22,7 @@ interface FieldFault {
   readonly value: Json
   /** Null if the field was not set. */
   readonly original: Json
-  /** Of an object that `up` applies. A patch takes a field over, and the next apply could no longer remove it. */
+  /** Restored by `undo`: a patch takes ownership of a field, and the next apply could no longer remove it. */
   readonly managedFields?: readonly ManagedFields[]
 }
 
@@ -37,7 +37,7 @@ interface Handler<F> {
   /** What is broken, by the name that `status` gives it. */
   part(fault: F): string
   change(fault: F): Change
-  /** Its output does not tell what the fault is. */
+  /** Its output must not reveal the fault. */
   inject(run: Run, fault: F): Promise<unknown>
   /** False if it was repaired, in whatever way. */
   remains(run: Run, fault: F): Promise<boolean>
@@ -47,10 +47,10 @@ interface Handler<F> {
   recover?(run: Run, fault: F, limitSeconds: number): Promise<unknown>
 }
 
-const write = async (run: Run, host: string, what: string, script: string) =>
+const runOnHost = async (run: Run, host: string, what: string, script: string) =>
   (await run.hostWriter(host)).run(script, { what })
 
-async function holdsOn(run: Run, host: string, condition: string): Promise<boolean> {
+async function testOnHost(run: Run, host: string, condition: string): Promise<boolean> {
   const answer = await run.reach().readOn(host, `if ${condition}; then echo yes; fi`)
   return expectPresent(answer, `The state of ${host}`).trim() === 'yes'
 }
@@ -97,8 +97,8 @@ async function setField(run: Run, { ref, path }: FieldFault, value: Json): Promi
   return live !== undefined
 }
 
-/** A kubelet without its API server has reported nothing, so its pods still look ready, by containers that are gone. */
-async function staleMirrorPods(run: Run): Promise<string | undefined> {
+/** A kubelet cannot report while the API is down, so mirror pods may still list containers that are gone. */
+async function findStaleMirrorPods(run: Run): Promise<string | undefined> {
   const where = { namespace: 'kube-system', labelSelector: 'tier=control-plane' }
   const pods = await (await clusterOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
   const stale = run.hostsIn(controlPlaneGroup).map(async host => {
@@ -120,7 +120,12 @@ async function untilPartWorks(run: Run, part: Part, limitSeconds: number): Promi
   const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
   await untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
   if (!isUnit(part.name))
-    await until(run, 'the pods of the control plane', limitSeconds, async () => (await staleMirrorPods(run)) ?? true)
+    await until(
+      run,
+      'the pods of the control plane',
+      limitSeconds,
+      async () => (await findStaleMirrorPods(run)) ?? true,
+    )
 }
 
 const forwarding = 'net.ipv4.ip_forward'
@@ -154,7 +159,11 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
         : { attribute: 'manifest', before: 'in place', after: 'moved aside' },
     inject: (run, part) => stopParts(run, [part]),
     remains: (run, { host, name }) =>
-      holdsOn(run, host, isUnit(name) ? sh`! systemctl is-active --quiet ${name}` : sh`[ ! -e ${manifestOf(name)} ]`),
+      testOnHost(
+        run,
+        host,
+        isUnit(name) ? sh`! systemctl is-active --quiet ${name}` : sh`[ ! -e ${manifestOf(name)} ]`,
+      ),
     undo: (run, part) => startParts(run, [part]),
     recover: untilPartWorks,
   },
@@ -162,17 +171,17 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     part: ({ host, name }) => `${name} on ${host}`,
     change: () => ({ attribute: 'flag', before: flags.right, after: flags.wrong }),
     inject: (run, { host, name }) =>
-      write(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.right, flags.wrong)),
-    remains: (run, { host, name }) => holdsOn(run, host, sh`! grep -qse ${flags.right} ${manifestOf(name)}`),
+      runOnHost(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.right, flags.wrong)),
+    remains: (run, { host, name }) => testOnHost(run, host, sh`! grep -qse ${flags.right} ${manifestOf(name)}`),
     undo: (run, { host, name }) =>
-      write(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.wrong, flags.right)),
+      runOnHost(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.wrong, flags.right)),
     recover: untilPartWorks,
   },
   'powered-off': {
     part: ({ host }) => `host ${host}`,
     change: () => ({ attribute: 'power', before: 'on', after: 'off' }),
     async inject(run, { host }) {
-      await write(run, host, 'sync', 'sync')
+      await runOnHost(run, host, 'sync', 'sync')
       const { connection } = await run.session(host)
       // The connection ends with the host.
       await connection
@@ -190,9 +199,9 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
   'no-forwarding': {
     part: ({ host }) => `IP forwarding on ${host}`,
     change: () => ({ attribute: forwarding, before: 1, after: 0 }),
-    inject: (run, { host }) => write(run, host, 'sysctl', `sysctl -qw ${forwarding}=0`),
-    remains: (run, { host }) => holdsOn(run, host, 'grep -qx 0 /proc/sys/net/ipv4/ip_forward'),
-    undo: (run, { host }) => write(run, host, 'sysctl', `sysctl -qw ${forwarding}=1`),
+    inject: (run, { host }) => runOnHost(run, host, 'sysctl', `sysctl -qw ${forwarding}=0`),
+    remains: (run, { host }) => testOnHost(run, host, 'grep -qx 0 /proc/sys/net/ipv4/ip_forward'),
+    undo: (run, { host }) => runOnHost(run, host, 'sysctl', `sysctl -qw ${forwarding}=1`),
   },
 }
 
@@ -214,7 +223,7 @@ async function forAll<T>(faults: readonly Fault[], work: (fault: Fault) => Promi
   return Promise.all(results)
 }
 
-/** A host that was removed has taken its faults with it. */
+/** Skips the faults of hosts that no longer exist. */
 const onExistingHosts = (run: Run, faults: readonly Fault[]): readonly Fault[] =>
   faults.filter(fault => !('host' in fault) || (run.found.get(fault.host)?.is ?? 'absent') !== 'absent')
 

@@ -95,7 +95,7 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
 }
 
 interface Member {
-  /** With the media type that it has if it is a layer. */
+  /** Its media type is only valid if the file is a layer. */
   readonly part: Part
   /** All of a small file, and the first bytes of a large one. */
   readonly head: Buffer

@@ -32,7 +32,7 @@ type Recipe = Omit<MadeImage, 'name' | 'reference'>
 const repositoryOf = (kind: MadeImage['kind']): string =>
   `docker.io/${kind === 'micromamba' ? 'mambaorg' : 'library'}/${kind}`
 
-const made = (recipe: Recipe): MadeImage => {
+const defineImage = (recipe: Recipe): MadeImage => {
   const [tag = ''] = recipe.tags
   return { ...recipe, name: `${recipe.kind}-${tag}`, reference: `${repositoryOf(recipe.kind)}:${tag}` }
 }
@@ -41,13 +41,13 @@ const made = (recipe: Recipe): MadeImage => {
 const pythons = { bookworm: '3.11', trixie: '3.13' } as const
 
 /** `24`, `24.16`, `24.16.0`. */
-const allOf = (version: string): readonly string[] =>
+const versionPrefixes = (version: string): readonly string[] =>
   version.split('.').map((_, index, parts) => parts.slice(0, index + 1).join('.'))
 
 /**
  * Tags of a version for a release: `24-bookworm-slim`; `24-slim` too if the official image has this release by default.
  */
-const tagged = (versions: readonly string[], release: string, byDefault: boolean, slim = ''): readonly string[] => [
+const listTags = (versions: readonly string[], release: string, byDefault: boolean, slim = ''): readonly string[] => [
   ...(byDefault ? versions.map(version => version + slim) : []),
   ...versions.map(version => (slim === '' ? `${version}-${release}` : `${version}-${release}${slim}`)),
 ]
@@ -55,44 +55,50 @@ const tagged = (versions: readonly string[], release: string, byDefault: boolean
 function imagesOn(release: DebianRelease): readonly MadeImage[] {
   const number = debianReleases[release]
   const isNewest = release === 'trixie'
-  const of = { release, args: {} }
-  const debian = made({
-    ...of,
+  const common = { release, args: {} }
+  const debian = defineImage({
+    ...common,
     kind: 'debian',
     tags: [number, release, ...(isNewest ? ['latest', 'stable'] : [])].flatMap(tag =>
       tag === 'latest' ? [tag] : [tag, `${tag}-slim`],
     ),
   })
-  const tools = made({ ...of, kind: 'buildpack-deps', tags: [release], on: debian })
+  const tools = defineImage({ ...common, kind: 'buildpack-deps', tags: [release], on: debian })
   const python = pythons[release]
-  const node = [...allOf(versions.node.version), 'lts']
+  const node = [...versionPrefixes(versions.node.version), 'lts']
   const nodeArgs = { NODE_VERSION: versions.node.version }
-  const go = allOf(goToolchain).slice(1)
+  const go = versionPrefixes(goToolchain).slice(1)
   return [
     debian,
     tools,
-    made({ ...of, kind: 'python', tags: [`${python}-slim`, `${python}-slim-${release}`], on: debian }),
-    made({
-      ...of,
+    defineImage({ ...common, kind: 'python', tags: [`${python}-slim`, `${python}-slim-${release}`], on: debian }),
+    defineImage({
+      ...common,
       kind: 'python',
-      tags: tagged([python], release, true),
+      tags: listTags([python], release, true),
       on: tools,
       args: { PACKAGES: 'python3-dev' },
     }),
-    made({ ...of, kind: 'node', tags: tagged(node, release, !isNewest, '-slim'), on: debian, args: nodeArgs }),
-    made({ ...of, kind: 'node', tags: tagged(node, release, !isNewest), on: tools, args: nodeArgs }),
-    made({
-      ...of,
+    defineImage({
+      ...common,
+      kind: 'node',
+      tags: listTags(node, release, !isNewest, '-slim'),
+      on: debian,
+      args: nodeArgs,
+    }),
+    defineImage({ ...common, kind: 'node', tags: listTags(node, release, !isNewest), on: tools, args: nodeArgs }),
+    defineImage({
+      ...common,
       kind: 'golang',
-      tags: [...tagged([...go, '1'], release, isNewest), ...(isNewest ? ['latest'] : [])],
+      tags: [...listTags([...go, '1'], release, isNewest), ...(isNewest ? ['latest'] : [])],
       on: tools,
       args: { GOLANG_VERSION: goToolchain },
     }),
-    ...(isNewest ? [made({ ...of, kind: 'micromamba', tags: ['2'], on: debian })] : []),
+    ...(isNewest ? [defineImage({ ...common, kind: 'micromamba', tags: ['2'], on: debian })] : []),
   ]
 }
 
-/** Each after the one that it is built on. */
+/** All base images. Each is listed after the one that it is built on. */
 export const madeImages: readonly MadeImage[] = [...imagesOn('bookworm'), ...imagesOn('trixie')]
 
 /** Image of this complete name, such as `docker.io/library/debian:12`; undefined if the mirror does not make it. */
@@ -137,8 +143,8 @@ const folder = fileURLToPath(new URL('./bases', import.meta.url))
 export const recipeFolder = ({ kind }: MadeImage): string => join(folder, kind)
 
 /**
- * Everything that the recipe of an image says, and those of the images below it. The packages that Debian offers on the
- * day of the build are not part of it.
+ * The build inputs of an image and of its base images. The packages that Debian offers on the day of the build are not
+ * part of it.
  */
 export function recipeOf(image: MadeImage): readonly string[] {
   const root = recipeFolder(image)

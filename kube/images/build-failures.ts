@@ -17,7 +17,7 @@ const otherPlatform = /no image found in (?:manifest list|image index)|does not 
 
 const transient = /Internal Server Error|Bad Gateway|Service Unavailable|Gateway Time-?out|unexpected EOF/i
 
-/** buildah repeats a pull after a network error, but Debian's not if the registry is busy. */
+/** buildah retries a pull after a network error, but Debian's version does not retry after a 5xx response. */
 export const retryPull = <T>(pull: () => Promise<T>): Promise<T> =>
   pRetry(pull, { retries: 4, shouldRetry: ({ error }) => outputOf(error).some(line => transient.test(line)) })
 

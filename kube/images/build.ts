@@ -40,13 +40,13 @@ export async function withBuiltImage(
   use: (image: Image) => Promise<void>,
   environment: BuildEnvironment = {},
 ): Promise<void> {
-  const known = await environment.cache?.find(context)
-  if (known) return use(known)
+  const cached = await environment.cache?.find(context)
+  if (cached) return use(cached)
   const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
   try {
     const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, environment))
     const image = await compressed(plain, folder)
-    // Without room for a second copy, this lab still gets its image.
+    // A failure to cache the image, as on a full disk, must not fail the build.
     await environment.cache?.keep(context, image).catch(() => undefined)
     await use(image)
   } finally {
@@ -60,8 +60,8 @@ async function buildImage(context: ImageContext, folder: string, environment: Bu
   await mkdir(scratch)
   await prepareContext(context, prepared, environment)
   const warn = (text: string) => environment.emit?.({ type: 'notice', level: 'warning', text })
-  const order = { ...context, context: prepared, scratch, into, warn }
-  await (builder === buildah && context.bases.length > 0 ? buildOnBases(order, environment) : builder.build(order))
+  const request = { ...context, context: prepared, scratch, into, warn }
+  await (builder === buildah && context.bases.length > 0 ? buildOnBases(request, environment) : builder.build(request))
   return readImage(into, context.platform)
 }
 
@@ -70,30 +70,30 @@ const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment):
   (bases.length > 0 && baseFolder) || areBuildsUntrusted() ? ownBuilder : builders
 
 async function buildOnBases(
-  order: ImageContext & BuildOrder,
+  request: ImageContext & BuildRequest,
   { baseFolder, layerFolder, emit, signal }: BuildEnvironment,
 ): Promise<void> {
   const bases = new Map<string, string>()
-  for (const base of order.bases) {
+  for (const base of request.bases) {
     const folder = await baseFolder?.(base)
     if (folder !== undefined) bases.set(base.reference, folder)
   }
-  const text = await readFile(order.dockerfile, 'utf8')
-  const isShipped = shipped.some(folder => order.dockerfile.startsWith(folder))
+  const text = await readFile(request.dockerfile, 'utf8')
+  const isShipped = bundledFolders.some(folder => request.dockerfile.startsWith(folder))
   // buildah forgets a SHELL between the layers of an OCI image.
   const keepsLayers = layerFolder !== undefined && !isShipped && !/^\s*SHELL\b/im.test(text)
-  const layerCache = keepsLayers ? { folder: await storeOfThisWeek(layerFolder), tag: order.tag } : undefined
-  await withProgress(emit, order.name, onStep =>
+  const layerCache = keepsLayers ? { folder: await storeOfThisWeek(layerFolder), tag: request.tag } : undefined
+  await withProgress(emit, request.name, onStep =>
     buildDockerfile(
-      { ...order, file: order.dockerfile, text, bases, layerCache },
-      (program, args, options) => runTool(program, args, { ...patient, ...options, ...(signal && { signal }) }),
+      { ...request, file: request.dockerfile, text, bases, layerCache },
+      (program, args, options) => runTool(program, args, { ...longTimeout, ...options, ...(signal && { signal }) }),
       onStep,
     ),
   )
 }
 
-/** Nobody edits these, so their layers are not worth the disk space. */
-const shipped = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
+/** Users do not edit the bundled images, so their layers are not worth the disk space. */
+const bundledFolders = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
 
 /** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images grow old. */
 async function storeOfThisWeek(folder: string): Promise<string> {
@@ -104,7 +104,7 @@ async function storeOfThisWeek(folder: string): Promise<string> {
   return join(folder, week)
 }
 
-/** The builds that an image takes on this machine. */
+/** The builds that an image needs on this machine. */
 export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
   context.program?.runtime ? [buildContext(context.program.runtime, context.platform), context] : [context]
 
@@ -121,11 +121,11 @@ export async function needToBuild(
 
 /** Returns the first of docker, podman and buildah that works. Throws `no-image-builder` with the reason for each. */
 export async function findBuilder(candidates: readonly Builder[] = builders): Promise<Builder> {
-  const answers: string[] = []
+  const reasons: string[] = []
   for (const candidate of candidates) {
-    const why = await candidate.whyNot()
+    const why = await candidate.whyUnavailable()
     if (why === undefined) return candidate
-    answers.push(`${candidate.program}: ${why}`)
+    reasons.push(`${candidate.program}: ${why}`)
   }
   throw new AndamioError({
     code: 'no-image-builder',
@@ -133,7 +133,7 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
       candidates.length > 1
         ? 'Images cannot be built: neither docker nor podman nor buildah works on this machine.'
         : 'Images cannot be built on base images of the mirror: buildah does not work on this machine.',
-    cause: answers.join('; '),
+    cause: reasons.join('; '),
     next:
       candidates.length > 1
         ? 'Start Docker, or install buildah (apt-get install buildah), which needs no daemon.'
@@ -166,11 +166,11 @@ export async function copyContext({ folder, files }: ImageContext, into: string)
 }
 
 async function unpack({ blobs: [_config, ...layers] }: Image, into: string): Promise<void> {
-  for (const layer of layers) if ('file' in layer) await runTool('tar', ['-xpzf', layer.file, '-C', into], patient)
+  for (const layer of layers) if ('file' in layer) await runTool('tar', ['-xpzf', layer.file, '-C', into], longTimeout)
 }
 
 /** Input and output of an image builder. */
-interface BuildOrder extends Omit<ImageBuild, 'folder'> {
+interface BuildRequest extends Omit<ImageBuild, 'folder'> {
   readonly tag: string
   readonly platform: string
   /** Prepared build context. */
@@ -185,74 +185,76 @@ interface BuildOrder extends Omit<ImageBuild, 'folder'> {
 interface Builder {
   readonly program: 'docker' | 'podman' | 'buildah'
   /** Why it cannot be used on this machine; undefined if it can. */
-  whyNot(): Promise<string | undefined>
-  build(order: BuildOrder): Promise<void>
+  whyUnavailable(): Promise<string | undefined>
+  build(request: BuildRequest): Promise<void>
 }
 
-const quick = { timeoutSeconds: 20 }
+const shortTimeout = { timeoutSeconds: 20 }
 /** `unshare` ignores TERM. */
-const patient = { timeoutSeconds: 1800, graceSeconds: 5 }
+const longTimeout = { timeoutSeconds: 1800, graceSeconds: 5 }
 
-const optionsOf = (order: BuildOrder, image: string): readonly string[] => [
-  ...['--platform', order.platform, '--tag', image, '--file', order.dockerfile],
-  ...buildOptions(order),
-  order.context,
+const optionsOf = (request: BuildRequest, image: string): readonly string[] => [
+  ...['--platform', request.platform, '--tag', image, '--file', request.dockerfile],
+  ...buildOptions(request),
+  request.context,
 ]
 
 /** Builds in the daemon's store under a temporary tag, exports the image, and removes the tag. */
 const docker: Builder = {
   program: 'docker',
-  async whyNot() {
+  async whyUnavailable() {
     // The client is often installed without a daemon; only the server's version shows that one runs.
-    const answer = await tryTool('docker', ['version', '--format', '{{.Server.Version}}'], quick)
-    if (answer.code !== 0) return lastLine(answer.stderr)
-    const major = Number.parseInt(answer.stdout, 10)
-    return major >= 25 ? undefined : `version ${answer.stdout.trim()} cannot save an OCI layout, 25 can`
+    const result = await tryTool('docker', ['version', '--format', '{{.Server.Version}}'], shortTimeout)
+    if (result.code !== 0) return lastLine(result.stderr)
+    const major = Number.parseInt(result.stdout, 10)
+    return major >= 25 ? undefined : `version ${result.stdout.trim()} cannot save an OCI layout, 25 can`
   },
-  async build(order) {
-    const { name, tag, scratch, into } = order
+  async build(request) {
+    const { name, tag, scratch, into } = request
     const image = `andamio-build/${name}:${tag}`
     const archive = join(scratch, 'image.tar')
     const env = { BUILDX_NO_DEFAULT_ATTESTATIONS: '1' }
-    await runTool('docker', ['build', '--quiet', ...optionsOf(order, image)], { ...patient, env })
-    await takeOut('docker', ['save', '--output', archive, image], image)
+    await runTool('docker', ['build', '--quiet', ...optionsOf(request, image)], { ...longTimeout, env })
+    await exportImage('docker', ['save', '--output', archive, image], image)
     await mkdir(into)
-    await runTool('tar', ['-xf', archive, '-C', into], patient)
+    await runTool('tar', ['-xf', archive, '-C', into], longTimeout)
   },
 }
 
 const podman: Builder = {
   program: 'podman',
-  async whyNot() {
-    const answer = await tryTool('podman', ['info', '--format', '{{.Store.GraphDriverName}}'], quick)
-    return answer.code === 0 ? undefined : lastLine(answer.stderr)
+  async whyUnavailable() {
+    const result = await tryTool('podman', ['info', '--format', '{{.Store.GraphDriverName}}'], shortTimeout)
+    return result.code === 0 ? undefined : lastLine(result.stderr)
   },
-  async build(order) {
-    const { name, tag, into } = order
+  async build(request) {
+    const { name, tag, into } = request
     const image = `localhost/andamio-build/${name}:${tag}`
-    await runTool('podman', ['build', ...optionsOf(order, image)], patient)
-    await takeOut('podman', ['save', '--format', 'oci-dir', '--output', into, image], image)
+    await runTool('podman', ['build', ...optionsOf(request, image)], longTimeout)
+    await exportImage('podman', ['save', '--format', 'oci-dir', '--output', into, image], image)
   },
 }
 
 /** Needs no daemon, and keeps its store in the scratch folder. */
 const buildah: Builder = {
   program: 'buildah',
-  async whyNot() {
-    const answer = await tryTool('buildah', ['version'], quick)
-    return answer.code === 0 ? undefined : lastLine(answer.stderr)
+  async whyUnavailable() {
+    const result = await tryTool('buildah', ['version'], shortTimeout)
+    return result.code === 0 ? undefined : lastLine(result.stderr)
   },
-  async build(order) {
-    const { name, tag, context, scratch, into } = order
+  async build(request) {
+    const { name, tag, context, scratch, into } = request
     const image = `localhost/andamio-build/${name}:${tag}`
     const dockerfile = join(scratch, 'Containerfile')
-    await copyFile(order.dockerfile, dockerfile)
+    await copyFile(request.dockerfile, dockerfile)
     await mkdir(into)
     const env = areBuildsUntrusted() ? withoutLogins(await packageSources()).proxies : {}
-    const store = await openStore(order, (program, args, options) => runTool(program, args, { ...patient, ...options }))
+    const store = await openStore(request, (program, args, options) =>
+      runTool(program, args, { ...longTimeout, ...options }),
+    )
     // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
-    const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...order, dockerfile }, image)]
+    const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...request, dockerfile }, image)]
     await store.buildah(['bud', ...options], { lent: [context, dockerfile], env })
     await store.buildah(['push', '--quiet', image, `oci:${into}`], { lent: [into] })
   },
@@ -262,15 +264,15 @@ export const builders: readonly Builder[] = [docker, podman, buildah]
 const ownBuilder: readonly Builder[] = [buildah]
 
 /** Exports an image, and always removes its tag. If both fail, the first error is thrown. */
-async function takeOut(program: string, save: readonly string[], image: string): Promise<void> {
+async function exportImage(program: string, save: readonly string[], image: string): Promise<void> {
   const remove = ['image', 'rm', image]
   try {
-    await runTool(program, save, patient)
+    await runTool(program, save, longTimeout)
   } catch (error) {
-    await tryTool(program, remove, quick)
+    await tryTool(program, remove, shortTimeout)
     throw error
   }
-  await runTool(program, remove, quick)
+  await runTool(program, remove, shortTimeout)
 }
 
 const lastLine = (text: string): string => text.trim().split('\n').at(-1) ?? 'no output'

@@ -65,8 +65,8 @@ export async function adaptDockerfile(
     const text =
       heredocs.length > 0 ? await withoutHeredocs(instruction, shell, source) : lines.slice(from, last).join('\n')
     from = last
-    const overlooked = source.cacheKey && overlookedByCache(instruction, source.cacheKey)
-    if (overlooked) add(`LABEL andamio.cache=${sha256(overlooked)}`)
+    const extraKey = source.cacheKey && extraCacheKey(instruction, source.cacheKey)
+    if (extraKey) add(`LABEL andamio.cache=${sha256(extraKey)}`)
     const alias = name === 'FROM' && source.aliases?.find(({ line }) => line === instruction.line)?.alias
     add(
       alias ? `FROM ${instruction.text.replace(/(?<!\S)(?!--)\S+/, alias)}` : withoutNewOptions(name, text),
@@ -78,7 +78,7 @@ export async function adaptDockerfile(
 }
 
 /** What affects the result of an instruction, and is missing from the key of buildah's layer cache. */
-function overlookedByCache({ name, text }: Instruction, contextKey: string): string | undefined {
+function extraCacheKey({ name, text }: Instruction, contextKey: string): string | undefined {
   if (name === 'RUN') return /--mount=(?!\S*type=(?:cache|tmpfs))/.test(text) ? contextKey : undefined
   return text.match(/--ch(?:mod|own)=\S+/g)?.join()
 }
@@ -113,7 +113,7 @@ async function withoutHeredocs(
   }
   let copied = text
   for (const heredoc of heredocs) {
-    if (!heredoc.quoted && /\$[\w{]/.test(heredoc.text)) throw unfilled(file, line, heredoc.name)
+    if (!heredoc.quoted && /\$[\w{]/.test(heredoc.text)) throw heredocVariableError(file, line, heredoc.name)
     const path = join(`.heredocs-${line}`, heredoc.name)
     await put(join(context, path), heredoc.text)
     copied = copied.replace(/<<-?["']?[\w.]+["']?/, path)
@@ -121,7 +121,7 @@ async function withoutHeredocs(
   return `${name} ${copied}`
 }
 
-const unfilled = (file: string, line: number, name: string): AndamioError =>
+const heredocVariableError = (file: string, line: number, name: string): AndamioError =>
   invalidDockerfile(
     file,
     line,

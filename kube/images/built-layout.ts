@@ -32,7 +32,7 @@ type SharedLayers = ReadonlyMap<string, { readonly layer: Descriptor; readonly f
 /**
  * Compressed layers of the base images, by the digests of their contents. buildah has the contents only, and would
  * compress them again for each image. It skips a layer whose digest is a file in the layout that it writes: an empty
- * file does, and `finish` puts the compressed layer in its place.
+ * file is enough, and `finish` puts the compressed layer in its place.
  */
 export async function layersOf(bases: ReadonlyMap<string, string>): Promise<SharedLayers> {
   const layouts = await Promise.all(
@@ -104,12 +104,12 @@ export async function refuseSecrets(
 ): Promise<void> {
   if (secrets.length === 0) return
   const { manifest } = await readLayout(folder)
-  const ofBases = [...shared.values()].map(({ layer }) => layer.digest)
+  const baseDigests = [...shared.values()].map(({ layer }) => layer.digest)
   for (const { digest, mediaType } of [manifest.config, ...manifest.layers]) {
-    if (ofBases.includes(digest)) continue
+    if (baseDigests.includes(digest)) continue
     const content = createReadStream(blobFile(folder, digest))
     const plain = mediaType.endsWith('gzip') ? content.pipe(createGunzip()) : content
-    if (await holds(plain, secrets)) throw secretInside(file)
+    if (await holds(plain, secrets)) throw secretInImageError(file)
   }
 }
 
@@ -125,7 +125,7 @@ export async function holds(stream: AsyncIterable<Buffer>, texts: readonly strin
   return false
 }
 
-const secretInside = (file: string): AndamioError =>
+const secretInImageError = (file: string): AndamioError =>
   new AndamioError({
     code: 'image-holds-secret',
     message: 'The image contains a password of this machine, and was not pushed',

@@ -43,19 +43,20 @@ export async function bundle({ root, entry }: Bundle, outfile: string): Promise<
       next: 'Fix the error above, then run again.',
     })
   })
-  refuseUncounted({ root, entry }, Object.keys(metafile.inputs))
+  assertAllInputsHashed({ root, entry }, Object.keys(metafile.inputs))
 }
 
 /**
  * The image's tag is a hash of the files found through imports. A file that only the bundler found would not change it.
  */
-function refuseUncounted({ root, entry }: Bundle, inputs: readonly string[]): void {
+function assertAllInputsHashed({ root, entry }: Bundle, inputs: readonly string[]): void {
   const { files, packages } = sourcesOf(root, entry)
   const names = new Set(installedPackages(root, packages).map(({ name }) => name))
   const parts = inputs.map(input => ({ input, name: packageIn.exec(input)?.[1] }))
-  const uncounted = parts.filter(({ input, name }) => (name === undefined ? !files.includes(input) : !names.has(name)))
-  const told = [...new Set(uncounted.map(({ input, name }) => name ?? input))]
-  if (told.length > 0) throw new Error(`the bundle of ${entry} holds ${told.join(', ')}, which its tag leaves out`)
+  const unhashed = parts.filter(({ input, name }) => (name === undefined ? !files.includes(input) : !names.has(name)))
+  const missing = [...new Set(unhashed.map(({ input, name }) => name ?? input))]
+  if (missing.length > 0)
+    throw new Error(`the bundle of ${entry} holds ${missing.join(', ')}, which its tag leaves out`)
 }
 
 /** Name of the package that a file belongs to, by the last node_modules in its path. */

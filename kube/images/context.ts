@@ -38,7 +38,7 @@ export interface ImageContext extends ImageSource, ImageBuild {
 }
 
 /** Increase when the build itself changes: this changes the tag of every image. */
-const recipe = '1'
+const buildVersion = '1'
 
 const imagesFolder = fileURLToPath(new URL('../../images', import.meta.url))
 
@@ -52,8 +52,8 @@ export function imageContext(path: string, platform: string, folder = join(image
   const files = listContext(build)
   const program = programOf(folder, files)
   // With a base image, the Dockerfile usually compiles the program itself, unless it copies one that is not there yet.
-  const awaits = (result: string) => sources.includes(result) && !isFolder(join(folder, result))
-  if (!program || (bases.length > 0 && !awaits(program.result(folder))))
+  const copiesProgram = (result: string) => sources.includes(result) && !isFolder(join(folder, result))
+  if (!program || (bases.length > 0 && !copiesProgram(program.result(folder))))
     return addTag({ ...build, platform, bases, files }, [])
   const kept = files.filter(file => !program.leavesOut(file))
   return addTag({ ...build, platform, bases, files: kept, program }, program.identity(folder))
@@ -135,12 +135,12 @@ export const repositoryName = (path: string): string =>
  * The hash covers names, contents and execute bits of files, the platform, and the recipes of base images that we make.
  * It leaves out owners and times.
  */
-function addTag(context: Omit<ImageContext, 'tag'>, more: readonly string[]): ImageContext {
+function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string[]): ImageContext {
   const { folder, platform, files, bases } = context
-  const hash = createHash('sha256').update(JSON.stringify([recipe, platform]))
+  const hash = createHash('sha256').update(JSON.stringify([buildVersion, platform]))
   for (const path of files.filter(affectsTag)) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
   const recipes = bases.flatMap(({ reference }) => madeImage(reference) ?? []).flatMap(recipeOf)
-  for (const part of [...more, ...recipes]) hash.update(JSON.stringify([part]))
+  for (const part of [...extraInputs, ...recipes]) hash.update(JSON.stringify([part]))
   return { ...context, tag: keepReleasedKey(hash.digest('hex').slice(0, 16)) }
 }
 

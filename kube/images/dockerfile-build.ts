@@ -32,23 +32,23 @@ export interface DockerfileOrder extends StoreOrder {
  * this machine (package-sources.ts). Throws `image-build-failed` with the line of the instruction that failed.
  */
 export async function buildDockerfile(
-  order: DockerfileOrder,
+  request: DockerfileOrder,
   run: RunBuilder,
   onStep: (step: BuildStep) => void = () => undefined,
 ): Promise<void> {
-  const { file, scratch, into, bases = new Map() } = order
+  const { file, scratch, into, bases = new Map() } = request
   const sources = areBuildsUntrusted() ? withoutLogins(await packageSources()) : await packageSources()
   const settings = join(scratch, 'settings')
   try {
     for (const [name, content] of Object.entries(sources.files)) await put(join(settings, name), content)
-    const store = await openStore(order, run)
-    const images = baseImages(readDockerfile(order.text, file), file, order.platform, order.args, order.target)
-    await takeBases(store, images, order)
-    await build(store, order, { images, sources }, onStep)
+    const store = await openStore(request, run)
+    const images = baseImages(readDockerfile(request.text, file), file, request.platform, request.args, request.target)
+    await importBases(store, images, request)
+    await build(store, request, { images, sources }, onStep)
     const shared = await layersOf(bases)
     await leaveOut(into, shared)
-    await store.buildah(['push', '--quiet', nameInStore(order), `oci:${into}`], { lent: [into] })
-    await finish(into, [...Object.keys(sources.variables), ...Object.keys(order.args ?? {})], shared)
+    await store.buildah(['push', '--quiet', nameInStore(request), `oci:${into}`], { lent: [into] })
+    await finish(into, [...Object.keys(sources.variables), ...Object.keys(request.args ?? {})], shared)
     await refuseSecrets(into, sources.secrets, file, shared)
   } finally {
     for (const name of ['settings', 'store', 'run', 'base']) await removeStore(join(scratch, name))
@@ -59,16 +59,16 @@ const nameInStore = ({ layerCache }: DockerfileOrder): string =>
   `localhost/andamio-build/image:${layerCache?.tag ?? 'latest'}`
 
 /**
- * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would complete
- * a short name in another way than Docker does. A lasting store gets each of them once, as Docker's does.
+ * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would
+ * complete a short name in another way than Docker does. A persistent store gets each of them once, as Docker's does.
  */
-async function takeBases(store: Store, images: readonly BaseImage[], order: DockerfileOrder): Promise<void> {
+async function importBases(store: Store, images: readonly BaseImage[], request: DockerfileOrder): Promise<void> {
   for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
-    const origin = `${order.platform} ${order.bases?.get(reference) ?? reference}`
+    const origin = `${request.platform} ${request.bases?.get(reference) ?? reference}`
     const record = store.layerCache && join(store.layerCache.folder, baseRecords, sha256(reference))
     if (record && (await readFile(record, 'utf8').catch(() => '')) === origin) continue
     if (record) await rm(record, { force: true })
-    await takeBase(store, base, order)
+    await importBase(store, base, request)
     if (record) await put(record, origin)
   }
 }
@@ -86,7 +86,7 @@ export async function hasPulled(layerFolder: string, reference: string): Promise
   return stores.some(store => existsSync(join(layerFolder, store, baseRecords, sha256(reference))))
 }
 
-async function takeBase(
+async function importBase(
   { buildah, download }: Store,
   base: BaseImage,
   { bases, scratch, platform, file }: DockerfileOrder,
@@ -108,14 +108,14 @@ async function takeBase(
 
 async function build(
   store: Store,
-  order: DockerfileOrder,
+  request: DockerfileOrder,
   { images, sources }: { readonly images: readonly BaseImage[]; readonly sources: PackageSources },
   onStep: (step: BuildStep) => void,
 ): Promise<void> {
-  const { file, context, platform, scratch, args, target } = order
+  const { file, context, platform, scratch, args, target } = request
   const cacheKey = store.layerCache?.tag
   const aliases = images.filter(isPinned).map(image => ({ ...image, alias: aliasOf(image) }))
-  const { text, stages } = await adaptDockerfile({ ...order, cacheKey, aliases }, Object.keys(sources.variables))
+  const { text, stages } = await adaptDockerfile({ ...request, cacheKey, aliases }, Object.keys(sources.variables))
   const dockerfile = join(scratch, 'Dockerfile')
   await put(dockerfile, text)
   const settings = join(scratch, 'settings')
@@ -128,7 +128,7 @@ async function build(
       '--platform',
       platform,
       '--tag',
-      nameInStore(order),
+      nameInStore(request),
       '--file',
       dockerfile,
     ],
@@ -139,26 +139,26 @@ async function build(
     ...mounts.flatMap(mount => ['--volume', mount]),
   ]
   const log = followBuild(file, stages, onStep)
-  const onLine = (line: string) => log.onLine(hidden(line, sources))
+  const onLine = (line: string) => log.onLine(maskSecrets(line, sources))
   const lent = [context, dockerfile, settings]
   await store.buildah(['bud', ...options, context], { lent, env: sources.proxies, onLine }).catch(() => {
     throw log.failure('it uses the same sources as this machine, so check that the same command loads them here.')
   })
 }
 
-/** Replaces the archives of the official images by those of this machine, if the build has one release of Debian. */
+/** Replaces the apt sources of the official images by those of this machine, if the build has one release of Debian. */
 async function aptMount(
   { aptSources }: PackageSources,
   images: readonly BaseImage[],
   settings: string,
 ): Promise<readonly string[]> {
-  const made = images.map(({ reference }) => madeImage(reference)?.release)
-  const [release, ...others] = [...new Set(made)]
+  const releases = images.map(({ reference }) => madeImage(reference)?.release)
+  const [release, ...others] = [...new Set(releases)]
   const text = release && others.length === 0 ? aptSources(release) : undefined
   if (text === undefined) return []
   await put(join(settings, 'debian.sources'), text)
   return [`${join(settings, 'debian.sources')}:/etc/apt/sources.list.d/debian.sources:ro`]
 }
 
-const hidden = (line: string, { secrets }: PackageSources): string =>
+const maskSecrets = (line: string, { secrets }: PackageSources): string =>
   secrets.reduce((text, secret) => text.replaceAll(secret, '***'), line)

@@ -181,13 +181,13 @@ export function contextSources(instruction: Instruction): readonly string[] {
   const { name, text } = instruction
   const bindsContext = (flag: string) => /^--mount=(?!.*type=(cache|tmpfs|secret|ssh))/.test(flag) && !fromOf(flag)
   if (name === 'ONBUILD' || (name === 'RUN' && splitFlags(text).flags.some(bindsContext))) return ['.']
-  return copiedWords(instruction).map(word => (/[$\\"']/.test(word) ? '.' : word))
+  return copySources(instruction).map(word => (/[$\\"']/.test(word) ? '.' : word))
 }
 
 const isLocalSource = (word: string): boolean => !/^(<<|\w+:\/\/|git@)/.test(word)
 
 /** What a `COPY` or an `ADD` takes from the build context, as written. */
-function copiedWords({ name, text }: Instruction): readonly string[] {
+function copySources({ name, text }: Instruction): readonly string[] {
   const { flags, rest } = splitFlags(text)
   if (!['COPY', 'ADD'].includes(name) || flags.some(fromOf)) return []
   const words = /^\[\s*"/.test(rest) ? [...rest.matchAll(/"([^"]*)"/g)].map(([, word = '']) => word) : rest.split(/\s+/)
@@ -232,7 +232,7 @@ export function traceInputs(
         if (value === undefined) values.delete(name)
         else if (value !== values.get(name)?.value) values.set(name, { value, line })
       }
-      const sources = copiedWords(instruction).map(word => expandKnown(word, variables) ?? '.')
+      const sources = copySources(instruction).map(word => expandKnown(word, variables) ?? '.')
       if (sources.length > 0) copies.push({ line, sources: sources.filter(isLocalSource) })
     }
   }
@@ -257,8 +257,8 @@ const assignment = /(\w+)(?:=((?:"[^"]*"|'[^']*'|\S)*))?/g
 /** The names that an `ARG` or an `ENV` declares, with their values as written. */
 export function readAssignments({ name, text }: Instruction): readonly (readonly [string, string | undefined])[] {
   if (name !== 'ARG' && name !== 'ENV') return []
-  const withoutSign = name === 'ENV' ? /^(\w+)\s+(.*)/.exec(text) : null
-  return (withoutSign ? [withoutSign] : [...text.matchAll(assignment)])
+  const legacyForm = name === 'ENV' ? /^(\w+)\s+(.*)/.exec(text) : null
+  return (legacyForm ? [legacyForm] : [...text.matchAll(assignment)])
     .map(([, variable = '', value]) => [variable, value] as const)
     .filter(([, value]) => name === 'ARG' || value !== undefined)
 }
@@ -274,8 +274,8 @@ const platformVariables = (platform: string): [string, string][] => {
 
 /** Sets the variables of an `ARG`: to the given value, or else to their default. */
 function declare(variables: Map<string, string>, text: string, args: Readonly<Record<string, string>>): void {
-  for (const [, name = '', standard] of text.matchAll(assignment)) {
-    const value = args[name] ?? (standard && expand(standard, variables))
+  for (const [, name = '', defaultValue] of text.matchAll(assignment)) {
+    const value = args[name] ?? (defaultValue && expand(defaultValue, variables))
     if (value !== undefined) variables.set(name, value)
   }
 }

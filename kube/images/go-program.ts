@@ -6,7 +6,7 @@ import type { Emit } from '../../engine/report/events.ts'
 import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { runTool, sums, tryTool } from './tool.ts'
 
-/** With these, programs that use C share their compiled packages with those that do not. */
+/** With these tags, programs that use cgo share their compiled packages with those that do not. */
 export const goTags = ['netgo', 'osusergo']
 
 /**
@@ -27,9 +27,9 @@ export const goEnvironment = {
 const reproducible = ['-trimpath', '-buildvcs=false', '-ldflags=-s -w -buildid=']
 
 /**
- * A Go program, compiled statically into the build context. It is a module of its own, and has the last part of its name;
- * or a package in a module's folder, and has the name of its own folder. That package may also be another project's, named
- * as a `tool` in go.mod.
+ * A Go program, compiled statically into the build context. It is either a module, named after the last part of the
+ * module path, or a package in a module, named after its folder. That package may also be another project's, named as a
+ * `tool` in go.mod.
  */
 export const goProgram: ImageProgram = {
   isIn: (folder, files) =>
@@ -109,17 +109,17 @@ function moduleName(folder: string): string {
 /** Since 1.21, Go downloads the toolchain that a module needs. */
 const oldestGoMinor = 21
 
-/** Returns a function that provides Go, by a download only if no Go here will do. Reads only. Throws `go-missing`. */
+/** Returns a function that provides Go, downloading it only if necessary. Reads only. Throws `go-missing`. */
 async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() => Promise<GoVariables>> {
   const found = await supply?.find()
   if (found) return async () => found
   const { code, stdout, stderr } = await tryTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
-  const mayDo = code === 0 && !isTooOld
+  const isUsable = code === 0 && !isTooOld
   // Without a network, the installed Go may still be new enough for this module.
   if (supply && (await supply.canFetch()))
-    return () => supply.fetch().catch(error => (mayDo ? {} : Promise.reject(error)))
-  if (mayDo) return async () => ({})
+    return () => supply.fetch().catch(error => (isUsable ? {} : Promise.reject(error)))
+  if (isUsable) return async () => ({})
   throw new AndamioError({
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,

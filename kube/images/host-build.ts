@@ -75,7 +75,7 @@ interface Build {
 
 const localName = ({ name }: ImageContext): string => `localhost/andamio/${name}`
 
-/** A Go compiler's need for the largest packages of the Kubernetes client. */
+/** The memory that a Go compiler needs for the largest packages of the Kubernetes client. */
 const compilerMiB = 700
 
 /** Writes the sources to `folder`. The last build is the image; those before it add their files to its context. */

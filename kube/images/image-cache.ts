@@ -14,8 +14,8 @@ const keptDays = 30
  * Images that were built on this machine, so that the next lab gets them without a build. A tag covers everything that
  * affects its image, so an image of this name and tag is never outdated. Layers that images share are stored once.
  *
- * Every use sets the times of an image's files. What has an old time is therefore in no image that is still used, and can
- * be deleted without a look at the others, also while another run adds images.
+ * Every use updates the mtime of an image's files. So a file with an old mtime belongs to no image in use, and can be
+ * deleted without checking references, even while another run adds images.
  */
 export class ImageCache {
   readonly #folder: string
@@ -28,12 +28,12 @@ export class ImageCache {
     return existsSync(this.#entry(image))
   }
 
-  /** Undefined if the image is not here, or not whole, as after a power failure. */
+  /** Undefined if the image is missing or incomplete, as after a power failure. */
   async find(image: Named): Promise<Image | undefined> {
     try {
       const found = await imageOf(this.#folder, JSON.parse(await readFile(this.#entry(image), 'utf8')) as Descriptor)
       for (const { file, bytes } of found.blobs) if ((await stat(file)).size !== bytes) return undefined
-      await this.#use(image, found)
+      await this.#touchImage(image, found)
       return found
     } catch {
       return undefined
@@ -45,12 +45,14 @@ export class ImageCache {
     await mkdir(dirname(blobFile(this.#folder, digest)), { recursive: true, mode: 0o700 })
     for (const blob of blobs) {
       const path = blobFile(this.#folder, blob.digest)
-      if (await this.#renew(path, blob.bytes)) continue
-      await this.#put(path, file => ('file' in blob ? copyFile(blob.file, file) : writeFile(file, blob.content)))
+      if (await this.#touchBlob(path, blob.bytes)) continue
+      await this.#writeAtomically(path, file =>
+        'file' in blob ? copyFile(blob.file, file) : writeFile(file, blob.content),
+      )
     }
-    await this.#put(blobFile(this.#folder, digest), file => writeFile(file, content))
+    await this.#writeAtomically(blobFile(this.#folder, digest), file => writeFile(file, content))
     const descriptor: Descriptor = { mediaType, digest, size: content.length }
-    await this.#put(this.#entry(image), file => writeFile(file, JSON.stringify(descriptor)))
+    await this.#writeAtomically(this.#entry(image), file => writeFile(file, JSON.stringify(descriptor)))
     await this.#removeUnused()
   }
 
@@ -58,8 +60,8 @@ export class ImageCache {
     return join(this.#folder, `${name}-${tag}.json`)
   }
 
-  /** Counts as a use of a blob. False unless it is here, and whole. */
-  async #renew(file: string, bytes: number): Promise<boolean> {
+  /** Marks a blob as used. Returns false if it is missing or incomplete. */
+  async #touchBlob(file: string, bytes: number): Promise<boolean> {
     try {
       await utimes(file, new Date(), new Date())
       return (await stat(file)).size === bytes
@@ -69,7 +71,7 @@ export class ImageCache {
   }
 
   /** Creates the file as a whole or not at all. */
-  async #put(file: string, write: (file: string) => Promise<void>): Promise<void> {
+  async #writeAtomically(file: string, write: (file: string) => Promise<void>): Promise<void> {
     const temporary = `${file}.${randomBytes(4).toString('hex')}`
     try {
       await write(temporary)
@@ -79,7 +81,7 @@ export class ImageCache {
     }
   }
 
-  async #use(image: Named, { manifest, blobs }: Image): Promise<void> {
+  async #touchImage(image: Named, { manifest, blobs }: Image): Promise<void> {
     const files = [manifest, ...blobs].map(({ digest }) => blobFile(this.#folder, digest))
     const now = new Date()
     for (const file of [...files, this.#entry(image)]) await utimes(file, now, now)

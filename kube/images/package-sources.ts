@@ -35,26 +35,26 @@ export async function packageSources(
   environment: Environment = process.env,
   home = homedir(),
 ): Promise<PackageSources> {
-  const [authorities, pip, npm, apt, aptLogins, go, archives] = await Promise.all([
-    authoritiesOf(environment),
+  const [caBundle, pip, npm, apt, aptLogins, go, archives] = await Promise.all([
+    readCaBundle(environment),
     pipSettings(environment, home),
     npmSettings(environment, home),
     aptSettings(),
-    textsOf(['/etc/apt/auth.conf', ...(await namesIn('/etc/apt/auth.conf.d'))]),
+    readExisting(['/etc/apt/auth.conf', ...(await listFiles('/etc/apt/auth.conf.d'))]),
     goSettings(),
     machineArchives(),
   ])
   const at = (name: string) => join(sourcesFolder, name)
-  const ca = authorities === '' ? undefined : at('ca.crt')
+  const ca = caBundle === '' ? undefined : at('ca.crt')
   const files = {
-    ...(ca && { 'ca.crt': authorities }),
+    ...(ca && { 'ca.crt': caBundle }),
     'apt.conf': `${apt}${ca ? `Acquire::https::CAInfo "${ca}";\n` : ''}Dir::Etc::netrc "${at('apt-logins')}";\n`,
     'apt-logins': aptLogins.join('\n'),
     'pip.conf': `[global]\n${ca ? `cert = ${ca}\n` : ''}${pip}`,
     npmrc: `${npm}${ca ? `cafile=${ca}\n` : ''}`,
     'go.env': go,
   }
-  const forAuthorities = [
+  const caVariables = [
     'SSL_CERT_FILE',
     'CURL_CA_BUNDLE',
     'REQUESTS_CA_BUNDLE',
@@ -73,7 +73,7 @@ export async function packageSources(
       PIP_CONFIG_FILE: at('pip.conf'),
       NPM_CONFIG_GLOBALCONFIG: at('npmrc'),
       GOENV: at('go.env'),
-      ...(ca && Object.fromEntries(forAuthorities.map(name => [name, ca]))),
+      ...(ca && Object.fromEntries(caVariables.map(name => [name, ca]))),
     },
     secrets: secretsIn([...Object.values({ ...withLogins, ...proxies }), ...archives.map(({ uri }) => uri)].join('\n')),
     aptSources: release => {
@@ -96,7 +96,7 @@ export function withoutLogins(sources: PackageSources): PackageSources {
   }
 }
 
-/** Passwords in addresses, in npm's settings and in apt's logins. Shorter ones could be found anywhere. */
+/** Passwords in addresses, in npm's settings and in apt's logins. Very short ones would give false matches. */
 export function secretsIn(text: string): readonly string[] {
   const patterns = [
     /:\/\/[^\s/:@"]*:([^\s/@"]+)@/g,
@@ -110,20 +110,20 @@ export function secretsIn(text: string): readonly string[] {
 const systemBundles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/cert.pem']
 
 /** All certificate authorities that this machine's programs trust, as one PEM text. */
-async function authoritiesOf(environment: Environment): Promise<string> {
-  const [system = ''] = await textsOf(systemBundles)
+async function readCaBundle(environment: Environment): Promise<string> {
+  const [system = ''] = await readExisting(systemBundles)
   const named = ['SSL_CERT_FILE', 'PIP_CERT', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'NODE_EXTRA_CA_CERTS']
-  const others = await textsOf(named.flatMap(name => environment[name] || []))
+  const others = await readExisting(named.flatMap(name => environment[name] || []))
   return [...new Set([system, ...others])].join('\n').trimStart()
 }
 
 /** Settings of pip that say where packages come from; the others concern this machine's own Python. */
-const ofPip = /^(?:index-url|extra-index-url|find-links|trusted-host|proxy|(?:default-)?timeout|retries)$/
+const pipKeys = /^(?:index-url|extra-index-url|find-links|trusted-host|proxy|(?:default-)?timeout|retries)$/
 
 /** In the order in which pip reads them: system, user, the file that is named, the environment. */
 async function pipSettings(environment: Environment, home: string): Promise<string> {
   const paths = ['/etc/pip.conf', join(home, '.pip/pip.conf'), join(home, '.config/pip/pip.conf')]
-  const texts = await textsOf([...paths, ...(environment.PIP_CONFIG_FILE || [])].flat())
+  const texts = await readExisting([...paths, ...(environment.PIP_CONFIG_FILE || [])].flat())
   const settings = new Map<string, string>()
   for (const text of texts)
     for (const [, name = '', value = ''] of text.matchAll(/^([a-z-]+)[ \t]*[=:][ \t]*(.*(?:\n[ \t]+\S.*)*)/gm))
@@ -131,29 +131,32 @@ async function pipSettings(environment: Environment, home: string): Promise<stri
   for (const [name, value] of Object.entries(environment))
     if (name.startsWith('PIP_') && value) settings.set(name.slice(4).toLowerCase().replaceAll('_', '-'), value)
   // Folders of this machine do not exist in the build.
-  const isHere = (value: string) => /^\s*[/~.]/.test(value)
+  const isLocalPath = (value: string) => /^\s*[/~.]/.test(value)
   return [...settings]
-    .filter(([name, value]) => ofPip.test(name) && !isHere(value))
+    .filter(([name, value]) => pipKeys.test(name) && !isLocalPath(value))
     .map(([name, value]) => `${name.replace(/^default-/, '')} = ${value}\n`)
     .join('')
 }
 
-const ofNpm =
+const npmKeys =
   /^(?:registry|@[^:]+:registry|\/\/.+:(?:_authToken|_auth|_password|username|email)|(?:https?-)?proxy|noproxy|strict-ssl|fetch-[a-z-]+)$/
 
 async function npmSettings(environment: Environment, home: string): Promise<string> {
   const { NPM_CONFIG_GLOBALCONFIG: system, NPM_CONFIG_USERCONFIG: own = join(home, '.npmrc') } = environment
-  const texts = await textsOf([...(system ? [system] : ['/etc/npmrc', '/usr/etc/npmrc', '/usr/local/etc/npmrc']), own])
+  const texts = await readExisting([
+    ...(system ? [system] : ['/etc/npmrc', '/usr/etc/npmrc', '/usr/local/etc/npmrc']),
+    own,
+  ])
   const lines = texts.flatMap(text => text.split('\n')).map(line => /^\s*([^=\s]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [])
   const settings = new Map(lines.map(([, name = '', value = '']) => [name, value]))
   for (const [name, value] of Object.entries(environment))
     if (/^npm_config_/i.test(name) && value) settings.set(name.slice(11).toLowerCase().replaceAll('_', '-'), value)
   // npm replaces variables in its files, and the build does not have them.
-  const filled = (value: string) => value.replace(/\$\{(\w+)\}/g, (whole, name) => environment[name] ?? whole)
-  return [...settings].flatMap(([name, value]) => (ofNpm.test(name) ? `${name}=${filled(value)}\n` : [])).join('')
+  const expand = (value: string) => value.replace(/\$\{(\w+)\}/g, (whole, name) => environment[name] ?? whole)
+  return [...settings].flatMap(([name, value]) => (npmKeys.test(name) ? `${name}=${expand(value)}\n` : [])).join('')
 }
 
-/** Proxies, time limits and retries from apt's own configuration. */
+/** Proxies, timeouts and retries from apt's own configuration. */
 async function aptSettings(): Promise<string> {
   const { stdout } = await tryTool('apt-config', ['dump', 'Acquire'], { timeoutSeconds: 20 })
   return (stdout.match(/^Acquire::(?:\w+::)*(?:Proxy|Timeout|Retries|Verify-Peer)(?:::\S+)? ".+";$/gm) ?? [])
@@ -161,20 +164,20 @@ async function aptSettings(): Promise<string> {
     .join('')
 }
 
-const ofGo = ['GOPROXY', 'GOSUMDB', 'GOPRIVATE', 'GONOPROXY', 'GONOSUMDB', 'GOINSECURE']
+const goVariables = ['GOPROXY', 'GOSUMDB', 'GOPRIVATE', 'GONOPROXY', 'GONOSUMDB', 'GOINSECURE']
 
 async function goSettings(): Promise<string> {
-  const { code, stdout } = await tryTool('go', ['env', '-json', ...ofGo], { timeoutSeconds: 20 })
+  const { code, stdout } = await tryTool('go', ['env', '-json', ...goVariables], { timeoutSeconds: 20 })
   if (code !== 0) return ''
   const settings = Object.entries(JSON.parse(stdout) as Record<string, string>)
   return settings.flatMap(([name, value]) => (value === '' ? [] : `${name}=${value}\n`)).join('')
 }
 
 /** Contents of the files that exist. */
-async function textsOf(paths: readonly string[]): Promise<readonly string[]> {
+async function readExisting(paths: readonly string[]): Promise<readonly string[]> {
   const texts = await Promise.all(paths.map(path => readFile(path, 'utf8').catch(() => undefined)))
   return texts.filter(text => text !== undefined)
 }
 
-const namesIn = async (folder: string): Promise<readonly string[]> =>
+const listFiles = async (folder: string): Promise<readonly string[]> =>
   (await readdir(folder).catch(() => [])).sort().map(name => join(folder, name))

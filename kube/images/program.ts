@@ -10,12 +10,12 @@ export interface ImageSource {
   readonly platform: string
 }
 
-/** Environment variables that make `go` a certain Go; none for the one on the PATH. */
+/** Environment variables that select a Go toolchain; none for the one on the PATH. */
 export type GoVariables = Readonly<Record<string, string>>
 
-/** A Go for machines that have none of their own. */
+/** Provides a Go toolchain on machines that have none of their own. */
 export interface GoSupply {
-  /** A Go that needs no download. Reads only. */
+  /** Finds a toolchain that needs no download. Reads only. */
   find(): Promise<GoVariables | undefined>
   canFetch(): Promise<boolean>
   fetch(): Promise<GoVariables>

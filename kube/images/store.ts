@@ -26,7 +26,7 @@ export interface StoreOrder {
 }
 
 export interface Store {
-  /** The order's, if it is used. */
+  /** The requested layer cache, if this store uses it. */
   readonly layerCache: StoreOrder['layerCache']
   readonly buildah: Buildah
   /** Pulls an image into a new folder, for the transport `dir`. Not confined, because it needs the user's logins. */
@@ -44,7 +44,7 @@ export const areBuildsUntrusted = (): boolean => !['', '0'].includes(process.env
 
 const sandbox = fileURLToPath(new URL('./sandbox.sh', import.meta.url))
 
-/** Those of sandbox.sh; root's namespaces that only clean up after a kill; or buildah alone. */
+/** The first two are modes of sandbox.sh. `unshared` uses root's namespaces only to clean up after a kill. */
 type Mode = 'confined' | 'isolated' | 'unshared' | 'none'
 
 /**
@@ -70,7 +70,7 @@ export async function openStore({ scratch, layerCache, warn }: StoreOrder, run: 
     }
   }
 
-  // An ordinary user could not delete a lasting store with `rm -r`, and an untrusted build could change it.
+  // An ordinary user could not delete a persistent store with `rm -r`, and an untrusted build could change it.
   const cache = isRoot() && !areBuildsUntrusted() ? layerCache : undefined
   const tryDrivers = async (mode: Mode) => (await tryStore(mode, 'overlay', cache)) ?? tryStore(mode, 'vfs')
   const confined = await tryDrivers(areBuildsUntrusted() ? 'isolated' : 'confined')
@@ -106,7 +106,7 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
       ]
       const [program = '', ...rest] = [...enterSandbox(mode, data, [runtime, ...lent]), 'buildah', ...store, ...args]
       const env = { ...options.env, BUILDAH_ISOLATION: 'chroot', CONTAINERS_HELPER_BINARY_DIR: runtime }
-      return run(program, rest, { ...options, env }).catch(error => Promise.reject(blameBuildah(error, args)))
+      return run(program, rest, { ...options, env }).catch(error => Promise.reject(toBuildahError(error, args)))
     }
   return {
     layerCache: cache && { folder, tag: cache.tag },
@@ -120,7 +120,7 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
 }
 
 /** Names buildah's command in a failure, in place of the programs that have started it. */
-function blameBuildah(error: unknown, args: readonly string[]): unknown {
+function toBuildahError(error: unknown, args: readonly string[]): unknown {
   if (!(error instanceof AndamioError) || error.failure.code !== 'image-build-failed') return error
   return new AndamioError({
     code: 'image-build-failed',

@@ -18,7 +18,7 @@ export interface ToolOptions {
 }
 
 export interface ToolResult {
-  /** Null if the program does not exist, or was killed after its time limit. */
+  /** Null if the program does not exist, or was killed after its timeout. */
   readonly code: number | null
   readonly stdout: string
   readonly stderr: string

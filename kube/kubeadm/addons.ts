@@ -26,9 +26,9 @@ interface Addon {
 }
 
 const namespace = 'kube-system'
-const rights = 'rbac.authorization.k8s.io/v1'
-const account = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'ServiceAccount', namespace, name })
-const configuration = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name })
+const rbacApi = 'rbac.authorization.k8s.io/v1'
+const serviceAccount = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'ServiceAccount', namespace, name })
+const configMap = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'ConfigMap', namespace, name })
 
 const dnsServer: ObjectRef = { apiVersion: 'apps/v1', kind: 'Deployment', namespace, name: 'coredns' }
 const proxy: ObjectRef = { apiVersion: 'apps/v1', kind: 'DaemonSet', namespace, name: 'kube-proxy' }
@@ -40,10 +40,10 @@ export const addons: Readonly<Record<AddonName, Addon>> = {
     workload: dnsServer,
     selector: 'k8s-app=kube-dns',
     objects: [
-      account('coredns'),
-      { apiVersion: rights, kind: 'ClusterRole', name: 'system:coredns' },
-      { apiVersion: rights, kind: 'ClusterRoleBinding', name: 'system:coredns' },
-      configuration('coredns'),
+      serviceAccount('coredns'),
+      { apiVersion: rbacApi, kind: 'ClusterRole', name: 'system:coredns' },
+      { apiVersion: rbacApi, kind: 'ClusterRoleBinding', name: 'system:coredns' },
+      configMap('coredns'),
       { apiVersion: 'v1', kind: 'Service', namespace, name: 'kube-dns' },
       dnsServer,
     ],
@@ -54,21 +54,21 @@ export const addons: Readonly<Record<AddonName, Addon>> = {
     workload: proxy,
     selector: 'k8s-app=kube-proxy',
     objects: [
-      account('kube-proxy'),
-      { apiVersion: rights, kind: 'ClusterRoleBinding', name: 'kubeadm:node-proxier' },
-      { apiVersion: rights, kind: 'Role', namespace, name: 'kube-proxy' },
-      { apiVersion: rights, kind: 'RoleBinding', namespace, name: 'kube-proxy' },
-      configuration('kube-proxy'),
+      serviceAccount('kube-proxy'),
+      { apiVersion: rbacApi, kind: 'ClusterRoleBinding', name: 'kubeadm:node-proxier' },
+      { apiVersion: rbacApi, kind: 'Role', namespace, name: 'kube-proxy' },
+      { apiVersion: rbacApi, kind: 'RoleBinding', namespace, name: 'kube-proxy' },
+      configMap('kube-proxy'),
       proxy,
     ],
     without: 'Services do not route to their pods',
   },
 }
 
-/** kubeadm's own number (`coreDNSReplicas` in its phases/addons/dns). */
+/** kubeadm's default (`coreDNSReplicas` in its phases/addons/dns). */
 const dnsReplicas = 2
 /** Nodes on which kubeadm runs the proxy. */
-const everyNode = { 'kubernetes.io/os': 'linux' }
+const linuxNodeSelector = { 'kubernetes.io/os': 'linux' }
 
 /** State of an addon. The number of its replicas, if not 0, is up to the user. */
 export type AddonState = {
@@ -85,7 +85,7 @@ export async function readAddon(reader: ClusterReader, name: AddonName): Promise
   const found = await Promise.all(objects.map(ref => reader.get<AnyObject>(ref)))
   const missing = objects.filter((_, index) => found[index] === undefined).map(showRef)
   const own = found[objects.indexOf(workload)]
-  return { missing, off: isOff(own), ready: (await podsLacking(reader, own)) === undefined }
+  return { missing, off: isOff(own), ready: (await describeUnavailable(reader, own)) === undefined }
 }
 
 interface Workload {
@@ -112,15 +112,15 @@ export function addonTrouble(name: AddonName, { missing, off }: Omit<AddonState,
 
 const readyLimitSeconds = 300
 
-/** Exists since the pods of a new cluster have a network. */
+/** Flannel's namespace. A run that creates it is installing the pod network. */
 const podNetwork = {
   kind: 'manifest',
   id: showRef({ kind: 'Namespace', name: flannelPods.namespace }),
 }
 
 /** kubeadm's settings for this cluster: its version, networks and images. */
-const initSettings = configuration('kubeadm-config')
-const atAddress = (advertiseAddress: string) => ({
+const initSettings = configMap('kubeadm-config')
+const initConfiguration = (advertiseAddress: string) => ({
   apiVersion: 'kubeadm.k8s.io/v1beta4',
   kind: 'InitConfiguration',
   localAPIEndpoint: { advertiseAddress, bindPort: 6443 },
@@ -146,8 +146,8 @@ export const parseAddon = (printed: string, { corefile }: AddonSettings): readon
     )
 
 /**
- * An addon of kubeadm, until it works. Creates only missing objects, as kubeadm would: its own `init phase addon` would
- * overwrite existing ones, and keep 0 replicas.
+ * Ensures that an addon of kubeadm exists and is ready. Creates only missing objects, as kubeadm would: its own `init
+ * phase addon` would overwrite existing ones, and keep 0 replicas.
  */
 export function kubeadmAddon(
   name: AddonName,
@@ -159,7 +159,7 @@ export function kubeadmAddon(
     const own = (await on.get<ConfigMap>(initSettings))?.data?.ClusterConfiguration
     // The previous play has restored it if it was missing.
     if (own === undefined) throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
-    const config = `${stringify(atAddress(apiAddress.now()))}---\n${own}`
+    const config = `${stringify(initConfiguration(apiAddress.now()))}---\n${own}`
     const printed = await on.onControlPlane(
       sh`{ printf %s ${config}; ${raw(proxyConfigScript(nodePaths(), settings.proxyMode))}
 } | kubeadm init phase addon ${phase} --print-manifest --config /dev/stdin`,
@@ -177,31 +177,31 @@ export function kubeadmAddon(
     },
     diff(current, will) {
       const becomesReady = [{ attribute: 'ready', before: false, after: true }]
-      // A new cluster gets the addons from its init, and they become ready after its network of pods.
+      // A new cluster gets the addons from its init, and they become ready after the pod network.
       if (current.is === 'absent') return becomesReady
       const { missing, off, ready } = current.state
-      const made = missing.map(attribute => ({ attribute, before: null, after: 'as kubeadm makes it' }))
-      if (made.length === 0 && !off) return ready && !will.change(podNetwork) ? [] : becomesReady
-      if (!off) return made
+      const creations = missing.map(attribute => ({ attribute, before: null, after: 'as kubeadm makes it' }))
+      if (creations.length === 0 && !off) return ready && !will.change(podNetwork) ? [] : becomesReady
+      if (!off) return creations
       const on =
         workload.kind === 'Deployment'
           ? { attribute: 'replicas', before: 0, after: dnsReplicas }
           : { attribute: 'nodes', before: 'none', after: 'all' }
-      return [...made, on]
+      return [...creations, on]
     },
     async apply(on, current) {
       const { missing, off }: Omit<AddonState, 'ready'> =
         current.is === 'present' ? current.state : { missing: [], off: false }
       if (missing.length > 0) {
-        const wanted = new Map((await manifests(on)).map(object => [showRef(refOf(object)), object]))
+        const desired = new Map((await manifests(on)).map(object => [showRef(refOf(object)), object]))
         for (const ref of objects.map(showRef).filter(ref => missing.includes(ref))) {
-          const object = wanted.get(ref)
+          const object = desired.get(ref)
           if (!object) throw new Error(`kubeadm prints no ${ref}`)
           await on.create(withoutVersion(object))
         }
       }
-      if (off) await on.patch(workload, await switchedOn(on, workload))
-      await on.until(`${name} to be ready`, readyLimitSeconds, () => works(on, workload, selector))
+      if (off) await on.patch(workload, await buildEnablePatch(on, workload))
+      await on.until(`${name} to be ready`, readyLimitSeconds, () => checkReady(on, workload, selector))
     },
   }
 }
@@ -211,18 +211,21 @@ function withoutVersion({ metadata: { resourceVersion: _, ...metadata }, ...obje
   return { ...object, metadata } as AnyObject
 }
 
-async function switchedOn(on: ClusterReader, workload: ObjectRef): Promise<object> {
+async function buildEnablePatch(on: ClusterReader, workload: ObjectRef): Promise<object> {
   if (workload.kind === 'Deployment') return { spec: { replicas: dnsReplicas } }
   const { spec } = ((await on.get(workload)) ?? {}) as Workload
   const before = Object.keys(spec?.template?.spec?.nodeSelector ?? {}).map(label => [label, null])
-  return { spec: { template: { spec: { nodeSelector: { ...Object.fromEntries(before), ...everyNode } } } } }
+  return { spec: { template: { spec: { nodeSelector: { ...Object.fromEntries(before), ...linuxNodeSelector } } } } }
 }
 
 /**
  * `1 of 4 pods are available`; undefined if enough are. One DNS server is enough to continue; the proxy is needed on
  * every node that is ready.
  */
-async function podsLacking(reader: ClusterReader, workload: AnyObject | undefined): Promise<string | undefined> {
+async function describeUnavailable(
+  reader: ClusterReader,
+  workload: AnyObject | undefined,
+): Promise<string | undefined> {
   const { status = {} } = (workload ?? {}) as Workload
   const available = status.availableReplicas ?? status.numberAvailable ?? 0
   let needed = workload?.kind === 'Deployment' ? 1 : (status.desiredNumberScheduled ?? 1)
@@ -235,8 +238,8 @@ async function podsLacking(reader: ClusterReader, workload: AnyObject | undefine
 }
 
 /** True if the workload has enough working pods, else what its pods lack. */
-async function works(on: ClusterReader, workload: ObjectRef, labelSelector: string): Promise<true | string> {
-  const lacking = await podsLacking(on, await on.get(workload))
+async function checkReady(on: ClusterReader, workload: ObjectRef, labelSelector: string): Promise<true | string> {
+  const lacking = await describeUnavailable(on, await on.get(workload))
   if (lacking === undefined) return true
   const pods = await on.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector })
   return (await podTroubles(on, pods)).join('; ') || lacking

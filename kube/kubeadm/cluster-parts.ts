@@ -13,13 +13,13 @@ export type ClusterParts = {
   readonly missing: readonly string[]
 }
 
-const ofApi = (kind: string, name: string, namespace?: string): ObjectRef => ({
+const objectRef = (kind: string, name: string, namespace?: string): ObjectRef => ({
   apiVersion: kind === 'ConfigMap' ? 'v1' : 'rbac.authorization.k8s.io/v1',
   kind,
   name,
   ...(namespace === undefined ? {} : { namespace }),
 })
-const boundToAll = (name: string): ObjectRef => ofApi('ClusterRoleBinding', name)
+const clusterRoleBinding = (name: string): ObjectRef => objectRef('ClusterRoleBinding', name)
 
 /**
  * Objects that the phases of kubeadm 1.36's init write to the API, by purpose. Addons are not among them: an init would
@@ -27,18 +27,18 @@ const boundToAll = (name: string): ObjectRef => ofApi('ClusterRoleBinding', name
  */
 const parts: Readonly<Record<string, readonly ObjectRef[]>> = {
   'its configuration': [
-    ofApi('ConfigMap', 'kubeadm-config', 'kube-system'),
-    ofApi('ConfigMap', 'kubelet-config', 'kube-system'),
+    objectRef('ConfigMap', 'kubeadm-config', 'kube-system'),
+    objectRef('ConfigMap', 'kubelet-config', 'kube-system'),
   ],
   'what joining needs': [
-    ofApi('ConfigMap', 'cluster-info', 'kube-public'),
-    ...['kubeadm:kubelet-bootstrap', 'kubeadm:node-autoapprove-bootstrap', 'kubeadm:get-nodes'].map(boundToAll),
+    objectRef('ConfigMap', 'cluster-info', 'kube-public'),
+    ...['kubeadm:kubelet-bootstrap', 'kubeadm:node-autoapprove-bootstrap', 'kubeadm:get-nodes'].map(clusterRoleBinding),
     ...['kubeadm:kubelet-config', 'kubeadm:nodes-kubeadm-config'].map(name =>
-      ofApi('RoleBinding', name, 'kube-system'),
+      objectRef('RoleBinding', name, 'kube-system'),
     ),
-    ofApi('RoleBinding', 'kubeadm:bootstrap-signer-clusterinfo', 'kube-public'),
+    objectRef('RoleBinding', 'kubeadm:bootstrap-signer-clusterinfo', 'kube-public'),
   ],
-  "the renewal of nodes' certificates": [boundToAll('kubeadm:node-autoapprove-certificate-rotation')],
+  "the renewal of nodes' certificates": [clusterRoleBinding('kubeadm:node-autoapprove-certificate-rotation')],
 }
 
 /** The key of kubeadm's label and taint. */
@@ -46,19 +46,19 @@ export const controlPlaneRole = 'node-role.kubernetes.io/control-plane'
 
 /** Reads everything at once. */
 export async function readParts(reader: ClusterReader, host: string): Promise<ClusterParts> {
-  const isWhole = async (refs: readonly ObjectRef[]): Promise<boolean> =>
+  const allExist = async (refs: readonly ObjectRef[]): Promise<boolean> =>
     (await Promise.all(refs.map(ref => reader.get(ref)))).every(object => object !== undefined)
   try {
-    const [readiness, node, ...whole] = await Promise.all([
+    const [readiness, node, ...complete] = await Promise.all([
       reader.readiness(),
       reader.get({ apiVersion: 'v1', kind: 'Node', name: host }),
-      ...Object.values(parts).map(isWhole),
+      ...Object.values(parts).map(allExist),
     ])
-    const missing = Object.keys(parts).filter((_, index) => !whole[index])
+    const missing = Object.keys(parts).filter((_, index) => !complete[index])
     if (node?.metadata.labels?.[controlPlaneRole] === undefined) missing.push('the mark of its control plane')
     return { failing: readiness.failing, missing }
   } catch (error) {
-    // admin.conf has no rights until a late phase of init binds them to its group.
+    // admin.conf has no RBAC permissions until a late phase of init binds them to its group.
     if (error instanceof ApiRefusal && error.status === 403) return { failing: [], missing: ["admin.conf's rights"] }
     throw error
   }

@@ -44,7 +44,7 @@ export function parseMapping(text: string): { readonly [field: string]: Json } |
   }
 }
 
-/** The scalars of a document by their paths. Flags go by their names, and items of lists by theirs if they have one. */
+/** The scalars of a document by their paths. Flags and named list items are keyed by name, not by index. */
 function* fieldsOf(value: Json, path: string): Generator<readonly [string, Json]> {
   if (value === null) return
   if (typeof value !== 'object') return yield [path, value]

@@ -45,19 +45,19 @@ export interface NodeSettings {
   readonly proxyMode?: string
 }
 
-/** The same as a role declares it, before the host exists. */
+/** The node settings as a role declares them, before the host exists. */
 export interface WantedSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion' | 'etcdServers'> {
   readonly address: Late<string>
   readonly kubernetesVersion: Eventual<string>
   readonly etcdServers?: Eventual<readonly string[]> | undefined
 }
 
-export const resolveSettings = (wanted: WantedSettings): Late<NodeSettings> =>
-  new Late(`the settings of ${wanted.host}`, () => {
-    const [address, kubernetesVersion] = [wanted.address.value, known(wanted.kubernetesVersion)]
-    const etcdServers = known(wanted.etcdServers)
-    if (!address || !kubernetesVersion || (wanted.etcdServers && !etcdServers)) return undefined
-    return { ...wanted, address, kubernetesVersion, etcdServers }
+export const resolveSettings = (desired: WantedSettings): Late<NodeSettings> =>
+  new Late(`the settings of ${desired.host}`, () => {
+    const [address, kubernetesVersion] = [desired.address.value, known(desired.kubernetesVersion)]
+    const etcdServers = known(desired.etcdServers)
+    if (!address || !kubernetesVersion || (desired.etcdServers && !etcdServers)) return undefined
+    return { ...desired, address, kubernetesVersion, etcdServers }
   })
 
 interface JoinSettings {
@@ -86,7 +86,7 @@ const timeouts = {
   tlsBootstrap: '8m0s',
 }
 
-const documents = (parts: readonly object[]): string =>
+const toYamlDocuments = (parts: readonly object[]): string =>
   parts.map(part => stringify(part, { aliasDuplicateObjects: false })).join('---\n')
 const kubeadmApi = 'kubeadm.k8s.io/v1beta4'
 /** Profiling is on by default in all three components, not needed here, and reported by security benchmarks. */
@@ -95,16 +95,16 @@ const noProfiling = { profiling: false }
 const extraArgs = (flags: Flags) => Object.entries(flags).map(([name, value]) => ({ name, value: String(value) }))
 
 /**
- * In milliseconds. With etcd's defaults, 100 and 1000, the members on busy hosts keep electing leaders, and the API is away
- * for minutes. A dead leader is now replaced after 3 to 6 s.
+ * In milliseconds. With etcd's defaults, 100 and 1000, the members on busy hosts keep electing leaders, and the API is
+ * down for minutes. A dead leader is now replaced after 3 to 6 s.
  */
-const patientEtcd = { 'heartbeat-interval': 300, 'election-timeout': 3000 }
+const etcdTimeouts = { 'heartbeat-interval': 300, 'election-timeout': 3000 }
 
 /**
  * HAProxy closes all connections to an API server that is not ready. With the default of 2 s, an election or a busy host is
  * enough for that, and the clients that reconnect add to the load. HAProxy waits 10 s for its check.
  */
-const patientReadiness = { 'etcd-healthcheck-timeout': '9s', 'etcd-readycheck-timeout': '9s' }
+const readinessTimeouts = { 'etcd-healthcheck-timeout': '9s', 'etcd-readycheck-timeout': '9s' }
 
 export const encryptionFlag = 'encryption-provider-config'
 
@@ -121,7 +121,7 @@ const registration = ({ lab, host, address }: Pick<NodeSettings, 'lab' | 'host' 
 /** Input of `kubeadm init --config`. Uses the lab's name as the cluster's name, by which a later run recognises it. */
 export function initConfig(settings: NodeSettings, paths = nodePaths()): string {
   const { address, ignorePreflightErrors } = settings
-  return documents([
+  return toYamlDocuments([
     {
       apiVersion: kubeadmApi,
       kind: 'InitConfiguration',
@@ -154,7 +154,7 @@ function clusterConfiguration(settings: NodeSettings): object {
   // With a single control plane, leader election would only write twice every two seconds, and stop the component if a
   // slow host answers late. With an external etcd, a control plane that has left the inventory works until it is reset.
   const controller = isHighlyAvailable || settings.etcdServers ? noProfiling : { ...noProfiling, 'leader-elect': false }
-  const readiness = isHighlyAvailable ? patientReadiness : {}
+  const readiness = isHighlyAvailable ? readinessTimeouts : {}
   const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
   const { serviceSubnet = defaultServiceSubnet } = settings
   const { coredns } = companionsOf(kubernetesVersion)
@@ -190,7 +190,7 @@ const localEtcd = ({ etcdVersion, kubernetesVersion, isHighlyAvailable, flags }:
   local: {
     dataDir: '/var/lib/etcd',
     imageTag: `${etcdVersion ?? companionsOf(kubernetesVersion).etcd}-0`,
-    extraArgs: extraArgs({ ...(isHighlyAvailable && patientEtcd), ...flags?.etcd }),
+    extraArgs: extraArgs({ ...(isHighlyAvailable && etcdTimeouts), ...flags?.etcd }),
   },
 })
 
@@ -218,13 +218,13 @@ ${raw(proxyConfigScript(paths, settings.proxyMode))}
  * Failed liveness probes, every 10 s, until a part of the control plane is restarted. kubeadm's default is 8. On an
  * overloaded machine a server that answers late would be restarted again and again, which costs more than its work.
  */
-const patience = 30
+const maxFailures = 30
 
 /** Writes our changes to the manifests and the kubelet's configuration, which kubeadm applies at init and join. */
 export const patchesScript = ({ patches }: NodePaths, kubelet: NodeSettings['kubelet'] = {}): string => sh`
 mkdir -p ${patches}
 for part in ${components}; do
-  printf '{"spec":{"containers":[{"name":"%s","livenessProbe":{"failureThreshold":%s}}]}}\n' "$part" ${patience} \
+  printf '{"spec":{"containers":[{"name":"%s","livenessProbe":{"failureThreshold":%s}}]}}\n' "$part" ${maxFailures} \
     > ${patches}/"$part"+strategic.json
 done
 printf '%s\n' ${JSON.stringify(kubelet)} > ${patches}/kubeletconfiguration+merge.json`
@@ -233,7 +233,7 @@ printf '%s\n' ${JSON.stringify(kubelet)} > ${patches}/kubeletconfiguration+merge
 export const components = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const
 export type Component = (typeof components)[number]
 
-/** Those that run on a host with these settings. */
+/** The components that run on a host with these settings. */
 export function componentsOf(
   settings: Pick<NodeSettings | WantedSettings, 'etcdServers' | 'isEtcdHost'>,
 ): readonly Component[] {
@@ -270,8 +270,8 @@ export const ignoreKernelCheckScript = ({ container }: NodePaths): string => sh`
 if [ -e ${container} ]; then ignored=$ignored,SystemVerification; fi`
 
 /**
- * Prints kube-proxy's configuration. In a container, only the machine may set how many connections the kernel tracks,
- * and kube-proxy would end when it tries. With 0 it leaves the number as it is.
+ * Prints kube-proxy's configuration. A container cannot set nf_conntrack_max, and kube-proxy exits if it tries. With
+ * `maxPerCore: 0` it leaves the limit unchanged.
  */
 export function proxyConfigScript({ trackedConnections: file }: NodePaths, mode = 'iptables'): string {
   const config = {
@@ -290,7 +290,7 @@ if [ -e ${file} ] && [ ! -w ${file} ]; then echo 'conntrack: { maxPerCore: 0 }';
  */
 export function joinConfig(settings: JoinSettings): string {
   const { address, apiServer, token, caHash, controlPlane } = settings
-  return documents([
+  return toYamlDocuments([
     {
       apiVersion: kubeadmApi,
       kind: 'JoinConfiguration',
@@ -316,13 +316,13 @@ interface NodeAddress {
  * out.
  */
 export function findForeignAddress({ host, address, own }: NodeAddress): Failure | undefined {
-  const [known, has] = [address.value, own.value]
-  if (known === undefined || has === undefined || !isIPv4(known) || has.includes(known)) return undefined
+  const [known, addresses] = [address.value, own.value]
+  if (known === undefined || addresses === undefined || !isIPv4(known) || addresses.includes(known)) return undefined
   return {
     code: 'address-not-own',
     message: `${known} is not an address of ${host}`,
     place: host,
-    cause: `it has ${has.join(', ') || 'none'}; a kubelet accepts no other`,
+    cause: `it has ${addresses.join(', ') || 'none'}; a kubelet accepts no other`,
     next: 'Set `internal` in the inventory to the one that the other hosts reach.',
   }
 }
@@ -339,7 +339,7 @@ export const nodePaths = (root = '') => ({
   ca: `${root}/etc/kubernetes/pki/ca.crt`,
   kubeletConfig: `${root}/var/lib/kubelet/config.yaml`,
   etcdMember: `${root}/var/lib/etcd/member`,
-  /** Ours; kubeadm does not know it. */
+  /** andamio's own state folder. */
   ours: `${root}/var/lib/andamio`,
   initConfig: `${root}/var/lib/andamio/kubeadm-init.yaml`,
   /** Changes to the manifests that kubeadm writes. */

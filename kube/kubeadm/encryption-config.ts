@@ -5,7 +5,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { parseMapping } from './compare.ts'
 import type { NodePaths } from './config.ts'
 
-/** The provider that stores Secrets as they are. Here it is a key like any other, so one procedure also switches. */
+/** The provider that does not encrypt. It counts as a key, so key rotation also turns encryption on and off. */
 export const identity = 'identity'
 
 export const keyName = (generation: number): string => `key${generation}`

@@ -17,7 +17,7 @@ const metadata = '/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db'
  */
 export function imagesPulled(what: string, images: readonly Eventual<string>[]): Resource<Pulled> {
   const names = (): readonly string[] => images.flatMap(image => known(image) ?? [])
-  const unnamed = (): readonly string[] =>
+  const unresolved = (): readonly string[] =>
     images.flatMap(image => (image instanceof Late && image.value === undefined ? [image.what] : []))
   const probe: HostProbe<Pulled> = {
     of: 'host',
@@ -28,9 +28,9 @@ export function imagesPulled(what: string, images: readonly Eventual<string>[]):
     script: keys => sh`[ -e ${metadata} ] || exit 0
 grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
     parse: output => {
-      if (unnamed().length > 0) return unknown(`until the version of ${unnamed().join(', ')} is known`)
-      const there = new Set(output.split('\n'))
-      const found = names().filter(name => there.has(name))
+      if (unresolved().length > 0) return unknown(`until the version of ${unresolved().join(', ')} is known`)
+      const listed = new Set(output.split('\n'))
+      const found = names().filter(name => listed.has(name))
       return found.length === 0 ? absent : present(found)
     },
   }
@@ -42,12 +42,12 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
     probe,
     diff: current => [
       ...missing(current).map(name => ({ attribute: name, before: null, after: 'pulled' })),
-      ...unnamed().map(name => ({ attribute: name, before: null, after: { late: `version of ${name}` } })),
+      ...unresolved().map(name => ({ attribute: name, before: null, after: { late: `version of ${name}` } })),
     ],
     async apply(on, current) {
-      const wanted = missing(current)
-      for (const [index, name] of wanted.entries()) {
-        on.waiting(`image ${name}`, pullLimitSeconds, `${index + 1} of ${wanted.length}`)
+      const toPull = missing(current)
+      for (const [index, name] of toPull.entries()) {
+        on.waiting(`image ${name}`, pullLimitSeconds, `${index + 1} of ${toPull.length}`)
         await on.run(pullScript(name), { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds }).catch(explainPull)
       }
       // As containerd does for the kubelet: see its configuration.
@@ -59,19 +59,19 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
 /** Longer than all attempts of `pullScript`. */
 const pullLimitSeconds = 3300
 
-/** containerd's words for a registry that has answered, and will answer the same again. */
-const refusal = ': not found|40[13] (Unauthorized|Forbidden)|429 Too Many|pull access denied'
+/** containerd's messages for registry errors that a retry would not fix. */
+const permanentError = ': not found|40[13] (Unauthorized|Forbidden)|429 Too Many|pull access denied'
 
 /** Tries five times, as the kubelet would go on trying. containerd keeps the layers that it has, also partial ones. */
 export const pullScript = (image: string): string => sh`for pause in 1 2 4 8 last; do
   error=$(timeout 600 ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${image} 2>&1 >/dev/null) && break
-  if [ $pause = last ] || echo "$error" | tail -n 1 | grep -qE ${refusal}; then echo "$error" >&2; exit 1; fi
+  if [ $pause = last ] || echo "$error" | tail -n 1 | grep -qE ${permanentError}; then echo "$error" >&2; exit 1; fi
   sleep $pause
 done`
 
 function explainPull(error: unknown): never {
   if (!(error instanceof AndamioError) || error.failure.code !== 'command-failed') throw error
-  const next = new RegExp(refusal).test(error.failure.stderr?.at(-1) ?? '')
+  const next = new RegExp(permanentError).test(error.failure.stderr?.at(-1) ?? '')
     ? 'The registry lacks the image, or refuses this host. Give it a mirror or a login in upstream.registries (docs/guides/network.md).'
     : "Check the host's connection and free disk space, then run again. Behind a proxy, set upstream.proxy (docs/guides/network.md)."
   throw new AndamioError({ ...error.failure, next }, error.exit, { cause: error })

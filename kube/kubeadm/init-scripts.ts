@@ -12,7 +12,7 @@ import {
 import { createEncryptionScript } from './encryption-config.ts'
 
 /** Preflight checks that fail because of an unfinished init of the same cluster; all others stay active. */
-const leftovers = [
+const leftoverChecks = [
   ...components.map(name => `FileAvailable--etc-kubernetes-manifests-${name}.yaml`),
   'DirAvailable--var-lib-etcd',
   ...[6443, 10259, 10257, 10250, 2379, 2380].map(port => `Port-${port}`),
@@ -29,7 +29,7 @@ ${raw(configScript(paths, settings))}
 ${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : exitIfEncryptedScript(paths))}
 ignored=none
 for file in ${paths.initBegun} ${paths.adminConf} ${settings.etcdServers ? `${paths.kubernetes}/pki/sa.key` : paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
-  if [ -e "$file" ]; then ignored=${leftovers}; fi
+  if [ -e "$file" ]; then ignored=${leftoverChecks}; fi
 done
 if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initBegun} 2>/dev/null || [ -e ${paths.initBegun} ]; fi
 ${raw(ignoreKernelCheckScript(paths))}
@@ -46,7 +46,7 @@ fi`
 
 /**
  * Restores the objects that an init creates, on a member of a control plane with several hosts. A whole init would also
- * write a manifest with which etcd founds a new cluster. The kubelet registers its Node only when it starts.
+ * write a manifest with which etcd bootstraps a new cluster. The kubelet registers its Node only when it starts.
  */
 export const restoreObjectsScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(configScript(paths, settings))}

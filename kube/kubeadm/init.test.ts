@@ -213,7 +213,7 @@ describe('applying', () => {
 
   test('the init of a killed run that has succeeded since the probe is kept', async () => {
     const { host } = strictHost([
-      { what: 'look how far init came', gives: 'adminConf\nfinalized\netcdMember\ncluster lab' },
+      { what: 'check the progress of kubeadm init', gives: 'adminConf\nfinalized\netcdMember\ncluster lab' },
       { what: 'kubeadm init', gives: failed },
     ])
     const is = present({ ...whole, begun: true, finalized: false, api: 'down' as const, lacking: [] })
@@ -235,7 +235,7 @@ describe('applying', () => {
 
   test('resets an init of ours that never succeeded, and starts again', async () => {
     const { host, left } = strictHost([
-      { what: 'look how far init came', gives: 'adminConf\nbegun\netcdMember\ncluster lab' },
+      { what: 'check the progress of kubeadm init', gives: 'adminConf\nbegun\netcdMember\ncluster lab' },
       { what: 'kubeadm reset', gives: '' },
       { what: 'kubeadm init', gives: new Error('the second init is under way') },
     ])

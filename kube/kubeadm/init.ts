@@ -40,7 +40,7 @@ export type ControlPlane = InitEvidence & {
 const apiLimitSeconds = 480
 
 /**
- * A control plane made by `kubeadm init`, judged by the API and the state of the host, not by a single file. An
+ * A control plane made by `kubeadm init`, whose state is read from the API and the host, not from a single file. An
  * incomplete one is completed by the same `kubeadm init`, with those preflight checks disabled that fail because of its
  * own leftovers: each phase keeps correct certificates, kubeconfigs, manifests and objects and writes the missing ones.
  * The host is reset only if the diff says so.
@@ -49,9 +49,9 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   const { host, lab, takeOver } = desired
   const paths = nodePaths()
   const settings = resolveSettings(desired)
-  const foreign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
+  const isForeign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
   // With an external etcd, a reset would leave objects without their keys.
-  const mayGiveUp = takeOver && !desired.hasPeers && !desired.etcdServers
+  const mayDiscardCluster = takeOver && !desired.hasPeers && !desired.etcdServers
 
   const probe: JointProbe<ControlPlane> = {
     of: 'both',
@@ -67,29 +67,29 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     diff(current) {
       if (current.is === 'absent') return [{ attribute: 'control plane', before: null, after: 'ready' }]
       const changes = differences(current.state, lab)
-      if (!mayGiveUp || foreign(current.state) || mayReset(current.state)) return changes
+      if (!mayDiscardCluster || isForeign(current.state) || mayReset(current.state)) return changes
       const loses = [
         { ...lostCluster, detail: `only if it does not start, ${lostCluster.detail}`, risk: 'fallback' as const },
       ]
       return changes.map((change, index) => (index === 0 ? { ...change, loses } : change))
     },
     refuse(current) {
-      if (current.is !== 'absent' && !takeOver && foreign(current.state))
+      if (current.is !== 'absent' && !takeOver && isForeign(current.state))
         return foreignControlPlane(host, current.state.cluster)
-      if (current.is !== 'absent' && !foreign(current.state) && !desired.etcdServers && hasLostData(current.state))
+      if (current.is !== 'absent' && !isForeign(current.state) && !desired.etcdServers && hasLostData(current.state))
         return lostData(host)
       return findForeignAddress(desired)
     },
     async apply(on, current) {
       if (desired.hasPeers) return restoreObjects(on)
       if (current.is === 'absent') return bringUp(on, true)
-      if (foreign(current.state) || mayReset(current.state)) {
+      if (isForeign(current.state) || mayReset(current.state)) {
         await clear(on)
         return bringUp(on, true)
       }
       await bringUp(on, isUnfinished(current.state)).catch(async error => {
         if (!isStartupFailure(error)) throw error
-        if (!mayGiveUp) throw controlPlaneDown(host, error)
+        if (!mayDiscardCluster) throw controlPlaneDown(host, error)
         await (await on.on(nodes)).consent([{ ...lostCluster, host }])
         await copyCluster(on)
         await resetNode(on, paths)
@@ -127,8 +127,8 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
 
   /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
-    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'look how far init came' }))
-    if (foreign(evidence)) await copyCluster(on)
+    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'check the progress of kubeadm init' }))
+    if (isForeign(evidence)) await copyCluster(on)
     else if (!mayReset(evidence)) return
     await resetNode(on, paths)
   }
@@ -208,7 +208,7 @@ const controlPlaneDown = (host: string, failure: AndamioError): AndamioError =>
 const limitSeconds = 1500
 
 /** An overloaded host may lose its API server more than once. */
-const attempts = 4
+const maxAttempts = 4
 
 /**
  * Runs `kubeadm init`, and again if the API disappeared during it: on an overloaded host its server may be restarted after
@@ -223,13 +223,13 @@ export async function runInit(on: HostWriter, paths: NodePaths, settings: NodeSe
       await on.run(initScript(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
       return
     } catch (error) {
-      if (attempt === attempts || !(error instanceof AndamioError) || !lostApi(error.failure.stderr)) throw error
+      if (attempt === maxAttempts || !(error instanceof AndamioError) || !hasLostApi(error.failure.stderr)) throw error
     }
   }
 }
 
 /** Errors of kubeadm's client if a server that has answered before no longer does. */
-const lostApi = (stderr: readonly string[] = []): boolean =>
+const hasLostApi = (stderr: readonly string[] = []): boolean =>
   /:6443.*(connection refused|connection reset|EOF|TLS handshake timeout|deadline exceeded)|etcdserver: (request timed out|leader changed)/.test(
     stderr.join(' '),
   )
@@ -241,7 +241,7 @@ export type InitEvidence = {
   readonly adminConf: boolean
   /** An init of ours started on an empty host and has not succeeded. */
   readonly begun: boolean
-  /** It found keys there: the user's own CA, or that of an external etcd. */
+  /** That init found existing keys: the user's own CA, or that of an external etcd. */
   readonly foundKeys: boolean
   /** kubelet.conf uses the rotating certificate, which one of init's last phases sets. */
   readonly finalized: boolean
@@ -295,7 +295,8 @@ const initEvidence = (paths: NodePaths = nodePaths()): HostProbe<InitEvidence> =
 
 /**
  * Whether a reset loses nothing: all on the host is from an init of ours that never succeeded, and may be half written.
- * That needs both signs, so that neither a leftover marker nor a restored kubelet.conf can cost a cluster.
+ * That needs both the marker and an unfinished kubelet.conf, so that neither a leftover marker nor a restored
+ * kubelet.conf can destroy a cluster.
  */
 export const mayReset = ({ begun, foundKeys, finalized }: InitEvidence): boolean => begun && !foundKeys && !finalized
 

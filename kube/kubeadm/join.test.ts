@@ -199,13 +199,13 @@ it('reports causes of delay when they change, and returns the result of the work
   const { done, end } = work()
   const reported: unknown[] = []
   const seen = ['one', 'one', new Error('no answer'), 'two', undefined]
-  const look = async () => {
+  const check = async () => {
     const next = seen.shift()
     if (seen.length === 0) end()
     if (next instanceof Error) throw next
     return next
   }
-  const joined = await watched(done, { look, tell: trouble => reported.push(trouble), everySeconds: 0.001 })
+  const joined = await watched(done, { check, onChange: trouble => reported.push(trouble), everySeconds: 0.001 })
   expect(joined).toBe('joined')
   expect(reported.slice(0, 3)).toEqual(['one', undefined, 'two'])
 })
@@ -214,8 +214,8 @@ it('adds the last cause of delay to a failure', async () => {
   const { done, fail } = work()
   const failure = { code: 'command-failed', message: 'kubeadm join failed', cause: 'it ended with status 1' }
   const joining = watched(done, {
-    look: async () => 'kube-scheduler on cp is in CrashLoopBackOff',
-    tell: () => fail(new AndamioError(failure, exitCode.failed)),
+    check: async () => 'kube-scheduler on cp is in CrashLoopBackOff',
+    onChange: () => fail(new AndamioError(failure, exitCode.failed)),
     everySeconds: 0.001,
   })
   const cause = 'it ended with status 1; kube-scheduler on cp is in CrashLoopBackOff'

@@ -56,12 +56,11 @@ export type Worker = JoinEvidence & { readonly clusterCa: string | null; readonl
 
 const joinLimitSeconds = 900
 const readyLimitSeconds = 600
-const mostAttempts = 3
+const maxAttempts = 3
 
 /**
- * A worker made by `kubeadm join`, judged by the cluster: it has joined if the API has a Ready node with its name and
- * machine-id. Leftovers of an interrupted join are removed first, and so is the node of a machine that no longer
- * exists.
+ * A worker made by `kubeadm join`. It has joined if the API has a Ready node with its name and machine-id. Leftovers of
+ * an interrupted join are removed first, and so is the node of a machine that no longer exists.
  */
 export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
   const { host, takeOver } = desired
@@ -87,7 +86,9 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
       if (current.is === 'absent') return findForeignAddress(desired)
       if (isForeign(current.state) && !takeOver) return foreignNode(host)
       const { node } = current.state
-      return node?.ready && isOther(current.state) ? duplicateNode(host, node.machineId) : findForeignAddress(desired)
+      return node?.ready && isOtherMachine(current.state)
+        ? duplicateNode(host, node.machineId)
+        : findForeignAddress(desired)
     },
     async apply(on, current) {
       const api = await on.on(cluster)
@@ -109,12 +110,13 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
 
 const nodeOf = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'Node', name })
 const isForeign = ({ ca, clusterCa }: Worker): boolean => ca !== null && ca !== clusterCa
-const isOther = ({ node, machineId }: Worker): boolean => node !== null && node.machineId !== machineId
+const isOtherMachine = ({ node, machineId }: Worker): boolean => node !== null && node.machineId !== machineId
 const hasJoined = (worker: Worker): boolean =>
-  worker.kubeletConf && worker.node !== null && !isOther(worker) && !isForeign(worker)
+  worker.kubeletConf && worker.node !== null && !isOtherMachine(worker) && !isForeign(worker)
 
-/** A new machine has none to lose, and a restored Node keeps its pods. */
-const hasPods = (worker: Worker): boolean => worker.node !== null && !isOther(worker) && worker.node.why !== restored
+/** A new machine has no pods to lose, and a restored Node keeps its pods. */
+const hasPods = (worker: Worker): boolean =>
+  worker.node !== null && !isOtherMachine(worker) && worker.node.why !== restored
 
 const lossesOf = (worker: Worker): Pick<Change, 'loses'> =>
   hasPods(worker) && worker.node?.losses?.length ? { loses: worker.node.losses } : {}
@@ -137,7 +139,7 @@ export function evaluateWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvi
 function differences(worker: Worker): readonly Change[] {
   const { kubelet, node } = worker
   if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one', loses: [lostNode] }]
-  if (isOther(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
+  if (isOtherMachine(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
   if (!hasJoined(worker))
     return [
       {
@@ -185,21 +187,21 @@ function resumeJoin({ bootstrapConf }: NodePaths): string {
   return ` || ${resume}`.repeat(4)
 }
 
-/** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. Then it runs again. */
+/** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. The join is then retried. */
 async function join(on: HostWriter, api: ClusterWriter, desired: KubeadmJoin): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     let trouble: string | undefined
     try {
-      return await joinOnce(on, api, desired, seen => {
-        trouble = seen
+      return await joinOnce(on, api, desired, latest => {
+        trouble = latest
       })
     } catch (error) {
       const hasFailed = error instanceof AndamioError && error.failure.code === 'command-failed'
-      if (!hasFailed || attempt === mostAttempts) throw error
+      if (!hasFailed || attempt === maxAttempts) throw error
       const now = await controlPlaneTrouble(api).catch(() => 'the API server does not answer')
       if ((trouble ?? now) === undefined) throw error
-      const ask = async () => (await controlPlaneTrouble(api)) ?? true
-      await api.until('the control plane to be ready, to join again', readyLimitSeconds, ask)
+      const check = async () => (await controlPlaneTrouble(api)) ?? true
+      await api.until('the control plane to be ready, to join again', readyLimitSeconds, check)
       await desired.controlPlane?.leave(on)
       await resetNode(on, nodePaths())
     }
@@ -233,8 +235,8 @@ async function joinOnce(
     })
     const [tokenId = ''] = token.reveal().split('.')
     await watched(joining, {
-      look: () => joinTrouble(api, tokenId),
-      tell: trouble => {
+      check: () => joinTrouble(api, tokenId),
+      onChange: trouble => {
         if (trouble) onTrouble(trouble)
         besides(trouble)
       },
@@ -243,13 +245,13 @@ async function joinOnce(
 }
 
 async function untilReady(api: ClusterWriter, host: string): Promise<void> {
-  const ask = async (): Promise<true | string> => {
+  const check = async (): Promise<true | string> => {
     const node = await api.get<Node>(nodeOf(host))
     if (!node) return 'the cluster has no node of this name yet'
     const { ready, why } = readiness(node)
     return ready || why
   }
-  await api.until(`node ${host} to be ready`, readyLimitSeconds, ask)
+  await api.until(`node ${host} to be ready`, readyLimitSeconds, check)
 }
 
 const foreignNode = (host: string): Failure => ({
@@ -284,42 +286,42 @@ export async function joinTrouble(reader: ClusterReader, tokenId: string): Promi
 
 interface Watch {
   /** Returns what the work waits for, if anything. */
-  look(): Promise<string | undefined>
+  check(): Promise<string | undefined>
   /** Called when that changes. */
-  tell(trouble: string | undefined): void
+  onChange(trouble: string | undefined): void
   readonly everySeconds?: number
 }
 
 /** Runs `work` and watches for causes of delay. If it fails, its error includes the last one. */
-export async function watched<T>(work: Promise<T>, { look, tell, everySeconds = 5 }: Watch): Promise<T> {
-  const over = new AbortController()
-  let seen: string | undefined
+export async function watched<T>(work: Promise<T>, { check, onChange, everySeconds = 5 }: Watch): Promise<T> {
+  const stop = new AbortController()
+  let latest: string | undefined
   const watching = async (): Promise<void> => {
     for (;;) {
-      await sleep(everySeconds * 1000, undefined, { signal: over.signal })
+      await sleep(everySeconds * 1000, undefined, { signal: stop.signal })
       // An error of the watcher must not fail the work.
-      const trouble = await look().catch(() => undefined)
-      if (trouble !== seen && !over.signal.aborted) tell(trouble)
-      seen = trouble
+      const trouble = await check().catch(() => undefined)
+      if (trouble !== latest && !stop.signal.aborted) onChange(trouble)
+      latest = trouble
     }
   }
   watching().catch(() => undefined) // ends when it is aborted
   try {
     return await work
   } catch (error) {
-    if (!(error instanceof AndamioError) || seen === undefined) throw error
-    const cause = [error.failure.cause, seen].filter(Boolean).join('; ')
+    if (!(error instanceof AndamioError) || latest === undefined) throw error
+    const cause = [error.failure.cause, latest].filter(Boolean).join('; ')
     throw new AndamioError({ ...error.failure, cause }, error.exit, { cause: error })
   } finally {
-    over.abort()
+    stop.abort()
   }
 }
 
 const alphabet = 'abcdefghijklmnopqrstuvwxyz0123456789'
-const letters = (count: number): string =>
+const randomText = (count: number): string =>
   Array.from({ length: count }, () => alphabet.charAt(randomInt(alphabet.length))).join('')
 
-const lifeMinutes = 15
+const tokenTtlMinutes = 15
 
 /**
  * Creates a bootstrap token for one node, calls `use`, and revokes the token. If we are killed in between, the token
@@ -330,9 +332,9 @@ export async function withJoinToken(
   node: string,
   use: (token: Secret) => Promise<void>,
 ): Promise<void> {
-  const [id, secret] = [letters(6), letters(16)]
+  const [id, secret] = [randomText(6), randomText(16)]
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Secret', namespace: 'kube-system', name: `bootstrap-token-${id}` }
-  const expires = new Date((await api.now()).getTime() + lifeMinutes * 60_000)
+  const expires = new Date((await api.now()).getTime() + tokenTtlMinutes * 60_000)
   const token = {
     apiVersion: ref.apiVersion,
     kind: ref.kind,
@@ -381,7 +383,7 @@ type NodeEvidence = {
     readonly machineId: string
     readonly ready: boolean
     readonly why: string
-    /** By an interrupted removal or upgrade. A user's own cordon stays. */
+    /** Cordoned by an interrupted removal or upgrade. A user's own cordon stays. */
     readonly cordoned: boolean
     /** What a new join would lose. Read only for a node that is not ready or changes its role, to save a round trip. */
     readonly losses?: readonly Readonly<HostLoss>[]
@@ -426,11 +428,14 @@ const nodeEvidence = (name: string, isControlPlane: boolean): ApiProbe<NodeEvide
     const ca = fingerprint(reader.ca)
     if (!node) return present({ ca, node: null })
     const stays = readiness(node).ready && (node.metadata.labels?.[controlPlaneRole] !== undefined) === isControlPlane
-    return present({ ca, node: { ...seen(node), losses: stays ? [] : await findDrainLosses(reader, name, 'none') } })
+    return present({
+      ca,
+      node: { ...summarizeNode(node), losses: stays ? [] : await findDrainLosses(reader, name, 'none') },
+    })
   },
 })
 
-const seen = (node: Node): NonNullable<NodeEvidence['node']> => ({
+const summarizeNode = (node: Node): NonNullable<NodeEvidence['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
   cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),

@@ -61,7 +61,7 @@ export async function drainNode(api: ClusterWriter, name: string, limitSeconds =
   if (!node) return undefined
   await api.consent(await findDrainLosses(api, name, 'none'))
   await api.patch(ref, { spec: { unschedulable: true } })
-  await api.until(`pods to leave ${name}`, limitSeconds, async () => leave(api, (await api.get<Node>(ref)) ?? node))
+  await api.until(`pods to leave ${name}`, limitSeconds, async () => evictPods(api, (await api.get<Node>(ref)) ?? node))
   return node
 }
 
@@ -85,18 +85,18 @@ const listMovable = async (reader: ClusterReader, node: string): Promise<readonl
   )
 
 /** One round: evicts each pod that is still there. */
-async function leave(api: ClusterWriter, node: Node): Promise<true | string> {
-  const staying = await listMovable(api, node.metadata.name)
+async function evictPods(api: ClusterWriter, node: Node): Promise<true | string> {
+  const remaining = await listMovable(api, node.metadata.name)
   const alive = readiness(node).ready
-  const answers = await Promise.all(
-    staying.map(async ({ metadata: { namespace = '', name: pod, deletionTimestamp } }) => {
+  const reasons = await Promise.all(
+    remaining.map(async ({ metadata: { namespace = '', name: pod, deletionTimestamp } }) => {
       if (deletionTimestamp !== undefined) return alive ? `${pod} is terminating` : undefined
-      const goes = await api.evict(namespace, pod)
-      if (!goes) return `${pod} is held by its PodDisruptionBudget`
+      const isEvicted = await api.evict(namespace, pod)
+      if (!isEvicted) return `${pod} is held by its PodDisruptionBudget`
       return alive ? `${pod} is terminating` : undefined
     }),
   )
-  const missing = answers.filter(answer => answer !== undefined)
+  const missing = reasons.filter(reason => reason !== undefined)
   return missing.length === 0 || missing.join('; ')
 }
 
@@ -108,26 +108,26 @@ export function isMovable({ metadata, status }: Pod): boolean {
 }
 
 /** Nodes that are not ready, with the reason; empty if all are. */
-type Trouble = { readonly [node: string]: string }
+type UnreadyNodes = { readonly [node: string]: string }
 
 /** Waits until these nodes are Ready, and reports what each one lacks. */
-export function nodesReady(names: readonly string[], limitSeconds = 600): Resource<Trouble, ClusterWriter> {
-  async function look(reader: ClusterReader): Promise<Trouble> {
+export function nodesReady(names: readonly string[], limitSeconds = 600): Resource<UnreadyNodes, ClusterWriter> {
+  async function findUnready(reader: ClusterReader): Promise<UnreadyNodes> {
     const nodes = new Map(
       (await reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })).map(node => [node.metadata.name, node]),
     )
-    const trouble = names.flatMap(name => {
+    const unready = names.flatMap(name => {
       const node = nodes.get(name)
       const { ready, why } = node ? readiness(node) : { ready: false, why: 'the cluster has no node of this name' }
       return ready ? [] : [[name, why] as const]
     })
-    return Object.fromEntries(trouble)
+    return Object.fromEntries(unready)
   }
   return {
     kind: 'nodes-ready',
     id: names.join(', '),
     waits: true,
-    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await look(reader)) },
+    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await findUnready(reader)) },
     diff: current =>
       (current.is === 'present' ? Object.keys(current.state) : names).map(node => ({
         attribute: node,
@@ -136,8 +136,8 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
       })),
     async apply(on) {
       await on.until(`nodes to be ready`, limitSeconds, async () => {
-        const trouble = Object.entries(await look(on))
-        return trouble.length === 0 || trouble.map(([name, why]) => `${name}: ${why}`).join('; ')
+        const unready = Object.entries(await findUnready(on))
+        return unready.length === 0 || unready.map(([name, why]) => `${name}: ${why}`).join('; ')
       })
     },
   }

@@ -9,19 +9,19 @@ export interface Progress {
 
 /** Reports the current step of a kubeadm run while it is waited for. */
 export function reportProgress(on: HostShell, what: string, limitSeconds: number, first?: string): Progress {
-  let [besides, step]: (string | undefined)[] = [first]
-  const tell = (): void => on.waiting(what, limitSeconds, [besides, step].filter(Boolean).join('; ') || undefined)
-  tell()
+  let [prefix, step]: (string | undefined)[] = [first]
+  const report = (): void => on.waiting(what, limitSeconds, [prefix, step].filter(Boolean).join('; ') || undefined)
+  report()
   return {
     onStderrLine(line) {
-      const [now] = stepLine.exec(line) ?? []
-      if (now === undefined) return
-      step = now
-      tell()
+      const [match] = stepLine.exec(line) ?? []
+      if (match === undefined) return
+      step = match
+      report()
     },
-    besides(other) {
-      besides = other
-      tell()
+    besides(text) {
+      prefix = text
+      report()
     },
   }
 }

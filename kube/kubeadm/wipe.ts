@@ -10,7 +10,7 @@ import { criSocket, labLabel, nodePaths } from './config.ts'
 const { adminConf, encryption, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()
 
 /**
- * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is given up as a
+ * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is discarded as a
  * whole. etcd's data stays. Without an admin.conf, kubeadm does not wait for the API; it only warns about containers
  * that it cannot remove. Its output is held back, because a write to the connection of a killed run would end it.
  */
@@ -38,7 +38,7 @@ if [ -e ${etcdMember} ]; then mv ${etcdMember} "$aside"; fi`
 
 export const clearNodeScript = setAsideScript('before-restore')
 
-/** Gives up what is left of a cluster on a control plane, for `--take-over`. */
+/** Discards what is left of a cluster on a control plane, for `--take-over`. */
 export function kubeadmReset(host: string): Resource<boolean, NodesWriter> {
   const changes = [{ attribute: 'cluster', before: 'without its data or keys', after: null, loses: [lostCluster] }]
   return task({ kind: 'kubeadm-reset', id: host }, nodes, changes, async writer =>

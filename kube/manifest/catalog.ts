@@ -26,7 +26,7 @@ export interface Document extends ReadObject {
 
 /** The objects of an app, or of one folder of manifests. */
 export interface Bundle {
-  /** Of the app or the folder. */
+  /** The name of the app or the folder. */
   readonly name: string
   /** Undefined for a folder of no system, which waits for all others, as they wait for it. */
   readonly system?: string | undefined
@@ -34,7 +34,7 @@ export interface Bundle {
   readonly requires?: readonly string[]
   /** Its files are all called `NN-name.yaml`, and are applied in that order. */
   readonly numbered?: boolean
-  /** For objects that name none. */
+  /** The default namespace of its objects. */
   readonly namespace?: string | undefined
   readonly documents: readonly Document[]
   /** Its files are missing, so the objects that it has in the cluster are not pruned. */
@@ -131,7 +131,7 @@ export class Catalog {
     ].filter(needed => needed !== undefined)
   }
 
-  /** Of a kind that only the cluster knows, this is assumed: the API ignores a namespace that is not needed. */
+  /** An unknown kind is assumed to be namespaced: the API ignores a namespace that is not needed. */
   #isNamespaced(kind: KindRef): boolean {
     return builtInKind(kind)?.namespaced ?? stringsAt(this.#crds.get(groupKindOf(kind)), 'spec.scope')[0] !== 'Cluster'
   }

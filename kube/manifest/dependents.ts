@@ -20,24 +20,24 @@ export async function listAllKinds(reader: ClusterReader, where: Where = {}): Pr
   return (await Promise.all([list([...builtIn, ...rareCoreKinds]), reader.otherKinds().then(list)])).flat(2)
 }
 
-/** The objects among which these may have dependents with data. The whole cluster is read only if need be. */
+/** Lists the candidates for dependents of `roots` that hold data. The whole cluster is read only if needed. */
 export async function listPossibleDependents(
   reader: ClusterReader,
   roots: readonly AnyObject[],
   claims: readonly AnyObject[],
 ): Promise<readonly KubeObject[]> {
   const hasOwnedClaims = claims.some(({ metadata }) => metadata.ownerReferences?.length)
-  const reachesFar = (root: AnyObject): boolean =>
+  const needsFullScan = (root: AnyObject): boolean =>
     hasOwnedClaims || ['Namespace', 'CustomResourceDefinition', 'custom'].includes(kindOf(root))
-  return roots.some(reachesFar) ? listAllKinds(reader) : claims
+  return roots.some(needsFullScan) ? listAllKinds(reader) : claims
 }
 
 export const deletesClaims = (set: AnyObject, when: 'whenDeleted' | 'whenScaled'): boolean =>
   stringsAt(set, `spec.persistentVolumeClaimRetentionPolicy.${when}`)[0] === 'Delete'
 
 /**
- * The objects that go when `roots` are deleted, at any depth. The garbage collector waits for `every` owner; with
- * `some`, the result also has those that may go later.
+ * The objects that are deleted along with `roots`, at any depth. The garbage collector waits for `every` owner; with
+ * `some`, the result also has those that may be deleted later.
  */
 export function dependentsOf(
   roots: readonly AnyObject[],
@@ -47,10 +47,10 @@ export function dependentsOf(
   const kinds = new Set(roots.map(definedKindOf))
   // Its controller may not have set the owner references yet.
   const sets = roots.filter(root => deletesClaims(root, 'whenDeleted'))
-  const going: KubeObject[] = [...roots]
+  const deleted: KubeObject[] = [...roots]
   for (;;) {
-    const uids = new Set(going.map(({ metadata }) => metadata.uid))
-    const namespaces = going.filter(object => kindOf(object) === 'Namespace').map(({ metadata }) => metadata.name)
+    const uids = new Set(deleted.map(({ metadata }) => metadata.uid))
+    const namespaces = deleted.filter(object => kindOf(object) === 'Namespace').map(({ metadata }) => metadata.name)
     const next = all.filter(object => {
       const { uid, namespace = '', ownerReferences = [] } = object.metadata
       if (uids.has(uid)) return false
@@ -58,8 +58,8 @@ export function dependentsOf(
       if (ownerReferences.length > 0) return ownerReferences[owners](owner => uids.has(owner.uid))
       return kindOf(object) === claimKind.kind && sets.some(set => isClaimOf(set, refOf(object)))
     })
-    if (next.length === 0) return going.slice(roots.length)
-    going.push(...next)
+    if (next.length === 0) return deleted.slice(roots.length)
+    deleted.push(...next)
   }
 }
 
@@ -67,6 +67,6 @@ export function dependentsOf(
 const isEphemeral = ({ metadata }: KubeObject): boolean =>
   metadata.ownerReferences?.some(({ kind, name }) => kind === 'Pod' && metadata.name.startsWith(`${name}-`)) ?? false
 
-/** The claims and other data that would go with an object. */
+/** The claims and other data that would be deleted with an object. */
 export const dataOf = (root: AnyObject, all: readonly KubeObject[]): readonly KubeObject[] =>
   dependentsOf([root], all).filter(object => holdsData(object) && !isEphemeral(object))

@@ -21,7 +21,7 @@ export const configAnnotation = 'andamio.dev/config-revisions'
 
 export interface Desired {
   readonly object: AnyObject
-  /** Autoscalers that have left the files, and would undo the number of replicas before they are pruned. */
+  /** Autoscalers that were removed from the manifests, and would change the replica count before they are pruned. */
   readonly formerAutoscalers: readonly AnyObject[]
 }
 
@@ -37,7 +37,7 @@ export async function readDesired(
   if (revisions instanceof Late) return [live, revisions]
   const path = [...(podTemplatePath(content) ?? []), 'metadata', 'annotations', configAnnotation]
   const object = revisions === '' ? content : withField(content, path, revisions)
-  return [live, live ? await settleReplicas(reader, catalog, object, live) : { object, formerAutoscalers: [] }]
+  return [live, live ? await resolveReplicas(reader, catalog, object, live) : { object, formerAutoscalers: [] }]
 }
 
 function contentOf(declared: Declared, live: AnyObject | undefined): AnyObject | Late<unknown> {
@@ -85,8 +85,8 @@ async function readRevisions(
 const replicas = ['spec', 'replicas']
 const autoscalerKind = { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' }
 
-/** An autoscaler keeps its number of replicas; when it goes, the file's number counts again. */
-async function settleReplicas(
+/** An autoscaler controls the replica count. Once it is removed, the manifest's count applies again. */
+async function resolveReplicas(
   reader: ClusterReader,
   catalog: Catalog,
   object: AnyObject,

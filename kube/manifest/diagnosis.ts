@@ -71,18 +71,18 @@ export interface Fault {
   readonly pattern: RegExp
   /** The wait ends when the fault has lasted this long. Without it, the fault is only shown. */
   readonly seconds?: number
-  /** It may pass once something else has started, so its time counts only while nothing else is starting. */
+  /** It may clear once another workload has started, so its timeout runs only while nothing else is starting. */
   readonly mayPass?: true
-  /** It is usual for a moment, and is shown only after this time. */
+  /** The fault is normal for a short while, and is shown only after this time. */
   readonly quietSeconds?: number
-  /** Other pods are in the way. */
+  /** Other pods use the capacity that this pod needs. */
   readonly needsRoom?: true
   readonly next: string
 }
 
 const correctImage = "Correct the image's name, build it under the app's `images:`, or add an image pull Secret."
 
-/** The first that matches counts. */
+/** The first matching pattern wins. */
 const faults: readonly Fault[] = [
   { pattern: /^(InvalidImageName|ErrImageNeverPull):/, seconds: 0, next: correctImage },
   {
@@ -137,8 +137,9 @@ export function faultOf(pod: Pod): Fault | undefined {
 }
 
 /**
- * Matches events about something missing that no container's state shows: a volume, a ServiceAccount, a quota. Not those
- * that pass within seconds: a new namespace's ServiceAccount, and a node authorizer that has not seen the pod yet.
+ * Matches events about something missing that no container's state shows: a volume, a ServiceAccount, a quota. Not
+ * those that clear within seconds: a new namespace's ServiceAccount, and a node authorizer that has not seen the pod
+ * yet.
  */
 export const obstacle =
   /MountVolume.* not found|is forbidden(?![^;]*("default" not found|no relationship found))|ProvisioningFailed|failed calling webhook/
@@ -173,7 +174,7 @@ export async function readEvidence(reader: ClusterReader, pod: Pod): Promise<rea
   )
   const [warnings, log] = await Promise.all([
     readWarnings(reader, pod),
-    // The log only explains a fault that is known already, so its node need not answer.
+    // The log only explains a fault that is known already, so a failure to read it is ignored.
     failing ? reader.logs(namespace, name, failing.name, shownLogLines).catch(() => '') : '',
   ])
   return [...warnings, ...log.split('\n').flatMap(line => (line.trim() ? [`log ${failing?.name}: ${line}`] : []))]

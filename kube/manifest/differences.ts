@@ -15,7 +15,7 @@ export function textOf(object: AnyObject): string {
       ([name, part]) => [name, path === '' ? name : `${path}.${name}`, part] as const,
     )
     return Object.fromEntries(
-      kept.flatMap(([name, at, part]) => (isBookkeeping(at) ? [] : [[name, walk(part as Json, at)]])),
+      kept.flatMap(([name, at, part]) => (isServerField(at) ? [] : [[name, walk(part as Json, at)]])),
     )
   }
   return stringify(walk(withoutRevision(object), ''), { lineWidth: 0, sortMapEntries: true })
@@ -25,7 +25,7 @@ export function textOf(object: AnyObject): string {
 export type Difference = { readonly attribute: string; readonly before: Json; readonly after: Json }
 
 /** Fields that the API server maintains, and that differ between any two reads. */
-const bookkeeping = new Set([
+const serverFields = new Set([
   'status',
   'metadata.managedFields',
   'metadata.resourceVersion',
@@ -37,11 +37,11 @@ const bookkeeping = new Set([
 /** Every leaf that an apply would change, as `spec.template.spec.containers[web].image`. Secrets are keyed digests. */
 export function differences(live: AnyObject, next: AnyObject): readonly Difference[] {
   const [before, after] = [leaves(live), leaves(next)]
-  const shown = (attribute: string, value: Json): Json => shownValue(isSupplied(next) ? next : live, attribute, value)
+  const display = (attribute: string, value: Json): Json => shownValue(isSupplied(next) ? next : live, attribute, value)
   return [...new Set([...before.keys(), ...after.keys()])].flatMap(attribute => {
-    const [old, young] = [before.get(attribute) ?? null, after.get(attribute) ?? null]
-    if (JSON.stringify(old) === JSON.stringify(young)) return []
-    return [{ attribute, before: shown(attribute, old), after: shown(attribute, young) }]
+    const [oldValue, newValue] = [before.get(attribute) ?? null, after.get(attribute) ?? null]
+    if (JSON.stringify(oldValue) === JSON.stringify(newValue)) return []
+    return [{ attribute, before: display(attribute, oldValue), after: display(attribute, newValue) }]
   })
 }
 
@@ -51,7 +51,7 @@ function withoutRevision(object: AnyObject): Json {
   return withField(object as Json, ['metadata', 'annotations'], Object.keys(others).length > 0 ? others : undefined)
 }
 
-const isBookkeeping = (path: string): boolean => bookkeeping.has(path)
+const isServerField = (path: string): boolean => serverFields.has(path)
 
 /** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, also in kubectl's copy of it. */
 const shownValue = (object: AnyObject, path: string, value: Json): Json =>
@@ -64,7 +64,7 @@ const shownValue = (object: AnyObject, path: string, value: Json): Json =>
 function leaves(object: AnyObject): ReadonlyMap<string, Json> {
   const found = new Map<string, Json>()
   const walk = (value: Json, path: string): void => {
-    if (isBookkeeping(path)) return
+    if (isServerField(path)) return
     const parts = partsOf(value)
     if (!parts || parts.length === 0) found.set(path, value)
     else

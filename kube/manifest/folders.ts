@@ -28,7 +28,7 @@ export function readFolder(name: string, data: TemplateData, path = join(manifes
     return { ...reading, objects: reading.objects.map(document => ({ ...document, file: `${name}/${file}` })) }
   })
   const { objects: documents, mistakes, notes } = joinReadings(readings)
-  // A template may switch all its objects off; any other folder without objects is more likely an accident.
+  // A template may switch all its objects off; any other folder without objects is more likely a mistake.
   const isEmpty =
     documents.length + mistakes.length === 0 && !files.some(file => isTemplate(readText(join(path, file))))
   const numbered = files.every((file, index) => isNumbered(file) || readings[index]?.objects.length === 0)

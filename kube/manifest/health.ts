@@ -12,14 +12,14 @@ import { readGatewayStatus } from './gateway/status.ts'
 import { fieldAt } from './read/reading.ts'
 import { isPausedByHand, statusOf } from './status.ts'
 
-/** Pods run and answer without these. */
+/** Pods keep serving requests without objects of these kinds. */
 const optionalKinds = new Set(
   'CronJob HorizontalPodAutoscaler LimitRange NetworkPolicy PodDisruptionBudget ResourceQuota'.split(' '),
 )
 
 type ObjectOutage = Omit<Outage, 'part' | 'within'>
 
-/** The answer is the verdict, because an object may have secrets. */
+/** The probe returns only the problem, not the object, which may contain secrets. */
 export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
   probe: {
     of: 'api',
@@ -38,7 +38,7 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
   },
 })
 
-/** Stands for the objects of a file with a mistake, of which nothing is known. */
+/** A placeholder for the objects of a manifest that could not be read. */
 export function unreadObjects({ place = 'A manifest', message }: Failure): Resource<boolean, undefined> {
   const probe = onOperator(async () => present(true))
   const outage: Outage = {
@@ -61,11 +61,13 @@ export function findProblem(declared: AnyObject, live: AnyObject | undefined): O
     const { ready, why } = statusOf(live)
     return ready ? undefined : { state: `has no volume: ${why}` }
   }
-  return ['Deployment', 'StatefulSet', 'ReplicaSet', 'DaemonSet'].includes(kind) ? findIdle(declared, live) : undefined
+  return ['Deployment', 'StatefulSet', 'ReplicaSet', 'DaemonSet'].includes(kind)
+    ? findMissingPods(declared, live)
+    : undefined
 }
 
 /** A workload without any pod. Pods that exist and are not ready show their own reasons. */
-function findIdle(declared: AnyObject, live: AnyObject): ObjectOutage | undefined {
+function findMissingPods(declared: AnyObject, live: AnyObject): ObjectOutage | undefined {
   const { kind, namespace = '', name } = refOf(live)
   const kubectl = (verb: string, ...flags: string[]): NonNullable<Outage['next']> => [
     'kubectl',
@@ -80,11 +82,11 @@ function findIdle(declared: AnyObject, live: AnyObject): ObjectOutage | undefine
     return count('status', 'desiredNumberScheduled') > 0 && count('status', 'currentNumberScheduled') === 0
       ? { state: 'has no pod', next: kubectl('describe') }
       : undefined
-  const wanted = fieldAt(declared, ['spec', 'replicas'])
-  if (wanted === 0) return undefined
+  const desired = fieldAt(declared, ['spec', 'replicas'])
+  if (desired === 0) return undefined
   // `up` leaves the number alone if the manifest has none.
   if (count('spec', 'replicas') === 0)
-    return { state: 'is scaled to 0', ...(wanted === undefined && { next: kubectl('scale', '--replicas', '1') }) }
+    return { state: 'is scaled to 0', ...(desired === undefined && { next: kubectl('scale', '--replicas', '1') }) }
   if (isPausedByHand(live) && !statusOf(live).ready)
     return {
       state: `has a paused rollout, with ${statusOf(live).why}`,

@@ -7,8 +7,8 @@ import { stringsAt } from './references.ts'
 export const reservation = { spec: { claimRef: { uid: null, resourceVersion: null } } }
 
 /**
- * Kubernetes keeps a deleted claim while a scheduled pod uses it. Returns how to get a new claim with the same files, or
- * undefined if it will go by itself. The claim of an ephemeral volume is meant to go with its pod.
+ * Kubernetes keeps a deleted claim while a scheduled pod uses it. Returns how to get a new claim with the same files,
+ * or undefined if it will be deleted without help. The claim of an ephemeral volume is deleted with its pod.
  */
 export async function explainHeldClaim(
   lab: { readonly asked?: Asked },

@@ -1,4 +1,4 @@
-/** Finds what may be pruned. Each object shows itself who applied it, so there is no list that could be wrong. */
+/** Finds what may be pruned. Each object records who applied it, so there is no separate list to go stale. */
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
@@ -21,9 +21,9 @@ export interface Leftovers {
   readonly objects: readonly AnyObject[]
   /** Volumes that their provisioner deletes, with their data, once their claims are gone. */
   readonly reclaimed: readonly AnyObject[]
-  /** The provisioner's own objects, which go last. */
+  /** The provisioner's own objects, which are deleted last. */
   readonly provisioner: readonly AnyObject[]
-  /** Warnings about objects that stay because data would go with them. */
+  /** Warnings about objects that are kept because deleting them would delete data. */
   readonly kept: readonly string[]
   /** The objects that the files declare, and workloads that stay for the sake of their data. */
   readonly staying: readonly AnyObject[]
@@ -31,7 +31,7 @@ export interface Leftovers {
   readonly claims: readonly AnyObject[]
   /** All PersistentVolumes. */
   readonly volumes: readonly AnyObject[]
-  /** The objects among which those that go have their dependents. */
+  /** Possible dependents of the pruned objects. */
   readonly others: readonly KubeObject[]
 }
 
@@ -58,18 +58,18 @@ export async function findLeftovers(
   const declared = new Set(catalog.objects.flatMap(({ ref }) => [keyOf(ref), keyOf({ ...ref, namespace: '' })]))
   const empty = catalog.bundles.filter(({ isEmpty }) => isEmpty).map(({ name }) => ownerOf(catalog.lab, name))
   const isIncluded = (owner: string): boolean => includes(owner) && !empty.includes(owner)
-  const mayGo = (object: KubeObject): boolean =>
+  const isPrunable = (object: KubeObject): boolean =>
     !declared.has(identify(object)) && isIncluded(labelOf(object) ?? '') && (data || !holdsData(object))
-  if (!ours.some(mayGo)) return noLeftovers
+  if (!ours.some(isPrunable)) return noLeftovers
 
   const [candidates, claims, volumes] = await Promise.all([
-    readWhole(reader, ours.filter(mayGo)),
+    readFullObjects(reader, ours.filter(isPrunable)),
     reader.list(claimKind),
     reader.list(volumeKind),
   ])
   const isInUse = findUses(
     catalog,
-    ours.filter(object => !mayGo(object)),
+    ours.filter(object => !isPrunable(object)),
   )
   const isProvisioner = (object: KubeObject): boolean => labelOf(object) === storage?.owner
   const roots = candidates.filter(object => !isInUse(object) && !isProvisioner(object))
@@ -78,30 +78,30 @@ export async function findLeftovers(
     const owned = dataOf(owner, others).filter(object => !data || isInUse(object as AnyObject))
     return owned.length > 0 ? [{ owner, owned }] : []
   })
-  const unused = candidates.filter(object => !isInUse(object) && !owners.some(({ owner }) => staysWith(owner, object)))
+  const unused = candidates.filter(object => !isInUse(object) && !owners.some(({ owner }) => isKeptWith(owner, object)))
   const collected = new Set(dependentsOf(unused, others, 'every').map(identify))
-  const goes = (claim: AnyObject): boolean => collected.has(identify(claim)) || goesWith(unused, claim)
-  const goingClaims = data ? claims.filter(claim => goes(claim) && !isInUse(claim)) : []
+  const isDeleted = (claim: AnyObject): boolean => collected.has(identify(claim)) || isDeletedWith(unused, claim)
+  const deletedClaims = data ? claims.filter(claim => isDeleted(claim) && !isInUse(claim)) : []
 
   const isBoundTo = (some: readonly AnyObject[], volume: AnyObject): boolean =>
     some.some(claim => stringsAt(claim, 'spec.volumeName')[0] === volume.metadata.name)
   const unusedKeys = new Set(unused.map(identify))
-  const goingVolumes = volumes.filter(volume => {
-    if (unusedKeys.has(identify(volume))) return isBoundTo(goingClaims, volume) || !isBoundTo(claims, volume)
-    return provisionerOf(volume) !== undefined && labelOf(volume) === undefined && isBoundTo(goingClaims, volume)
+  const deletedVolumes = volumes.filter(volume => {
+    if (unusedKeys.has(identify(volume))) return isBoundTo(deletedClaims, volume) || !isBoundTo(claims, volume)
+    return provisionerOf(volume) !== undefined && labelOf(volume) === undefined && isBoundTo(deletedClaims, volume)
   })
   const needsProvisioner = (volume: AnyObject): boolean =>
     storage !== undefined && isReclaimed(volume) && provisionerOf(volume)?.startsWith(storage.provisioner) === true
   const hasProvisioner = ours.some(isProvisioner)
   const rest = unused.filter(object => ![claimKind.kind, volumeKind.kind].includes(kindOf(object)))
-  const keepsProvisioner = volumes.some(volume => needsProvisioner(volume) && !goingVolumes.includes(volume))
+  const keepsProvisioner = volumes.some(volume => needsProvisioner(volume) && !deletedVolumes.includes(volume))
   return {
     objects: [
       ...rest.filter(object => !isProvisioner(object)),
-      ...goingClaims,
-      ...goingVolumes.filter(volume => !isReclaimed(volume) || (needsProvisioner(volume) && !hasProvisioner)),
+      ...deletedClaims,
+      ...deletedVolumes.filter(volume => !isReclaimed(volume) || (needsProvisioner(volume) && !hasProvisioner)),
     ],
-    reclaimed: hasProvisioner ? goingVolumes.filter(needsProvisioner) : [],
+    reclaimed: hasProvisioner ? deletedVolumes.filter(needsProvisioner) : [],
     provisioner: keepsProvisioner ? [] : rest.filter(isProvisioner),
     kept: owners.map(({ owner, owned }) => describeKept(owner, owned, data)),
     staying: [...catalog.objects.map(({ object }) => object), ...owners.map(({ owner }) => owner)],
@@ -111,8 +111,8 @@ export async function findLeftovers(
   }
 }
 
-/** An owner that stays needs what it refers to, and the operator that handles its finalizers, which its app may have. */
-const staysWith = (owner: AnyObject, object: AnyObject): boolean =>
+/** A kept owner needs the objects that it refers to. With finalizers it needs its whole app, for the operator. */
+const isKeptWith = (owner: AnyObject, object: AnyObject): boolean =>
   object === owner ||
   referencesOf(owner).map(keyOf).includes(identify(object)) ||
   (labelOf(object) === labelOf(owner) && stringsAt(owner, 'metadata.finalizers').length > 0)
@@ -127,13 +127,13 @@ const policyOf = (volume: AnyObject): string | undefined => stringsAt(volume, 's
 
 const isReclaimed = (volume: AnyObject): boolean => provisionerOf(volume) !== undefined && policyOf(volume) === 'Delete'
 
-/** Kubernetes empties its folder when its claim goes. */
+/** Kubernetes empties its folder when its claim is deleted. */
 export const isRecycled = (volume: AnyObject): boolean => policyOf(volume) === 'Recycle'
 
-/** Whether the files go with the volume's claim. */
+/** Whether the files are deleted with the volume's claim. */
 export const losesFiles = (volume: AnyObject): boolean => isReclaimed(volume) || isRecycled(volume)
 
-async function readWhole(reader: ClusterReader, objects: readonly KubeObject[]): Promise<readonly AnyObject[]> {
+async function readFullObjects(reader: ClusterReader, objects: readonly KubeObject[]): Promise<readonly AnyObject[]> {
   const found = await Promise.all(objects.map(object => reader.find(refOf(object))))
   return found.filter((object, index): object is AnyObject => object?.metadata.uid === objects[index]?.metadata.uid)
 }
@@ -156,7 +156,7 @@ function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: An
 }
 
 /** Whether a claim is one of these objects, was made by one, or is the claim that one was reserved for. */
-function goesWith(objects: readonly AnyObject[], claim: AnyObject): boolean {
+function isDeletedWith(objects: readonly AnyObject[], claim: AnyObject): boolean {
   const { namespace, name, uid } = claim.metadata
   return objects.some(object => {
     switch (kindOf(object)) {

@@ -34,12 +34,12 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   const { objects, staying, others, claims, volumes } = leftovers
   const isListed = (data: KubeObject): boolean => objects.some(listed => show(listed) === show(data))
   const unlisted = dataOf(object, others).filter(data => !isListed(data))
-  const along = unlisted.map(data => lossOf(show(data), `which depends on ${show(object)}`, 'prune-data'))
-  if (holdsData(object)) return [...dataLosses(object, leftovers), ...along]
+  const dependentLosses = unlisted.map(data => lossOf(show(data), `which depends on ${show(object)}`, 'prune-data'))
+  if (holdsData(object)) return [...dataLosses(object, leftovers), ...dependentLosses]
 
   const owner = labelOf(object) ?? ''
   const app = owner.slice(catalog.lab.length + 1)
-  // A bundled system comes and goes with what requires it. Only its data counts.
+  // A bundled system is installed and removed as a dependency, so only its data counts as a loss.
   const isRemovedApp =
     !catalog.bundles.some(({ name }) => ownerOf(catalog.lab, name) === owner) && !existsSync(join(manifestsRoot, app))
   const hasOperator = isCustom(object) && stringsAt(object, 'metadata.finalizers').length > 0
@@ -53,7 +53,7 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
     ...podDataLosses(object),
     ...accessLosses(mounts, staying),
     ...terminatingClaimLosses([object], claims, volumes),
-    ...along,
+    ...dependentLosses,
   ]
 }
 
@@ -81,7 +81,7 @@ function dataLosses(object: AnyObject, { volumes, others }: Leftovers): readonly
       const volume = volumeOf(object, volumes)
       return [lossOf(show(object), volume && describeFiles(volume), 'prune-data')]
     }
-    // Files go with the claim or not at all.
+    // Files are only deleted with the claim, which reports the loss.
     case 'PersistentVolume':
       return []
     default:
@@ -104,7 +104,7 @@ const storeOfClaim = ({ metadata: { name, namespace = 'default' } }: AnyObject):
   namespace,
 })
 
-/** The stores that lose their reader. `workloads` are all that the lab will have. */
+/** The stores that no pod will mount any more. `workloads` are all that the lab will have. */
 function accessLosses(before: readonly Mount[], workloads: readonly AnyObject[]): readonly HostLoss[] {
   if (before.length === 0) return []
   const after = workloads.flatMap(mountsOf)
@@ -132,7 +132,7 @@ function terminatingClaimLosses(
   })
 }
 
-/** The same from the cluster, which is only asked if they use a claim. */
+/** Like `terminatingClaimLosses`, but reads claims and volumes from the cluster if the workloads use a claim. */
 export async function findTerminatingClaimLosses(
   reader: ClusterReader,
   users: readonly KubeObject[],
@@ -148,7 +148,7 @@ const dataVolumesOf = ({ metadata }: AnyObject): readonly string[] =>
 
 const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['spec', 'replicas']) ?? 1)
 
-/** The emptyDir volumes with data, which go when the workload's pods are replaced. */
+/** The emptyDir volumes with data, which are deleted when the workload's pods are replaced. */
 export function podDataLosses(live: AnyObject, names: readonly string[] = dataVolumesOf(live)): readonly HostLoss[] {
   const lost = [...storesOf(live)].filter(([name, { type }]) => type === 'emptyDir' && names.includes(name))
   if (replicasOf(live) === 0) return []
@@ -163,8 +163,8 @@ export const endsPods = (live: AnyObject, next: AnyObject, changes: readonly Dif
   isScaledDown(live, next, changes) || changes.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute))
 
 /**
- * What is lost if `live` becomes `next`, beside the `others` that the lab declares. A rollout takes every emptyDir. It
- * counts if it is marked as data, if a lasting store takes its place, or in a replacement.
+ * What is lost if `live` becomes `next`, beside the `others` that the lab declares. A rollout deletes every emptyDir.
+ * That is a loss if it is marked as data, if a persistent volume replaces it, or if the object is recreated.
  */
 export async function findUpdateLosses(
   reader: ClusterReader,
@@ -217,7 +217,7 @@ function namesPassword(key: string): boolean {
     )
 }
 
-/** Those of `postgres://ana:PASSWORD@db` and of `Server=db;Password=PASSWORD`. */
+/** Extracts the passwords of `postgres://ana:PASSWORD@db` and of `Server=db;Password=PASSWORD`. */
 const passwordsIn = (text: string): readonly string[] =>
   [...text.matchAll(/:\/\/[^\s:/@]*:([^\s/]+)@|(?:password|pwd)=([^\s;&]+)/gi)].flatMap(
     ([, url, pair]) => url ?? pair ?? [],

@@ -70,7 +70,7 @@ const unchanged: Comparison = { differs: [] }
 const adoption: Comparison = { differs: [{ attribute: 'object', before: 'created by hand', after: 'applied' }] }
 
 /** Some controllers write to an object so often that a read and a dry run never see the same version. */
-const mostReads = 5
+const maxReads = 5
 
 /** Seconds for a new CRD, webhook or namespace to start working. */
 const settleSeconds = 60
@@ -84,14 +84,14 @@ const settleSeconds = 60
 export function manifest(declared: Declared, catalog: Catalog, writes = false): Resource<Comparison, ClusterWriter> {
   const { id, file, place, ref } = declared
   const creation = { attribute: 'object', before: null, after: file }
-  /** From the last probe. Not part of its answer, because answers are recorded and these may hold secrets. */
-  let seen: Awaited<ReturnType<typeof readDesired>> | undefined
+  /** From the last probe. Not part of its result, because results are recorded and these objects may hold secrets. */
+  let lastRead: Awaited<ReturnType<typeof readDesired>> | undefined
   let needsValidation = !(writes && builtInKind(ref))
   let wasWritten = false
 
   async function read(reader: ClusterReader, reads = 1): Promise<Answer<Comparison>> {
-    seen = await readDesired(reader, catalog, declared)
-    const [live, desired] = seen
+    lastRead = await readDesired(reader, catalog, declared)
+    const [live, desired] = lastRead
     if (!live) return desired instanceof Late || !needsValidation ? absent : validate(reader, desired.object)
     if (!belongsTo(catalog.lab, live) && !isProvided(ref))
       return present(declared.implicit ? unchanged : notOurs(catalog, declared, live))
@@ -103,12 +103,12 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     const next = isApplied(live, desired.object) ? live : await tryApply(reader, catalog.lab, desired.object)
     // A controller's change between the read and the dry run would count as ours.
     const isOutdated = !(next instanceof Error) && next.metadata.resourceVersion !== live.metadata.resourceVersion
-    if (isOutdated && reads < mostReads) return read(reader, reads + 1)
+    if (isOutdated && reads < maxReads) return read(reader, reads + 1)
     const comparison = await compare(reader, catalog, live, desired.object, next, file)
-    const ending = !wasWritten && !comparison.refusal && !comparison.replace && endingOf(live)
-    const refusal = ending && (await findHeldClaim(reader, catalog, live))
-    if (refusal) return present({ differs: replacing(comparison, ending).differs, refusal })
-    const update = ending ? replacing(comparison, ending) : comparison
+    const terminalState = !wasWritten && !comparison.refusal && !comparison.replace && findTerminalState(live)
+    const refusal = terminalState && (await findHeldClaim(reader, catalog, live))
+    if (refusal) return present({ differs: asReplacement(comparison, terminalState).differs, refusal })
+    const update = terminalState ? asReplacement(comparison, terminalState) : comparison
     // An apply keeps the fields of other managers, such as a volume that was added by hand.
     const result = update.replace || next instanceof Error ? desired.object : next
     return present(await withLosses(reader, catalog, live, result, update))
@@ -153,12 +153,12 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
       return [{ attribute: 'object', name: file, before: null, after }]
     },
     async apply(on, current) {
-      const [live, desired] = seen ?? (await readDesired(on, catalog, declared))
+      const [live, desired] = lastRead ?? (await readDesired(on, catalog, declared))
       if (desired instanceof Late) throw new Error(`${desired.what} was asked for before it is known`)
       wasWritten = true
       if (live && current.is === 'present' && current.state.replace) await deleteAll(on, [live])
       else if (live) await adoptStaleFields(on, live, desired.object)
-      await makeRoom(on, catalog, desired)
+      await removeConflicts(on, catalog, desired)
       await write(on, desired.object, place)
       // An apply that removes the last key of a mapping removes the mapping, too, even if the manifest has it.
       if (live && /:(\{\}|\[\])/.test(JSON.stringify(desired.object))) await write(on, desired.object, place)
@@ -166,7 +166,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
   }
 }
 
-/** The result of an apply, or the API's refusal. NodePorts of the lab's other Services count as free: they give way. */
+/** The result of an apply, or the API's refusal. NodePorts of the lab's other Services count as free: they can move. */
 async function tryApply(reader: ClusterReader, lab: string, object: AnyObject): Promise<AnyObject | AndamioError> {
   try {
     return (await reader.dryRun(object)) ?? object
@@ -209,7 +209,7 @@ async function compare(
   if (!(next instanceof Error)) {
     const comparison = describe(next)
     if (comparison === unchanged && isLabelledByUs(next) && !isLabelledByUs(live)) return adoption
-    return needsReplacing(live, desired, comparison.differs) ? replacing(comparison, 'applied') : comparison
+    return needsReplacing(live, desired, comparison.differs) ? asReplacement(comparison, 'applied') : comparison
   }
 
   const refused = (error: AndamioError, next?: string): Comparison => ({
@@ -227,16 +227,16 @@ async function compare(
     await reader.dryRunCreate(mapNodePorts(desired, port => (nodePortsOf(live).includes(port) ? undefined : port)))
   } catch (error) {
     if (!isRefusal(error)) throw error
-    // What admission misses now, such as a pod's ServiceAccount, may be applied before this object.
+    // An object that admission requires, such as a pod's ServiceAccount, may be applied before this object.
     if (error instanceof ApiRefusal && error.status === 403 && isReplaceable(live))
-      return { ...refused(error), ...replacing(describe(overlay(live, desired)), 'applied') }
+      return { ...refused(error), ...asReplacement(describe(overlay(live, desired)), 'applied') }
     if (!isPortTaken(error)) return refused(error)
   }
   // The object is valid, so the change is what the API refuses.
   const comparison = describe(overlay(live, desired))
   if (next.fields.length > 0 && next.fields.every(field => stale.some(path => path.join('.') === field)))
     return comparison
-  if (isReplaceable(live)) return replacing(comparison, 'applied')
+  if (isReplaceable(live)) return asReplacement(comparison, 'applied')
   return refused(next, adviceForData(catalog, live))
 }
 
@@ -293,13 +293,13 @@ const ownsData = (
 })
 
 /** Why an object that equals its manifest would never become ready. */
-function endingOf(live: AnyObject): string | undefined {
+function findTerminalState(live: AnyObject): string | undefined {
   if (!isAwaited(live)) return undefined
   if (isEnding(live)) return 'terminating'
   return ['Job', 'Pod'].includes(kindOf(live)) && statusOf(live).failed ? 'failed' : undefined
 }
 
-/** A deleted claim stays while pods use it, so waiting for its end is of no use. */
+/** A deleted claim stays while pods use it, so waiting for its deletion would not help. */
 async function findHeldClaim(reader: ClusterReader, catalog: Catalog, live: AnyObject): Promise<Comparison['refusal']> {
   if (kindOf(live) !== 'PersistentVolumeClaim') return undefined
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: live.metadata.namespace })
@@ -307,7 +307,7 @@ async function findHeldClaim(reader: ClusterReader, catalog: Catalog, live: AnyO
   return held && { code: 'claim-terminating', ...held }
 }
 
-const replacing = (comparison: Comparison, before: string): Comparison => ({
+const asReplacement = (comparison: Comparison, before: string): Comparison => ({
   ...comparison,
   differs: [{ attribute: 'object', before, after: 'replaced' }, ...comparison.differs],
   replace: true,
@@ -332,7 +332,11 @@ async function adoptStaleFields(on: ClusterWriter, live: AnyObject, desired: Any
   if (paths.length > 0) await on.patch(refOf(live), { metadata: { managedFields: adoptFields(live, paths) } })
 }
 
-async function makeRoom(on: ClusterWriter, catalog: Catalog, { object, formerAutoscalers }: Desired): Promise<void> {
+async function removeConflicts(
+  on: ClusterWriter,
+  catalog: Catalog,
+  { object, formerAutoscalers }: Desired,
+): Promise<void> {
   await deleteAll(on, formerAutoscalers)
   if (kindOf(object) !== 'Service' || nodePortsOf(object).length === 0) return
   const reserved = catalog.ofKind('Service').flatMap(service => nodePortsOf(service.object))

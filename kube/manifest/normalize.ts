@@ -56,7 +56,7 @@ export function normalize(
     remove(copy, 'metadata', ['annotations'])
   adjustments[kind]?.(copy)
   for (const list of containerLists)
-    for (const container of mappingsAt(podSpecOf(copy as AnyObject), list)) removeRepeats(container, warn)
+    for (const container of mappingsAt(podSpecOf(copy as AnyObject), list)) removeDuplicates(container, warn)
   if (kind === 'Secret' && generated.length > 0)
     copy = withField(copy, ['metadata', 'annotations', generatedAnnotation], 'true')
   copy = withField(copy, ['metadata', 'namespace'], namespace)
@@ -70,7 +70,7 @@ const removePlaceholderCa = (path: string) => (object: Editable) => {
 }
 
 const adjustments: Readonly<Record<string, (object: Editable) => void>> = {
-  // The server moves `stringData` to `data` without recording an owner, so a key that leaves the file would stay.
+  // The server moves `stringData` to `data` without recording an owner, so a key removed from the file would stay.
   Secret(secret) {
     if (!isMapping(secret.stringData)) return
     const entries = Object.entries(secret.stringData).map(([key, value]) => [key, value ?? ''] as const)
@@ -97,7 +97,7 @@ const listKeys: Readonly<Record<string, readonly [field: string, keyOf: (item: J
   ports: ['containerPort', item => `port ${fieldAt(item, ['containerPort'])}/${fieldAt(item, ['protocol']) ?? 'TCP'}`],
 }
 
-function removeRepeats(container: Editable, warn: (message: string) => void): void {
+function removeDuplicates(container: Editable, warn: (message: string) => void): void {
   for (const [list, [field, keyOf]] of Object.entries(listKeys)) {
     const items = container[list]
     // An item without its key is invalid, and reported as that.

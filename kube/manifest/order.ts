@@ -9,7 +9,7 @@ import { needsOnlyOpenNodes } from './status.ts'
 
 /** Objects that are applied without a wait between them, and then waited for together. */
 export interface Stage {
-  /** A numbered file, or an app with the part of it. */
+  /** The name of a numbered file, or of an app and its phase: `shop (custom resources)`. */
   readonly name: string
   readonly bundle: Bundle
   readonly objects: readonly Declared[]
@@ -20,7 +20,7 @@ export interface Stage {
 /** Consecutive objects of the same batch do not depend on each other, and are applied at the same time. */
 export type Step = { readonly apply: Declared; readonly batch: string } | { readonly wait: Stage }
 
-/** While their pods are not running, requests that concern them fail. */
+/** Kinds that extend the API. While their pods are down, the API requests that they handle fail. */
 export const apiExtensions = ['APIService', 'MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration']
 
 const ranks: readonly (readonly string[])[] = [
@@ -53,10 +53,10 @@ function batchOf(declared: Declared): string {
 function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog): readonly Stage[] {
   const split = (some: readonly Declared[], nameOf: (declared: Declared) => string): readonly Stage[] =>
     [...indexBy(some, declared => [nameOf(declared)])].map(([name, objects]) => ({ name, bundle, objects }))
-  // The probe holds up nothing.
-  const canWait = (stage: Stage): boolean => stage.objects.some(({ object }) => needsOnlyOpenNodes(object))
+  // Nothing depends on the lab's probe Deployment, so it is waited for last.
+  const isDeferrable = (stage: Stage): boolean => stage.objects.some(({ object }) => needsOnlyOpenNodes(object))
   if (bundle.numbered)
-    return split(objects, ({ file }) => file).map(stage => ({ ...stage, isAwaitedLast: canWait(stage) }))
+    return split(objects, ({ file }) => file).map(stage => ({ ...stage, isAwaitedLast: isDeferrable(stage) }))
 
   const ranked = objects.toSorted((one, other) => rankOf(one) - rankOf(other))
   const hooks = (phase: 'pre' | 'post') =>
@@ -121,14 +121,14 @@ function prerequisitesOf(bundle: Bundle, objects: readonly Declared[], catalog: 
   const required = catalog.bundles.filter(({ system }) => system !== undefined && bundle.requires?.includes(system))
   const operators = objects.flatMap(({ ref }) => catalog.crdOf(ref)?.bundle ?? [])
   const webhooks = catalog.objects.filter(({ ref }) => apiExtensions.includes(kindOf(ref))).map(({ bundle }) => bundle)
-  const admitting = webhooks.includes(bundle) ? [] : webhooks
-  const inferred = [...operators, ...admitting].filter(
+  const webhookBundles = webhooks.includes(bundle) ? [] : webhooks
+  const inferred = [...operators, ...webhookBundles].filter(
     other => !bundle.numbered && !other.requires?.includes(bundle.system ?? ''),
   )
   return new Set([...required, ...inferred].filter(other => other !== bundle))
 }
 
-/** Every object once, after all that it needs. Each wait comes as late as possible, so that systems start side by side. */
+/** Orders objects after their dependencies. Each wait comes as late as possible, so systems start in parallel. */
 export function orderSteps(catalog: Catalog): readonly Step[] {
   const byBundle = [...indexBy(catalog.objects, ({ bundle }) => [bundle])]
   const stages = byBundle.flatMap(([bundle, objects]) => stagesOf(bundle, objects, catalog)).sort(compareStages)

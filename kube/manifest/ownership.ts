@@ -1,4 +1,4 @@
-/** Which objects are ours, and which of their fields, by their label and the records of server-side apply. */
+/** Which objects are ours, and which of their fields, by their label and their `managedFields`. */
 import { isDeepStrictEqual } from 'node:util'
 import type { Json } from '../../engine/report/events.ts'
 import { kindOf } from '../api/kinds.ts'

@@ -20,7 +20,7 @@ export function podsDeleted(
   list: (reader: ClusterReader) => Promise<readonly Pod[]>,
 ): Resource<OldPods, ClusterWriter> {
   let old: readonly Pod[] | undefined
-  async function leftOf(reader: ClusterReader): Promise<readonly Pod[]> {
+  async function listRemaining(reader: ClusterReader): Promise<readonly Pod[]> {
     const now = await list(reader)
     old ??= now
     const uids = new Set(old.map(({ metadata }) => metadata.uid))
@@ -33,9 +33,9 @@ export function podsDeleted(
       of: 'api',
       target: cluster,
       async read(reader: ClusterReader) {
-        const left = await leftOf(reader)
-        const loses = [...emptyDirLosses(left, 'none'), ...(await findTerminatingClaimLosses(reader, left))]
-        return present({ names: left.map(({ metadata }) => metadata.name), loses })
+        const remaining = await listRemaining(reader)
+        const loses = [...emptyDirLosses(remaining, 'none'), ...(await findTerminatingClaimLosses(reader, remaining))]
+        return present({ names: remaining.map(({ metadata }) => metadata.name), loses })
       },
     },
     diff(current) {
@@ -50,10 +50,10 @@ export function podsDeleted(
       }))
     },
     async apply(on) {
-      for (const pod of await leftOf(on)) await deletePod(on, pod)
+      for (const pod of await listRemaining(on)) await deletePod(on, pod)
       await on.until('the old pods to end', limitSeconds, async () => {
-        const left = await leftOf(on)
-        return left.length === 0 || left.map(({ metadata }) => metadata.name).join(', ')
+        const remaining = await listRemaining(on)
+        return remaining.length === 0 || remaining.map(({ metadata }) => metadata.name).join(', ')
       })
     },
   }

@@ -15,7 +15,7 @@ import { apiExtensions } from './order.ts'
 import { labelOf, ownerLabel } from './ownership.ts'
 import { isClaimOf, podTemplatePath, stringsAt } from './references.ts'
 
-const goneLimitSeconds = 300
+const deletionTimeoutSeconds = 300
 
 /** The reverse of installing. Custom resources and their CRDs go first, because their finalizers need a controller. */
 const waves: readonly (readonly string[])[] = [
@@ -41,7 +41,7 @@ type Pruning = {
 
 /** Deletes objects that we have applied and that are no longer in our files. */
 export function pruned(catalog: Catalog, options: PruneOptions): Resource<Pruning, ClusterWriter> {
-  /** From the last probe, whose answer has only their names. */
+  /** From the last probe, whose result has only their names. */
   let leftovers = noLeftovers
   return {
     kind: 'manifests-pruned',
@@ -72,13 +72,13 @@ export function pruned(catalog: Catalog, options: PruneOptions): Resource<Prunin
     async apply(on) {
       const { objects, reclaimed, provisioner } = leftovers
       await deleteInWaves(on, objects)
-      await awaitGone(on, reclaimed)
+      await waitForDeletion(on, reclaimed)
       await deleteInWaves(on, provisioner)
     },
   }
 }
 
-/** Prunes workloads ahead of their turn, unless custom resources may still need them as their controllers. */
+/** Prunes workloads early, unless custom resources may still need them as their controllers. */
 export async function pruneWorkloads(on: ClusterWriter, catalog: Catalog, options: PruneOptions): Promise<void> {
   const leftovers = await findLeftovers(on, catalog, options)
   const { objects } = leftovers
@@ -105,7 +105,7 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
         on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${showLocation(object)}`)
     }),
   )
-  await awaitGone(on, objects)
+  await waitForDeletion(on, objects)
 }
 
 /** The claims of a StatefulSet outlive it. With its label, a later `--prune-data` still finds them. */
@@ -115,15 +115,15 @@ async function labelClaims(on: ClusterWriter, set: AnyObject): Promise<void> {
       await on.patch(refOf(claim), { metadata: { labels: { [ownerLabel]: labelOf(set) } } })
 }
 
-async function awaitGone(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
+async function waitForDeletion(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
   if (objects.length === 0) return
-  await on.until('deleted objects to be gone', goneLimitSeconds, async () => {
+  await on.until('deleted objects to be gone', deletionTimeoutSeconds, async () => {
     const found = await Promise.all(objects.map(object => on.find(refOf(object))))
-    const staying = found.flatMap((live, index) => {
+    const remaining = found.flatMap((live, index) => {
       if (!live || live.metadata.uid !== objects[index]?.metadata.uid) return []
       const finalizers = stringsAt(live, 'metadata.finalizers').join(', ')
       return [`${showRef(refOf(live))}${finalizers && ` (finalizers: ${finalizers})`}`]
     })
-    return staying.length === 0 || shortened(staying, 5).join(', ')
+    return remaining.length === 0 || shortened(remaining, 5).join(', ')
   })
 }

@@ -1,4 +1,4 @@
-/** Which workload reads which stored files at which path, and which of these files an edit leaves without a reader. */
+/** Which workload mounts which stored files, and which of them no pod would mount after an edit. */
 import { resolve } from 'node:path/posix'
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../api/objects.ts'
@@ -85,7 +85,7 @@ function showsSameFiles(one: Mount, other: Mount): boolean {
  */
 export function findAbandoned(before: readonly Mount[], after: readonly Mount[]): readonly Mount[] {
   return before.filter(old => {
-    // What a pod only reads of a node is the node's, such as its logs or its time zone.
+    // A read-only hostPath holds the node's own files, such as its logs or its time zone.
     if (old.store.type === 'emptyDir' || (old.store.type === 'hostPath' && old.isReadOnly)) return false
     const readers = after.filter(({ isBrief }) => old.isBrief || !isBrief)
     const inPlace = readers.filter(({ workload, path }) => workload === old.workload && path === old.path)
@@ -93,23 +93,23 @@ export function findAbandoned(before: readonly Mount[], after: readonly Mount[])
     const takesOver = (mount: Mount): boolean =>
       old.isBrief
         ? isSameStore(old.store, mount.store)
-        : showsSameFiles(old, mount) && (mount.workload !== old.workload || wasThere(mount, before))
+        : showsSameFiles(old, mount) && (mount.workload !== old.workload || wasMountedBefore(mount, before))
     return !readers.some(takesOver)
   })
 }
 
 /** True for a second container that goes on reading the files; false for a mount that has moved. */
-const wasThere = (mount: Mount, before: readonly Mount[]): boolean =>
+const wasMountedBefore = (mount: Mount, before: readonly Mount[]): boolean =>
   before.some(old => !old.isBrief && old.path === mount.path && showsSameFiles(old, mount))
 
-/** The names of the emptyDir volumes whose name or mount path a lasting store takes over. */
+/** The names of the emptyDir volumes whose name or mount path a persistent store takes over. */
 export function findOutgrown(live: AnyObject, next: AnyObject): readonly string[] {
-  const lasting = mountsOf(next).filter(({ store }) => store.type !== 'emptyDir')
+  const persistent = mountsOf(next).filter(({ store }) => store.type !== 'emptyDir')
   const before = mountsOf(live)
   const isNew = (mount: Mount): boolean => !before.some(old => old.path === mount.path && showsSameFiles(old, mount))
   return [
     ...before
-      .filter(({ store, path }) => store.type === 'emptyDir' && lasting.some(it => it.path === path && isNew(it)))
+      .filter(({ store, path }) => store.type === 'emptyDir' && persistent.some(it => it.path === path && isNew(it)))
       .map(({ store }) => store.name),
     ...[...storesOf(next)].flatMap(([name, { type }]) => (type === 'emptyDir' ? [] : name)),
   ]

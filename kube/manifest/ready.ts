@@ -47,8 +47,8 @@ async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Statu
   const status = (await readGatewayStatus(reader, live)) ?? statusOf(live)
   if (status.ready || !needsOnlyOpenNodes(live) || !isObserved(live)) return status
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
-  const open = (await listNodes(reader)).filter(isOpen).length
-  return open < count('spec', 'replicas') && count('status', 'availableReplicas') >= open
+  const schedulable = (await listNodes(reader)).filter(isOpen).length
+  return schedulable < count('spec', 'replicas') && count('status', 'availableReplicas') >= schedulable
     ? { ready: true, why: '' }
     : status
 }
@@ -57,7 +57,7 @@ interface Wait {
   /** For the commands in the advice. */
   readonly inventory?: string | undefined
   readonly limitSeconds: number
-  /** Called once if a pod finds no room, which a workload that has left the files may still take. */
+  /** Called once if a pod cannot be scheduled: a workload that is yet to be pruned may be using the capacity. */
   makeRoom(on: ClusterWriter): Promise<void>
   /** Called while objects stay unready, to repair what would keep them so for ever. */
   unblock?(on: ClusterWriter): Promise<void>
@@ -95,7 +95,7 @@ export function manifestReady(
 }
 
 /** Each object that is examined costs a few requests at each poll. */
-const mostExamined = 12
+const maxExamined = 12
 
 /** A healthy rollout is often over by then, and those requests would slow a small control plane down. */
 const secondsBeforeExamining = 3
@@ -132,10 +132,10 @@ class Rollout {
   async poll(): Promise<Met> {
     const unready = await findUnready(this.#on, this.#objects)
     if (unready.length === 0) return true
-    this.#judgeRejections(unready)
+    this.#checkRejections(unready)
     if (performance.now() >= this.#examineFrom) await this.#wait.unblock?.(this.#on)
     const failed = unready.find(({ status }) => status.failed)
-    const examined = failed ? [failed] : unready.slice(0, mostExamined)
+    const examined = failed ? [failed] : unready.slice(0, maxExamined)
     if (unready.some(({ declared }) => !this.#faults.has(declared))) this.#lastProgress = performance.now()
     const reasons = await Promise.all(examined.map(object => this.#examine(object)))
     if (unready.length > examined.length) reasons.push(`and ${unready.length - examined.length} more`)
@@ -152,8 +152,8 @@ class Rollout {
     }
     await this.#unblockStatefulSet(live, outdated)
     const faulty = current.find(faultOf)
-    if (isPausedByHand(live)) this.#judgePause(declared, status, [...current, ...outdated])
-    else if (faulty) await this.#judge(declared, faulty)
+    if (isPausedByHand(live)) this.#checkPaused(declared, status, [...current, ...outdated])
+    else if (faulty) await this.#checkFault(declared, faulty)
     else if (current.every(pod => podStanding(pod).restarts === 0)) this.#faults.delete(declared)
 
     const pods = [...current, ...outdated]
@@ -166,7 +166,7 @@ class Rollout {
     return reason
   }
 
-  #judgeRejections(unready: readonly Unready[]): void {
+  #checkRejections(unready: readonly Unready[]): void {
     const [first, ...others] = unready.filter(({ status }) => status.rejected)
     if (!first || !unready.every(({ declared }) => gatewayKindOf(declared.ref))) {
       this.#rejectedSince = undefined
@@ -178,7 +178,7 @@ class Rollout {
     throw failure(first.declared, first.status.why, evidence, 'Correct it with the help of docs/guides/gateway-api.md.')
   }
 
-  #judgePause(declared: Declared, { why }: Status, pods: readonly Pod[]): void {
+  #checkPaused(declared: Declared, { why }: Status, pods: readonly Pod[]): void {
     const isStarting = pods.some(pod => !podStanding(pod).ready && !faultOf(pod))
     if (isStarting || !this.#stalled.has(declared)) this.#stalled.set(declared, performance.now())
     if (performance.now() - (this.#stalled.get(declared) ?? 0) < pausedSeconds * 1000) return
@@ -193,7 +193,7 @@ class Rollout {
     })
   }
 
-  async #judge(declared: Declared, pod: Pod): Promise<void> {
+  async #checkFault(declared: Declared, pod: Pod): Promise<void> {
     const fault = faultOf(pod) as Fault
     const why = `pod ${pod.metadata.name}: ${podReadiness(pod).why}`
     const known = this.#faults.get(declared)

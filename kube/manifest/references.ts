@@ -94,7 +94,7 @@ type Dependence = 'needs' | 'reads' | 'prefers' | 'names'
 /** `at` leads to a mapping. Its field `name` has the name; `namespace`, `optional`, keys and ports are beside it. */
 type Row = readonly [at: string, name: string, kind: string, dependence: Dependence]
 
-/** A field `kind` beside `name` overrides the row's. This is for rows that have no default. */
+/** For rows without a default kind: the reference's own `kind` field decides. */
 const anyKind = '*'
 
 const bindingRows: readonly Row[] = [
@@ -156,7 +156,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
 export interface Reference {
   readonly ref: ObjectRef
   readonly dependence: Dependence
-  /** Of the field with the name. */
+  /** The path of the field with the name. */
   readonly path: FieldPath
   /** The mapping that has this field. */
   readonly holder: Field

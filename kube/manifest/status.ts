@@ -8,7 +8,7 @@ import { fieldAt, type Mapping } from './read/reading.ts'
 export interface Status extends Readiness {
   /** It will not become ready unless it is changed. */
   readonly failed?: true
-  /** Its controller objects to it, perhaps only until another object exists. */
+  /** Its controller has rejected it, perhaps only until another object exists. */
   readonly rejected?: true
 }
 
@@ -27,7 +27,7 @@ export function statusOf(object: AnyObject): Status {
   return (exceptions[kind] ?? rules[kind] ?? byConditions)(spec, status)
 }
 
-/** By `kubectl rollout pause`. A manifest that says `paused: true` asks for no rollout, so there is none to wait for. */
+/** Paused by `kubectl rollout pause`. With `paused: true` in the manifest, there is no rollout to wait for. */
 export const isPausedByHand = (object: AnyObject): boolean =>
   kindOf(object) === 'Deployment' &&
   fieldAt(object, ['spec', 'paused']) === true &&
@@ -40,8 +40,8 @@ export const isEnding = (object: AnyObject): boolean =>
 
 /** False while the status is that of an earlier spec. */
 export function isObserved(object: AnyObject): boolean {
-  const seen = fieldAt(object, ['status', 'observedGeneration'])
-  return typeof seen !== 'number' || seen >= (object.metadata.generation ?? 0)
+  const observed = fieldAt(object, ['status', 'observedGeneration'])
+  return typeof observed !== 'number' || observed >= (object.metadata.generation ?? 0)
 }
 
 const waitAnnotation = 'andamio.dev/wait'
@@ -50,7 +50,7 @@ const waitAnnotation = 'andamio.dev/wait'
 export const isAwaited = ({ kind, metadata }: AnyObject): boolean =>
   !readyAtOnce.has(kind) && metadata.annotations?.[waitAnnotation] !== 'false'
 
-/** A Deployment with at most one pod per node, which does without those of cordoned and tainted nodes. */
+/** A Deployment with at most one pod per node, which is ready without pods on cordoned or tainted nodes. */
 export const needsOnlyOpenNodes = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[waitAnnotation] === 'open-nodes'
 
@@ -99,10 +99,10 @@ const counters = {
 function byCounts(
   status: Mapping,
   replicas: number,
-  wanted: { readonly [counter in keyof typeof counters]?: number },
+  desired: { readonly [counter in keyof typeof counters]?: number },
 ): Status {
   if (status.observedGeneration === undefined) return pending('its controller has not seen it yet')
-  const missing = Object.entries(wanted).flatMap(([counter, number]) => {
+  const missing = Object.entries(desired).flatMap(([counter, number]) => {
     const count = Number(status[counter] ?? 0)
     return count < number ? [`${count} of ${number} ${counters[counter as keyof typeof counters]}`] : []
   })

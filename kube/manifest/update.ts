@@ -55,7 +55,7 @@ export function findStalePullPolicies(live: AnyObject, desired: AnyObject): read
   )
 }
 
-/** Nobody knows what an operator deletes along with a custom resource. */
+/** A custom resource is never replaced, because its operator may delete data along with it. */
 export const isReplaceable = (live: AnyObject): boolean =>
   kindOf(live) === 'Secret' || !(holdsData(live) || isCustom(live) || deletesClaims(live, 'whenDeleted'))
 

@@ -68,42 +68,45 @@ function failureOf(host: string, drops: FirewallState['drops']): Failure {
 
 function dropsOf(view: RoleView, output: string): FirewallState['drops'] {
   const tables = readPacketFilter(output)
-  const own = view.lab.addressOf(view.host).value
-  const card = new RegExp(` (\\S+) +inet ${own}/`).exec(output)?.[1]
-  const drops = [...packetsOf(view, own, card)].flatMap(([what, packet]) => {
+  const address = view.lab.addressOf(view.host).value
+  const nic = new RegExp(` (\\S+) +inet ${address}/`).exec(output)?.[1]
+  const drops = [...packetsOf(view, address, nic)].flatMap(([what, packet]) => {
     const found = dropping(tables, packet)
-    return found ? [[what, { what, ...allowing(found, packet) }] as const] : []
+    return found ? [[what, { what, ...buildAllowCommands(found, packet) }] as const] : []
   })
   return [...new Map(drops).values()]
 }
 
-/** Packets that a node must accept and forward; `own` is its address, on the interface `card`. */
+/** Packets that a node must accept and forward; `address` is its IP address, on the interface `nic`. */
 function* packetsOf(
   { host, groups, lab }: RoleView,
-  own?: string,
-  card?: string,
+  address?: string,
+  nic?: string,
 ): Generator<readonly [string, Packet]> {
   // Pods reach the API through a Service.
   const toApi = { in: 'cni0', source: podSubnet, protocol: 'tcp', port: 6443, translated: true } as const
   if (groups.includes(controlPlaneGroup))
-    yield ['pods to the API, TCP 6443', { ...toApi, hook: 'input', destination: own }]
+    yield ['pods to the API, TCP 6443', { ...toApi, hook: 'input', destination: address }]
   const others = lab.hostsOf('cluster').filter(name => name !== host)
   for (const source of others.flatMap(name => lab.addressOf(name).value ?? []))
     yield [
       `the network of the pods from ${source}, UDP 8472`,
-      { hook: 'input', in: card, source, destination: own, protocol: 'udp', port: 8472 },
+      { hook: 'input', in: nic, source, destination: address, protocol: 'udp', port: 8472 },
     ]
   if (others.length === 0) return
-  yield ['pods through it', { ...toApi, hook: 'forward', out: card, destination: apiAddressOf(lab).value }]
-  const between = { source: podSubnet, destination: podSubnet, protocol: 'udp', port: 53 } as const
-  yield ['pods through it', { ...between, hook: 'forward', in: 'flannel.1', out: 'cni0' }]
+  yield ['pods through it', { ...toApi, hook: 'forward', out: nic, destination: apiAddressOf(lab).value }]
+  const podToPod = { source: podSubnet, destination: podSubnet, protocol: 'udp', port: 53 } as const
+  yield ['pods through it', { ...podToPod, hook: 'forward', in: 'flannel.1', out: 'cni0' }]
 }
 
-type Found = NonNullable<ReturnType<typeof dropping>>
+type DroppingChain = NonNullable<ReturnType<typeof dropping>>
 
 /** Name of the firewall, and commands for it; for a chain of an unknown program, a rule to insert first. */
-function allowing({ table, chain }: Found, { hook, source, protocol, port }: Packet): { by: string; allow: string[] } {
-  const through = hook === 'forward'
+function buildAllowCommands(
+  { table, chain }: DroppingChain,
+  { hook, source, protocol, port }: Packet,
+): { by: string; allow: string[] } {
+  const isForwarded = hook === 'forward'
   if (table.name === 'inet firewalld') {
     const zone = `--zone=trusted --add-source=${podSubnet}`
     const rule = `--add-rich-rule='rule family=ipv4 source address=${source} port port=${port} protocol=${protocol} accept'`
@@ -111,14 +114,17 @@ function allowing({ table, chain }: Found, { hook, source, protocol, port }: Pac
   }
   if (table.chains.has('ufw-user-input')) {
     const routes = [`ufw route allow from ${podSubnet}`, `ufw route allow to ${podSubnet}`]
-    return { by: 'ufw', allow: through ? routes : [`ufw allow proto ${protocol} from ${source} to any port ${port}`] }
+    return {
+      by: 'ufw',
+      allow: isForwarded ? routes : [`ufw allow proto ${protocol} from ${source} to any port ${port}`],
+    }
   }
   const by = `chain ${chain} of ${table.name}`
   if (table.name === 'iptables') {
-    const tests = through ? [`-s ${podSubnet}`, `-d ${podSubnet}`] : [`-s ${source} -p ${protocol} --dport ${port}`]
+    const tests = isForwarded ? [`-s ${podSubnet}`, `-d ${podSubnet}`] : [`-s ${source} -p ${protocol} --dport ${port}`]
     return { by, allow: tests.map(test => `iptables -I ${chain} ${test} -j ACCEPT`) }
   }
-  const tests = through
+  const tests = isForwarded
     ? [`ip saddr ${podSubnet}`, `ip daddr ${podSubnet}`]
     : [`ip saddr ${source} ${protocol} dport ${port}`]
   return { by, allow: tests.map(test => `nft insert rule ${table.name} ${chain} ${test} accept`) }

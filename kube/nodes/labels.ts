@@ -17,17 +17,17 @@ const valuePattern = /^([a-zA-Z0-9]([-\w.]{0,61}[a-zA-Z0-9])?)?$/
 
 /** Taints are written as for `kubectl taint`: `gpu=yes:NoSchedule`. Throws `TypeError` for what the API would reject. */
 export function parseMarks(labels: { readonly [key: string]: unknown }, taints: readonly string[]): Marks {
-  const ofLabels = Object.entries(labels).map(([key, value]) => {
+  const labelEntries = Object.entries(labels).map(([key, value]) => {
     if (keyPattern.test(key) && valuePattern.test(String(value))) return [`label ${key}`, String(value)]
     throw new TypeError(`not a valid label: ${key}=${value}`)
   })
-  const ofTaints = taints.map(taint => {
+  const taintEntries = taints.map(taint => {
     const [, key = '', value = '', effect] =
       /^([^=:]+)(?:=([^:]*))?:(NoSchedule|PreferNoSchedule|NoExecute)$/.exec(taint) ?? []
     if (keyPattern.test(key) && valuePattern.test(value)) return [`taint ${key}:${effect}`, value]
     throw new TypeError(`not a valid taint: ${taint}; write it as KEY=VALUE:NoSchedule`)
   })
-  return Object.fromEntries([...ofLabels, ...ofTaints])
+  return Object.fromEntries([...labelEntries, ...taintEntries])
 }
 
 const nameOf = ({ key, effect }: Taint): string => `taint ${key}:${effect}`
@@ -36,7 +36,7 @@ const nameOf = ({ key, effect }: Taint): string => `taint ${key}:${effect}`
 export const isOfCondition = ({ key }: Taint): boolean =>
   key.startsWith('node.kubernetes.io/') && key !== 'node.kubernetes.io/unschedulable'
 
-/** False if a cordon, or a taint that will not pass by itself, keeps ordinary pods off the node. */
+/** False if a cordon, or a taint that will not clear by itself, keeps ordinary pods off the node. */
 export const isOpen = ({ spec }: Node): boolean =>
   !spec.unschedulable && (spec.taints ?? []).every(taint => taint.effect === 'PreferNoSchedule' || isOfCondition(taint))
 

@@ -20,7 +20,7 @@ export type Reports = {
 }
 
 /** Empty if all reports are from the current boot; otherwise names the outdated one. */
-type Standing = { readonly stale: string }
+type Staleness = { readonly stale: string }
 
 const limitSeconds = 300
 
@@ -28,8 +28,8 @@ const limitSeconds = 300
  * Waits until the kubelet has reported the node and its pods since the host's last boot. For up to 40 s after a boot,
  * the API shows the old state: a Ready node, and ready pods in containers that no longer exist.
  */
-export function nodeReported(host: string): Resource<Standing> {
-  const probe: JointProbe<Standing> = { of: 'both', host: boot, api: reportsOf(host), combine: evaluateReports }
+export function nodeReported(host: string): Resource<Staleness> {
+  const probe: JointProbe<Staleness> = { of: 'both', host: boot, api: reportsOf(host), combine: evaluateReports }
   return {
     kind: 'node-reported',
     id: host,
@@ -43,12 +43,12 @@ export function nodeReported(host: string): Resource<Standing> {
     async apply(on) {
       const api = await on.on(cluster)
       const started = readBoot(await on.run(bootScript, { what: 'read the boot id' }))
-      const ask = async (): Promise<true | string> => {
+      const check = async (): Promise<true | string> => {
         const reports = await readReports(api, host)
         if (!reports) return 'the cluster has no node of this name yet'
-        return staleOf(started, reports) || true
+        return findStaleReport(started, reports) || true
       }
-      await api.until(`new reports of ${host} since its last start`, limitSeconds, ask)
+      await api.until(`new reports of ${host} since its last start`, limitSeconds, check)
     },
   }
 }
@@ -99,7 +99,8 @@ const reportsIn = (node: Node, pods: readonly Pod[]): Reports => ({
 })
 
 /** Names the report of a node or its pods that is older than the current boot; empty if there is none. */
-export const staleIn = (boot: Boot, node: Node, pods: readonly Pod[]): string => staleOf(boot, reportsIn(node, pods))
+export const staleIn = (boot: Boot, node: Node, pods: readonly Pod[]): string =>
+  findStaleReport(boot, reportsIn(node, pods))
 
 /** Ignores completed pods, which the kubelet does not report again. */
 const runningIn = (pods: readonly Pod[]): Reports['running'] =>
@@ -111,13 +112,13 @@ const runningIn = (pods: readonly Pod[]): Reports['running'] =>
       ),
     )
 
-export function evaluateReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Standing> {
+export function evaluateReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Staleness> {
   // Without a node there are no reports, whatever the host's state is, even if it does not exist yet.
   if (api.is !== 'present') return api
-  return onHost.is === 'present' ? present({ stale: staleOf(onHost.state, api.state) }) : onHost
+  return onHost.is === 'present' ? present({ stale: findStaleReport(onHost.state, api.state) }) : onHost
 }
 
-function staleOf(boot: Boot, { bootId, running }: Reports): string {
+function findStaleReport(boot: Boot, { bootId, running }: Reports): string {
   if (bootId !== boot.id) return 'its kubelet has not reported since its host started'
   const gone = running.find(({ id }) => boot.earlierContainers.includes(id))
   return gone ? `the report of pod ${gone.pod} is from before its start` : ''

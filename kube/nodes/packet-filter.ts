@@ -81,13 +81,13 @@ function iptablesChains(saved: string): Chains {
   for (const [, name = '', policy = ''] of saved.matchAll(/^:(\S+) (\S+)/gm))
     chains.set(name, { ...(policy !== '-' && { hook: name.toLowerCase(), policy: policy.toLowerCase() }), rules: [] })
   for (const [, name = '', rule = ''] of saved.matchAll(/^-A (\S+) ?(.*)$/gm)) {
-    const [, tests = '', way, target = ''] = /^(.*?)(?:-([jg]) (\S+).*)?$/.exec(rule) ?? []
+    const [, tests = '', jumpFlag, target = ''] = /^(.*?)(?:-([jg]) (\S+).*)?$/.exec(rule) ?? []
     const inNft = tests.replace(/(! )?(--?[\w-]+) (".*?"|[^\s-]\S*)/g, (_, not = '', option: string, value: string) => {
       if (option === '--comment' || (option === '-m' && iptablesModules.test(value))) return ''
-      const words = /^[A-Z,]+$/.test(value) ? value.toLowerCase() : value.replace(/\+$/, '*')
-      return `${iptablesFields[option] ?? option} ${not && '!= '}${words}`
+      const nftValue = /^[A-Z,]+$/.test(value) ? value.toLowerCase() : value.replace(/\+$/, '*')
+      return `${iptablesFields[option] ?? option} ${not && '!= '}${nftValue}`
     })
-    const verdict = chains.has(target) ? `${way === 'j' ? 'jump' : 'goto'} ${target}` : target.toLowerCase()
+    const verdict = chains.has(target) ? `${jumpFlag === 'j' ? 'jump' : 'goto'} ${target}` : target.toLowerCase()
     chains.get(name)?.rules.push(`${inNft} ${verdict}`.replace(/\s+/g, ' ').trim())
   }
   return chains
@@ -105,36 +105,36 @@ export function dropping(
     for (const [chain, { hook, policy }] of table.chains) {
       if (hook !== packet.hook) continue
       const end = walk(table.chains, chain, packet, true)
-      const goesOn = policy !== 'drop' || (table.name === 'iptables' && hook === 'forward')
-      if (end === 'drop' || (end === 'end' && !goesOn)) return { table, chain }
+      const passesByPolicy = policy !== 'drop' || (table.name === 'iptables' && hook === 'forward')
+      if (end === 'drop' || (end === 'end' && !passesByPolicy)) return { table, chain }
     }
   return undefined
 }
 
-/** Verdict for a packet in this chain; not `sure` if an earlier rule may have matched. */
-function walk(chains: Chains, name: string, packet: Packet, sure: boolean): 'accept' | 'drop' | 'end' {
-  let comes = sure
-  for (const rule of chains.get(name)?.rules.flatMap(withoutMap) ?? []) {
+/** Verdict for a packet in this chain; `isCertain` is false if an earlier rule may have matched. */
+function walk(chains: Chains, name: string, packet: Packet, isCertain: boolean): 'accept' | 'drop' | 'end' {
+  let isReached = isCertain
+  for (const rule of chains.get(name)?.rules.flatMap(expandVerdictMap) ?? []) {
     const [, tests = '', verdict, to = ''] =
       /^(?:(.*?) )?(accept|drop|return|reject|jump|goto)(?: (.*))?$/.exec(rule) ?? []
     const match = verdict === undefined ? false : matches(tests, packet)
     if (match === false) continue
     if (verdict === 'accept') return 'accept'
     if (verdict === 'drop' || verdict === 'reject') {
-      if (comes && match) return 'drop'
+      if (isReached && match) return 'drop'
       continue
     }
-    const end = verdict === 'return' ? 'end' : walk(chains, to, packet, comes && match === true)
+    const end = verdict === 'return' ? 'end' : walk(chains, to, packet, isReached && match === true)
     if (end !== 'end') return end
     if (verdict === 'jump') continue
     if (match) return 'end'
-    comes = false
+    isReached = false
   }
   return 'end'
 }
 
 /** Expands a verdict map into one rule per element: `iifname vmap { "eth0" : jump x }`. */
-function withoutMap(rule: string): readonly string[] {
+function expandVerdictMap(rule: string): readonly string[] {
   const [, tests, map] = /^(.*) vmap \{(.*)\}/.exec(rule) ?? []
   return map === undefined ? [rule] : map.split(',').map(element => `${tests} ${element.trim().replace(' : ', ' ')}`)
 }
@@ -154,9 +154,9 @@ function matches(tests: string, packet: Packet): boolean | undefined {
     if (values.length === 0) return false
     const patterns = pattern.replace(/[{}"]/g, '').split(',')
     const found = values.flatMap(value => patterns.map(one => isWithin(value, one.trim().split(' ')[0] ?? '')))
-    const is = found.includes(true) || (found.includes(undefined) ? undefined : false)
-    if (is === (not !== undefined)) return false
-    known &&= is !== undefined
+    const isMatch = found.includes(true) || (found.includes(undefined) ? undefined : false)
+    if (isMatch === (not !== undefined)) return false
+    known &&= isMatch !== undefined
   }
   return known || undefined
 }

@@ -5,7 +5,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podStanding } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
-interface PodsWanted {
+interface PodsReadyOptions {
   /** Description and id of the resource: `flannel on worker1`. */
   readonly what: string
   readonly namespace: string
@@ -22,8 +22,8 @@ interface PodsWanted {
 type Pods = { readonly ready: number; readonly trouble: readonly string[] }
 
 /** Waits until pods are ready, and reports which are not and why: an image that cannot be pulled, a failing probe. */
-export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
-  const { what, namespace, selector, node, atLeast = 1, limitSeconds = 600 } = wanted
+export function podsReady(options: PodsReadyOptions): Resource<Pods, ClusterWriter> {
+  const { what, namespace, selector, node, atLeast = 1, limitSeconds = 600 } = options
 
   const listPods = (reader: ClusterReader): Promise<readonly Pod[]> =>
     reader.list<Pod>(
@@ -31,13 +31,13 @@ export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
       { namespace, labelSelector: selector, ...(node ? { fieldSelector: `spec.nodeName=${node}` } : {}) },
     )
   function summarize(pods: readonly Pod[]): Pods {
-    const stands = pods.map(pod => ({ name: pod.metadata.name, ...podReadiness(pod) }))
+    const states = pods.map(pod => ({ name: pod.metadata.name, ...podReadiness(pod) }))
     return {
-      ready: stands.filter(({ ready }) => ready).length,
-      trouble: stands.filter(({ ready }) => !ready).map(({ name, why }) => `${name}: ${why}`),
+      ready: states.filter(({ ready }) => ready).length,
+      trouble: states.filter(({ ready }) => !ready).map(({ name, why }) => `${name}: ${why}`),
     }
   }
-  const met = ({ ready, trouble }: Pods): boolean => trouble.length === 0 && ready >= atLeast
+  const isSatisfied = ({ ready, trouble }: Pods): boolean => trouble.length === 0 && ready >= atLeast
 
   return {
     kind: 'pods-ready',
@@ -49,21 +49,23 @@ export function podsReady(wanted: PodsWanted): Resource<Pods, ClusterWriter> {
       read: async (reader: ClusterReader) => present(summarize(await listPods(reader))),
     },
     diff: current =>
-      current.is === 'present' && met(current.state) ? [] : [{ attribute: 'ready', before: false, after: true }],
+      current.is === 'present' && isSatisfied(current.state)
+        ? []
+        : [{ attribute: 'ready', before: false, after: true }],
     async apply(on) {
       await on.until(`${what} to be ready`, limitSeconds, async () => {
         const pods = await listPods(on)
         const found = summarize(pods)
-        if (met(found)) return true
-        const troubles = await podTroubles(on, pods)
-        return troubles.length > 0 ? troubles.join('; ') : `${found.ready} of ${atLeast} pods are there`
+        if (isSatisfied(found)) return true
+        const problems = await podTroubles(on, pods)
+        return problems.length > 0 ? problems.join('; ') : `${found.ready} of ${atLeast} pods are there`
       })
     },
   }
 }
 
-/** Shortens a message to its end, which has the cause if it quotes other errors. */
-const longestMessage = 240
+/** Longer messages keep only their end, which has the cause if they quote other errors. */
+const maxMessageLength = 240
 
 /**
  * Reasons why pods are not ready, one text each. For a container that ended with an error it has the last line of its log.
@@ -71,23 +73,23 @@ const longestMessage = 240
  * This takes another request for each of those pods, so use it for waits and not for probes.
  */
 export async function podTroubles(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly string[]> {
-  const troubles = pods.map(async pod => {
+  const problems = pods.map(async pod => {
     const { ready, why } = podReadiness(pod)
     if (ready) return []
     const { message, reason, container } = podStanding(pod)
-    let more: string | undefined
+    let detail: string | undefined
     if (container && (reason === 'Error' || reason === 'CrashLoopBackOff'))
-      more = await lastLine(reader, pod, container)
-    else if (message === undefined && reason !== 'Terminating') more = await lastWarning(reader, pod)
-    return [`pod ${pod.metadata.name}: ${[why, more].filter(Boolean).join(': ')}`]
+      detail = await lastLine(reader, pod, container)
+    else if (message === undefined && reason !== 'Terminating') detail = await lastWarning(reader, pod)
+    return [`pod ${pod.metadata.name}: ${[why, detail].filter(Boolean).join(': ')}`]
   })
-  return (await Promise.all(troubles)).flat()
+  return (await Promise.all(problems)).flat()
 }
 
-/** Of a container's log. Undefined also if its node does not answer: the log only explains what is known already. */
+/** The last line of a container's log. Errors are ignored, because the log only explains a known failure. */
 async function lastLine(reader: ClusterReader, { metadata }: Pod, container: string): Promise<string | undefined> {
   const log = await reader.logs(metadata.namespace ?? '', metadata.name, container, 1).catch(() => '')
-  return log.trim() === '' ? undefined : shortened(log.trim())
+  return log.trim() === '' ? undefined : truncate(log.trim())
 }
 
 async function lastWarning(reader: ClusterReader, { metadata, spec }: Pod): Promise<string | undefined> {
@@ -95,12 +97,12 @@ async function lastWarning(reader: ClusterReader, { metadata, spec }: Pod): Prom
   if (namespace === undefined) return undefined
   const fieldSelector = `involvedObject.name=${name},involvedObject.uid=${uid},type=Warning`
   const events = await reader.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
-  const when = ({ lastTimestamp, eventTime }: Event) => Date.parse(lastTimestamp ?? eventTime ?? '') || 0
-  // A pod with a node has overcome what kept it from being scheduled.
+  const timeOf = ({ lastTimestamp, eventTime }: Event) => Date.parse(lastTimestamp ?? eventTime ?? '') || 0
+  // Scheduling warnings are outdated once the pod has a node.
   const current = events.filter(({ reason }) => reason !== 'FailedScheduling' || spec.nodeName === undefined)
-  const last = current.toSorted((a, b) => when(a) - when(b)).at(-1)
-  return last?.message === undefined ? undefined : shortened(last.message.trim())
+  const last = current.toSorted((a, b) => timeOf(a) - timeOf(b)).at(-1)
+  return last?.message === undefined ? undefined : truncate(last.message.trim())
 }
 
-const shortened = (text: string): string =>
-  text.length <= longestMessage ? text : `... ${text.slice(-longestMessage).replace(/^\S*\s/, '')}`
+const truncate = (text: string): string =>
+  text.length <= maxMessageLength ? text : `... ${text.slice(-maxMessageLength).replace(/^\S*\s/, '')}`

@@ -51,10 +51,10 @@ const candidates: readonly Cidr[] = [defaultServiceSubnet, '10.245.0.0/16', '172
 export const chooseServiceSubnet = (taken: readonly Cidr[]): Cidr =>
   candidates.find(candidate => !taken.some(network => overlaps(network, candidate))) ?? defaultServiceSubnet
 
-/** Of the Service `kubernetes`. */
+/** The cluster IP of the Service `kubernetes`. */
 export const apiServiceAddress = (subnet: Cidr): string => addressIn(subnet, 1)
 
-/** Of the Service `kube-dns`, as kubeadm assigns it. */
+/** The cluster IP of the Service `kube-dns`, as kubeadm assigns it. */
 export const dnsServiceAddress = (subnet: Cidr): string => addressIn(subnet, 10)
 
 /** For `grep -E`: the lines that name the range in kubeadm's configuration and in the API server's manifest. */

@@ -30,7 +30,7 @@ export interface NodesWriter extends NodesReader {
   once(name: string, work: () => Promise<unknown>): Promise<unknown>
 }
 
-/** The hosts of the cluster together with its API, for state that one script on one host cannot judge. */
+/** The hosts of the cluster together with its API, for state that one script on one host cannot determine. */
 export const nodes: ApiTarget<NodesReader, NodesWriter> = {
   name: cluster.name,
   group: controlPlaneGroup,
@@ -74,7 +74,7 @@ export const onNodes = <S extends Json>(
   read,
 })
 
-/** For `apply`, which cannot go on without the answer. */
+/** Returns the state, or throws `state-unknown`. For `apply`, which cannot continue without it. */
 export function expectPresent<S>(answer: Answer<S>, what: string): S {
   if (answer.is === 'present') return answer.state
   throw new AndamioError({

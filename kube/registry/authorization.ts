@@ -18,19 +18,19 @@ type Challenge =
 
 interface Token {
   readonly text: string
-  /** By `performance.now()`. */
+  /** The expiry time, on the clock of `performance.now()`. */
   readonly until: number
   /** Number of requests that it was used for. */
   uses: number
 }
 
-const answer = z.object({
+const tokenResponse = z.object({
   token: z.string().optional(),
   access_token: z.string().optional(),
   /** Seconds. */
   expires_in: z.number().default(60),
 })
-const silenceSeconds = 30
+const timeoutSeconds = 30
 /** Seconds before its expiry at which a token is no longer used: a request may take a while to arrive. */
 const marginSeconds = 10
 
@@ -44,7 +44,7 @@ export class Authorization {
   #challenge: Challenge | undefined
   readonly #tokens = new Map<string, Token>()
   /** Additional scopes that a registry has asked for, by repository. */
-  readonly #moreScopes = new Map<string, Set<string>>()
+  readonly #extraScopes = new Map<string, Set<string>>()
 
   constructor(login: Login, ca?: string) {
     this.#login = login
@@ -73,11 +73,11 @@ export class Authorization {
     if (this.#challenge.scheme === 'basic') return false
     const refused = this.#tokens.get(repository)
     this.#tokens.delete(repository)
-    const known = this.#moreScopes.get(repository) ?? new Set()
+    const known = this.#extraScopes.get(repository) ?? new Set()
     const more = challengesIn(wwwAuthenticate)
       .flatMap(({ scope }) => scope?.split(' ').filter(Boolean) ?? [])
       .filter(scope => !known.has(scope) && !covers(repository, scope))
-    this.#moreScopes.set(repository, new Set([...known, ...more]))
+    this.#extraScopes.set(repository, new Set([...known, ...more]))
     return more.length > 0 || (refused?.uses ?? 0) > 1
   }
 
@@ -87,7 +87,10 @@ export class Authorization {
     const url = new URL(realm)
     if (service !== undefined) url.searchParams.set('service', service)
     url.searchParams.set('account', this.#login.user)
-    const scopes = [...(repository === '' ? [] : [ownScope(repository)]), ...(this.#moreScopes.get(repository) ?? [])]
+    const scopes = [
+      ...(repository === '' ? [] : [defaultScope(repository)]),
+      ...(this.#extraScopes.get(repository) ?? []),
+    ]
     for (const scope of scopes) url.searchParams.append('scope', scope)
     const { text, seconds } = parseToken(await this.#fetch(url), realm)
     const token = { text, until: performance.now() + (seconds - marginSeconds) * 1000, uses: 0 }
@@ -97,7 +100,7 @@ export class Authorization {
 
   async #fetch(url: URL): Promise<string> {
     const options = { authorization: basicAuthorization(this.#login), ca: this.#ca }
-    const { status, body } = await httpGet(url.href, withTimeout(undefined, silenceSeconds * 1000), options)
+    const { status, body } = await httpGet(url.href, withTimeout(undefined, timeoutSeconds * 1000), options)
     if (status === 200) return body.toString()
     if (status === 429 || status >= 500) throw new Error(`${url.host} gave no token: it answered ${status}`)
     throw new LoginRefused(`${url.host} gives no token for this account: it answered ${status}`)
@@ -108,16 +111,16 @@ export const basicAuthorization = ({ user, password }: Login): string =>
   `Basic ${Buffer.from(`${user}:${password.reveal()}`).toString('base64')}`
 
 export function parseToken(body: string, realm: URL): { readonly text: string; readonly seconds: number } {
-  const given = answer.parse(JSON.parse(body))
-  const text = given.token ?? given.access_token
+  const response = tokenResponse.parse(JSON.parse(body))
+  const text = response.token ?? response.access_token
   if (text === undefined) throw new Error(`${realm.host} gave no token`)
-  return { text, seconds: given.expires_in }
+  return { text, seconds: response.expires_in }
 }
 
 /** The account or its password is refused: a retry would not help. */
 export class LoginRefused extends Error {}
 
-const ownScope = (repository: string): string => `repository:${repository}:pull,push`
+const defaultScope = (repository: string): string => `repository:${repository}:pull,push`
 
 /** Whether the default scope includes this one: `repository:me/probe:pull`. */
 function covers(repository: string, scope: string): boolean {
@@ -131,7 +134,7 @@ function covers(repository: string, scope: string): boolean {
   )
 }
 
-interface Asked {
+interface RawChallenge {
   readonly scheme: string
   readonly realm?: string
   readonly service?: string
@@ -143,7 +146,7 @@ interface Asked {
  * realm="https://auth.docker.io/token",service="registry.docker.io"`. One header may contain several, and a value may
  * contain commas.
  */
-function challengesIn(header: string): readonly Asked[] {
+function challengesIn(header: string): readonly RawChallenge[] {
   const found: Record<string, string>[] = []
   const part = /(?:^|[\s,])(?:([A-Za-z][\w-]*)\s+)?([A-Za-z][\w-]*)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s",]+))/g
   for (const [, scheme, name = '', quoted, bare] of header.matchAll(part)) {
@@ -153,7 +156,7 @@ function challengesIn(header: string): readonly Asked[] {
   }
   // A scheme may have no parameters.
   if (found.length === 0 && /^\s*basic\s*$/i.test(header)) found.push({ scheme: 'basic' })
-  return found as unknown as readonly Asked[]
+  return found as unknown as readonly RawChallenge[]
 }
 
 /** Prefers tokens to passwords. The password is only sent to realms with TLS. */

@@ -26,7 +26,7 @@ const buildLog = z.object({
   /** Oldest first. */
   builds: z.array(build),
   pushesSinceCollection: z.number(),
-  /** The tags that each backup needs, by its time. They are in this file so that no damage can lose only them. */
+  /** The tags that each backup needs, by its time. Stored with the builds, so that they cannot be lost alone. */
   backups: z.record(z.string(), z.array(z.string())).default({}),
 })
 type BuildLog = z.infer<typeof buildLog>

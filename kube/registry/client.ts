@@ -13,7 +13,7 @@ interface RegistryEndpoint {
   readonly address: string
   readonly port: number
   readonly name: string
-  /** PEM; Node's default authorities if missing. */
+  /** PEM; Node's default CAs if missing. */
   readonly ca?: string
   readonly login?: Login
   /** Opens a stream to it, if this machine cannot reach it directly. */
@@ -27,24 +27,24 @@ interface RegistrySocket {
   readonly socket: string
   /** Aborts requests. */
   readonly signal: AbortSignal
-  /** Default: 30. */
+  /** Idle timeout. Default: 30. */
   readonly silenceSeconds?: number
 }
 
 /** The registry answered with an error. */
 export class RegistryError extends Error {
   readonly status: number
-  /** Seconds that it asks to wait; 0 if it does not say. */
+  /** From the Retry-After header; 0 without one. */
   readonly retryAfterSeconds: number
 
-  constructor(what: string, { status, headers, body }: Answer) {
+  constructor(what: string, { status, headers, body }: Response) {
     super(`${what}: the registry answered ${status}${body ? `: ${body.slice(0, 500).trim()}` : ''}`)
     this.status = status
     this.retryAfterSeconds = retryAfterSeconds(headers)
   }
 }
 
-interface Ask {
+interface Request {
   readonly method: string
   /** Path on the registry itself, or the full URL of another server that it has named. */
   readonly path: string | URL
@@ -54,14 +54,14 @@ interface Ask {
   readonly body?: { readonly content: Buffer } | Blob
 }
 
-interface Answer {
+interface Response {
   readonly status: number
   readonly headers: http.IncomingHttpHeaders
   readonly body: string
 }
 
 /** Seconds without data in either direction after which a request is aborted. */
-const silenceSeconds = 30
+const defaultIdleSeconds = 30
 export const manifestTypes = [
   'application/vnd.oci.image.manifest.v1+json',
   'application/vnd.docker.distribution.manifest.v2+json',
@@ -70,7 +70,7 @@ export const manifestTypes = [
 ]
 
 /** Retries of a request after authentication challenges. */
-const mostChallenges = 2
+const maxChallenges = 2
 
 /**
  * Client of the OCI distribution API for one registry: with TLS that is always verified, or on a socket file. It
@@ -81,26 +81,30 @@ export class RegistryClient {
   /** Concurrent requests count as one, because they take the time of one. */
   roundTrips = 0
   #inFlight = 0
-  readonly #place: RegistryEndpoint | RegistrySocket
+  readonly #endpoint: RegistryEndpoint | RegistrySocket
   /** Rejects if this run may not write, or cannot know whether it may. */
   readonly #mayWrite: () => Promise<void>
   readonly #agent: http.Agent
   readonly #authorization: Authorization | undefined
 
-  constructor(place: RegistryEndpoint | RegistrySocket, mayWrite: () => Promise<void> = async () => undefined) {
-    this.#place = place
+  constructor(endpoint: RegistryEndpoint | RegistrySocket, mayWrite: () => Promise<void> = async () => undefined) {
+    this.#endpoint = endpoint
     this.#mayWrite = mayWrite
     const shared = { keepAlive: true, maxSockets: 4 }
     this.#agent =
-      'socket' in place
+      'socket' in endpoint
         ? new http.Agent(shared)
-        : new TunnelAgent({ ...shared, ...(place.ca && { ca: place.ca }), servername: serverName(place) }, place.tunnel)
-    this.#authorization = 'login' in place && place.login ? new Authorization(place.login, place.ca) : undefined
+        : new TunnelAgent(
+            { ...shared, ...(endpoint.ca && { ca: endpoint.ca }), servername: serverName(endpoint) },
+            endpoint.tunnel,
+          )
+    this.#authorization =
+      'login' in endpoint && endpoint.login ? new Authorization(endpoint.login, endpoint.ca) : undefined
   }
 
-  /** Whether it serves yet. */
+  /** Whether the registry responds yet. */
   answers(): Promise<boolean> {
-    return this.#ask({ method: 'GET', path: '/v2/', repository: '' }).then(
+    return this.#call({ method: 'GET', path: '/v2/', repository: '' }).then(
       ({ status }) => status === 200,
       () => false,
     )
@@ -108,33 +112,37 @@ export class RegistryClient {
 
   /** Digest of the image with that tag; undefined if the registry reports that there is none. */
   async digestOf(repository: string, tag: string): Promise<string | undefined> {
-    const ask = {
+    const request = {
       path: `/v2/${repository}/manifests/${tag}`,
       repository,
       headers: { accept: manifestTypes.join(', ') },
     }
     const what = `look for ${repository}:${tag}`
-    const found = await this.#ask({ ...ask, method: 'HEAD' })
+    const found = await this.#call({ ...request, method: 'HEAD' })
     if (found.status === 404) return undefined
-    const header = this.#expect(isThere, what, found).headers['docker-content-digest']
+    const header = this.#expect(isFound, what, found).headers['docker-content-digest']
     if (typeof header === 'string') return header
     // The header is optional. The digest is the hash of the manifest, wherever the registry stores it.
-    const manifest = await this.#ask({ ...ask, method: 'GET' })
-    const { body } = this.#expect(isDone, what, isDone(manifest) ? manifest : await this.#redirected(manifest, ask))
+    const manifest = await this.#call({ ...request, method: 'GET' })
+    const { body } = this.#expect(
+      isSuccess,
+      what,
+      isSuccess(manifest) ? manifest : await this.#followRedirect(manifest, request),
+    )
     return sha256(body)
   }
 
   /** Uploads missing blobs and then the manifest, so that a tag never names an incomplete image. */
   async push(repository: string, tag: string, { manifest, blobs }: Image): Promise<void> {
     for (const blob of blobs) await this.#pushBlob(repository, blob)
-    const answer = await this.#ask({
+    const response = await this.#call({
       method: 'PUT',
       path: `/v2/${repository}/manifests/${tag}`,
       repository,
       headers: { 'content-type': manifest.mediaType },
       body: { content: manifest.content },
     })
-    this.#expect(isDone, `push ${repository}:${tag}`, answer)
+    this.#expect(isSuccess, `push ${repository}:${tag}`, response)
   }
 
   close(): void {
@@ -143,107 +151,110 @@ export class RegistryClient {
 
   async #pushBlob(repository: string, blob: Blob): Promise<void> {
     const what = `push ${blob.digest} of ${repository}`
-    const there = await this.#ask({ method: 'HEAD', path: `/v2/${repository}/blobs/${blob.digest}`, repository })
+    const existing = await this.#call({ method: 'HEAD', path: `/v2/${repository}/blobs/${blob.digest}`, repository })
     // Registries with blobs in cloud storage answer with a redirect.
-    if (isThere(there)) return
-    this.#expect(isMissing, what, there)
-    const begun = await this.#ask({ method: 'POST', path: `/v2/${repository}/blobs/uploads/`, repository })
-    const upload = this.#locationIn(this.#expect(isDone, what, begun))
+    if (isFound(existing)) return
+    this.#expect(isMissing, what, existing)
+    const started = await this.#call({ method: 'POST', path: `/v2/${repository}/blobs/uploads/`, repository })
+    const upload = this.#locationIn(this.#expect(isSuccess, what, started))
     const digest = `digest=${encodeURIComponent(blob.digest)}`
     const path = withQuery(upload, digest)
     const headers = { 'content-type': 'application/octet-stream' }
-    this.#expect(isDone, what, await this.#ask({ method: 'PUT', path, repository, headers, body: blob }))
+    this.#expect(isSuccess, what, await this.#call({ method: 'PUT', path, repository, headers, body: blob }))
   }
 
-  #redirected(answer: Answer, ask: Omit<Ask, 'method' | 'path'>): Promise<Answer> {
-    return this.#ask({ ...ask, method: 'GET', path: this.#locationIn(answer) })
+  #followRedirect(response: Response, request: Omit<Request, 'method' | 'path'>): Promise<Response> {
+    return this.#call({ ...request, method: 'GET', path: this.#locationIn(response) })
   }
 
   /**
-   * Location header of an answer: a path of the registry, or another server, which does not get our password. A
+   * Location header of a response: a path of the registry, or another server, which does not get our password. A
    * registry behind a proxy that terminates TLS may name itself as `http://`; we keep using HTTPS.
    */
-  #locationIn({ headers: { location = '' } }: Answer): string | URL {
+  #locationIn({ headers: { location = '' } }: Response): string | URL {
     const url = new URL(location, 'https://registry')
     const own =
-      'socket' in this.#place ? true : ['registry', this.#place.name, this.#place.address].includes(hostOf(url))
+      'socket' in this.#endpoint
+        ? true
+        : ['registry', this.#endpoint.name, this.#endpoint.address].includes(hostOf(url))
     if (own) return url.pathname + url.search
     if (url.protocol !== 'https:') throw new Error(`the registry redirects to ${url.origin}, which has no TLS`)
     return url
   }
 
-  #expect(good: (answer: Answer) => boolean, what: string, answer: Answer): Answer {
-    if (!good(answer)) throw new RegistryError(what, answer)
-    return answer
+  #expect(isExpected: (response: Response) => boolean, what: string, response: Response): Response {
+    if (!isExpected(response)) throw new RegistryError(what, response)
+    return response
   }
 
-  async #ask(ask: Ask): Promise<Answer> {
-    if (ask.method !== 'HEAD' && ask.method !== 'GET') await this.#mayWrite()
+  async #call(request: Request): Promise<Response> {
+    if (request.method !== 'HEAD' && request.method !== 'GET') await this.#mayWrite()
     if (this.#inFlight++ === 0) this.roundTrips++
-    return this.#sendAs(ask).finally(() => this.#inFlight--)
+    return this.#sendAuthorized(request).finally(() => this.#inFlight--)
   }
 
-  /** The first answer, to a request without a body, contains the authentication challenge. */
-  async #sendAs(ask: Ask, challenges = 0): Promise<Answer> {
-    const authorization = ask.path instanceof URL ? undefined : await this.#authorization?.header(ask.repository)
-    const headers = { ...ask.headers, ...(authorization && { authorization }) }
-    const answer = await this.#send({ ...ask, headers })
-    if (answer.status !== 401 || ask.path instanceof URL || challenges === mostChallenges) return answer
-    const learnt = this.#authorization?.learn(ask.repository, answer.headers['www-authenticate'])
-    return learnt ? this.#sendAs(ask, challenges + 1) : answer
+  /** The first response, to a request without a body, contains the authentication challenge. */
+  async #sendAuthorized(request: Request, challenges = 0): Promise<Response> {
+    const authorization =
+      request.path instanceof URL ? undefined : await this.#authorization?.header(request.repository)
+    const headers = { ...request.headers, ...(authorization && { authorization }) }
+    const response = await this.#send({ ...request, headers })
+    if (response.status !== 401 || request.path instanceof URL || challenges === maxChallenges) return response
+    const canRetry = this.#authorization?.learn(request.repository, response.headers['www-authenticate'])
+    return canRetry ? this.#sendAuthorized(request, challenges + 1) : response
   }
 
-  #send({ method, path, headers, body }: Ask): Promise<Answer> {
+  #send({ method, path, headers, body }: Request): Promise<Response> {
     const content = body && 'content' in body ? body.content : Buffer.alloc(0)
     const length = body && 'file' in body ? body.bytes : content.length
     return new Promise((resolve, reject) => {
-      const call = this.#request({ method, path, headers: { ...headers, 'content-length': length } }, answer => {
+      const call = this.#request({ method, path, headers: { ...headers, 'content-length': length } }, response => {
         const parts: Buffer[] = []
-        answer.on('data', (part: Buffer) => parts.push(part))
-        answer.on('error', reject)
-        answer.on('end', () => {
+        response.on('data', (part: Buffer) => parts.push(part))
+        response.on('error', reject)
+        response.on('end', () => {
           const text = Buffer.concat(parts).toString()
-          resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body: text })
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, body: text })
         })
       })
-      call.on('timeout', () => call.destroy(new Error(`the registry did not answer for ${this.#silenceSeconds} s`)))
+      call.on('timeout', () => call.destroy(new Error(`the registry did not answer for ${this.#idleSeconds} s`)))
       call.on('error', reject)
       if (body && 'file' in body) sendFile(body.file, call).catch(reject)
       else call.end(content)
     })
   }
 
-  get #silenceSeconds(): number {
-    return 'socket' in this.#place ? (this.#place.silenceSeconds ?? silenceSeconds) : silenceSeconds
+  get #idleSeconds(): number {
+    return 'socket' in this.#endpoint ? (this.#endpoint.silenceSeconds ?? defaultIdleSeconds) : defaultIdleSeconds
   }
 
   #request(
-    { headers, method, path }: Pick<Ask, 'method' | 'path'> & { readonly headers: http.OutgoingHttpHeaders },
-    listener: (answer: http.IncomingMessage) => void,
+    { headers, method, path }: Pick<Request, 'method' | 'path'> & { readonly headers: http.OutgoingHttpHeaders },
+    listener: (response: http.IncomingMessage) => void,
   ): http.ClientRequest {
-    const timeout = this.#silenceSeconds * 1000
-    const proxyAgent = 'socket' in this.#place ? undefined : this.#place.proxyAgent
+    const timeout = this.#idleSeconds * 1000
+    const proxyAgent = 'socket' in this.#endpoint ? undefined : this.#endpoint.proxyAgent
     if (path instanceof URL) {
-      const ca = 'ca' in this.#place && this.#place.ca ? { ca: [...rootCertificates, this.#place.ca] } : {}
+      const ca = 'ca' in this.#endpoint && this.#endpoint.ca ? { ca: [...rootCertificates, this.#endpoint.ca] } : {}
       return https.request(path, { method, headers, timeout, agent: proxyAgent ?? false, ...ca }, listener)
     }
     const options = { method, path, agent: proxyAgent ?? this.#agent, timeout }
-    if ('socket' in this.#place) {
-      const { socket: socketPath, signal } = this.#place
+    if ('socket' in this.#endpoint) {
+      const { socket: socketPath, signal } = this.#endpoint
       return http.request({ ...options, socketPath, signal, headers: { ...headers, host: 'registry' } }, listener)
     }
-    const { address: host, port, ca } = this.#place
-    return https.request({ ...options, host, port, ca, servername: serverName(this.#place), headers }, listener)
+    const { address: host, port, ca } = this.#endpoint
+    return https.request({ ...options, host, port, ca, servername: serverName(this.#endpoint), headers }, listener)
   }
 }
 
 /** Server name for TLS. An IP address is verified, too, but must not be sent as SNI. */
 const serverName = ({ name }: RegistryEndpoint): string => (isIP(name) ? '' : name)
 
-const isDone = ({ status }: Answer): boolean => status >= 200 && status < 300
+const isSuccess = ({ status }: Response): boolean => status >= 200 && status < 300
 /** Includes redirects to another server. */
-const isThere = ({ status }: Answer): boolean => status >= 200 && status < 400
-const isMissing = ({ status }: Answer): boolean => status === 404
+const isFound = ({ status }: Response): boolean => status >= 200 && status < 400
+const isMissing = ({ status }: Response): boolean => status === 404
 
 const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '')
 

@@ -28,7 +28,7 @@ export const labRegistry = {
 
 /** Certificate and password of the lab's registry. Created once, and kept in the state folder. */
 export interface RegistryIdentity extends ServerCertificate {
-  /** PEM of the lab's authority. */
+  /** PEM of the lab's CA. */
   readonly ca: string
   readonly password: Secret
   /** Contents of the htpasswd file: user and bcrypt hash. */
@@ -38,7 +38,7 @@ export interface RegistryIdentity extends ServerCertificate {
 const stored = z.object({ password: z.string().min(20), passwordFile: z.string().startsWith(`${labRegistry.user}:$2`) })
 type Stored = z.infer<typeof stored>
 
-/** Reads the identity, and creates what is missing or expires soon. `address` is the storage host's among the hosts. */
+/** Reads the identity, and creates what is missing or expires soon. `address` is the storage host's internal IP. */
 export async function openRegistryIdentity(folder: string, lab: string, address: string): Promise<RegistryIdentity> {
   const authority = await openAuthority(folder, lab)
   const pair = await authority.server('registry', namesOf(address))
@@ -53,7 +53,7 @@ export async function existingRegistryIdentity(folder: string, address: string):
   return authority && pair && password && identity(authority.certificate, pair, password)
 }
 
-/** Password and authority, without the server's private part: all that a client needs. */
+/** The password and the CA, without the server's private key: all that a client needs. */
 export async function registryAccess(folder: string): Promise<{ ca: string; password: Secret } | undefined> {
   const [authority, password] = [await existingAuthority(folder), await readPassword(folder)]
   return authority && password && { ca: authority.certificate, password: new Secret(password.password) }
@@ -75,9 +75,9 @@ const readPassword = (folder: string): Promise<Stored | undefined> => readPrivat
 /** The password has 192 random bits: its hash need not be slow, and the registry computes it for every request. */
 async function makePassword(folder: string): Promise<Stored> {
   const password = randomBytes(24).toString('base64url')
-  const made = { password, passwordFile: `${labRegistry.user}:${await hash(password, 5)}\n` }
-  await writePrivateFile(file(folder), `${JSON.stringify(made)}\n`)
-  return made
+  const login = { password, passwordFile: `${labRegistry.user}:${await hash(password, 5)}\n` }
+  await writePrivateFile(file(folder), `${JSON.stringify(login)}\n`)
+  return login
 }
 
 export const registryFact = defineFact<RegistryIdentity>('registry')

@@ -16,7 +16,7 @@ export interface PullSettings {
 export interface ImageOffer {
   /** `amd64`, `arm64`; empty if the registry does not have the image. */
   readonly architectures: readonly string[]
-  /** Of Docker Hub's rate limit for this address or login. */
+  /** What remains of Docker Hub's rate limit for this address or login. */
   readonly pullsLeft?: number
 }
 
@@ -88,7 +88,7 @@ async function authorize(
   return `Bearer ${parseToken(textOf(response, url.origin), url).text}`
 }
 
-/** A registry denies a private image in JSON, and registry.k8s.io has none. */
+/** A 403 that blocks this IP address. Private images are denied in JSON, and registry.k8s.io has none of those. */
 export class AddressRefused extends Error {}
 
 function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {

@@ -28,25 +28,26 @@ export interface OutsideRegistry {
 const repository = /^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*(\/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*$/
 const host = /^([A-Za-z0-9.-]+|\[[0-9a-fA-F:]+\])(:\d+)?$/
 /** RFC 7617: no colon in a user name, and no control characters in either. */
-const noUser = /[:\u0000-\u001f\u007f]/
+const invalidUser = /[:\u0000-\u001f\u007f]/
 
 /** Throws `registry-access` if nothing could be pushed with these settings. */
 export function checkAccount({ registry, account, user = '' }: OutsideRegistry): void {
-  const of = (variable: string) => `vars: { images: { ${variable} } }`
+  const placeOf = (variable: string) => `vars: { images: { ${variable} } }`
   if (!host.test(registry))
-    throw refusal(
+    throw accessError(
       registry,
-      of('registry'),
-      `${registry} is not a host name, with a port or without; what follows it is the account`,
+      placeOf('registry'),
+      `${registry} is not a host name with an optional port; what follows it is the account`,
     )
-  if (account === '' && user === '') throw refusal(registry, of('account'), 'no account is named')
+  if (account === '' && user === '') throw accessError(registry, placeOf('account'), 'no account is named')
   if (account !== '' && !repository.test(account))
-    throw refusal(
+    throw accessError(
       registry,
-      of('account'),
-      `${account} cannot begin the name of an image, which has small letters and digits; if it is the name that logs in, set user`,
+      placeOf('account'),
+      `${account} cannot begin the name of an image, which has lower-case letters and digits; if it is the name that logs in, set user`,
     )
-  if (noUser.test(user)) throw refusal(registry, of('user'), 'a user name has no colon and no control characters')
+  if (invalidUser.test(user))
+    throw accessError(registry, placeOf('user'), 'a user name has no colon and no control characters')
 }
 
 /** Reads the account's login and the registry's CA. Throws `registry-access`. */
@@ -96,21 +97,21 @@ function readPassword(registry: string, file: string): Secret {
     if (password === '') throw new Error('it is empty')
     return new Secret(password)
   } catch (error) {
-    throw refusal(registry, path, (error as Error).message)
+    throw accessError(registry, path, (error as Error).message)
   }
 }
 
 function pathOf(registry: string, variable: string, file: string): string {
   if (file.startsWith('~/')) return join(homedir(), file.slice(2))
   if (isAbsolute(file)) return file
-  throw refusal(
+  throw accessError(
     registry,
     `vars: { images: { ${variable} } }`,
     `${file === '' ? 'none is named' : `${file} is relative`}`,
   )
 }
 
-const refusal = (registry: string, place: string, cause: string) =>
+const accessError = (registry: string, place: string, cause: string) =>
   usageError({
     code: 'registry-access',
     message: `Images cannot be pushed to ${registry}`,

@@ -23,7 +23,7 @@ export const registry: ApiTarget<RegistryReader, RegistryWriter> = {
     const address = lab.addressOf(host)
     const access = await registryAccess(lab.stateFolder)
     const tunnel = lab.tunnelTo(host)
-    if (address !== undefined && access) return present(session(lab, { host, address, tunnel, ...access }))
+    if (address !== undefined && access) return present(createSession(lab, { host, address, tunnel, ...access }))
     const installed = await isInstalled(lab, host)
     return installed.is === 'present'
       ? unknown("until up has created the registry's certificate and password")
@@ -32,13 +32,13 @@ export const registry: ApiTarget<RegistryReader, RegistryWriter> = {
 }
 
 async function isInstalled(lab: Reach, host: string): Promise<Answer<true>> {
-  // Not its program: an image of the host may have that before the role configures it.
+  // Checks the configuration, not the binary, which a disk image may contain before the role has run.
   const answer = await lab.readOn(host, '[ -e /etc/docker/registry/push.yml ] && echo there || echo missing')
   if (answer.is !== 'present') return answer
   return answer.state.trim() === 'there' ? present(true) : absent
 }
 
-interface Place {
+interface RegistryConnection {
   readonly host: string
   readonly address: string
   readonly tunnel: ReturnType<Reach['tunnelTo']>
@@ -46,14 +46,14 @@ interface Place {
   readonly password: Secret
 }
 
-function session(
+function createSession(
   lab: Reach,
-  { host, address, tunnel, ca, password }: Place,
+  { host, address, tunnel, ca, password }: RegistryConnection,
 ): ApiSession<RegistryReader, RegistryWriter> {
   const { name, user, pullPort, pushPort } = labRegistry
-  const at = (port: number) => ({ address, name, ca, port, tunnel: tunnel && (() => tunnel(port, 'among')) })
-  const puller = new RegistryClient(at(pullPort))
-  const pusher = new RegistryClient({ ...at(pushPort), login: { user, password } }, lab.mayWrite)
+  const endpointAt = (port: number) => ({ address, name, ca, port, tunnel: tunnel && (() => tunnel(port, 'among')) })
+  const puller = new RegistryClient(endpointAt(pullPort))
+  const pusher = new RegistryClient({ ...endpointAt(pushPort), login: { user, password } }, lab.mayWrite)
   return {
     reader: {
       async digestOf(repository, tag) {
@@ -94,8 +94,8 @@ export interface RegistryWriter {
 }
 
 /**
- * Retries if that may help: a registry that was just restarted may not listen yet, and a public one may ask for a
- * pause. Blobs that were uploaded before are not sent again.
+ * Retries if that may help: a registry that was just restarted may not listen yet, and a public one may send
+ * Retry-After. Blobs that were uploaded before are not sent again.
  */
 export const pushing = (client: RegistryClient, signal: AbortSignal): RegistryWriter => ({
   push: (repository, tag, image) =>
@@ -104,13 +104,13 @@ export const pushing = (client: RegistryClient, signal: AbortSignal): RegistryWr
       minTimeout: 500,
       signal,
       onFailedAttempt: async ({ error, retriesLeft }) => {
-        if (retriesLeft > 0 && error instanceof RegistryError && isPassing(error))
+        if (retriesLeft > 0 && error instanceof RegistryError && isTransient(error))
           await sleep(error.retryAfterSeconds * 1000, undefined, { signal })
       },
       shouldRetry: ({ error }) =>
         !(error instanceof AndamioError || error instanceof LoginRefused) &&
-        !(error instanceof RegistryError && !isPassing(error)),
+        !(error instanceof RegistryError && !isTransient(error)),
     }),
 })
 
-const isPassing = ({ status }: RegistryError): boolean => status === 429 || status >= 500
+const isTransient = ({ status }: RegistryError): boolean => status === 429 || status >= 500

@@ -15,7 +15,7 @@ import type { CredentialsSpec } from './system.ts'
 
 /** Certificate and tokens of a system: `clientToken` for the token called `client`. */
 export type Credentials = ServerCertificate & {
-  /** Certificate of the lab's authority, PEM. */
+  /** Certificate of the lab's CA, PEM. */
   readonly ca: string
 } & { readonly [token in `${string}Token`]: Secret }
 
@@ -89,8 +89,8 @@ export class CredentialsStore {
 
   /** 256 random bits each. Existing tokens are kept. */
   async #makeTokens(): Promise<Tokens> {
-    const made = this.#spec.tokens.map(name => [`${name}Token`, randomBytes(32).toString('base64url')])
-    const tokens = { ...Object.fromEntries(made), ...(await readPrivateJson(this.#file, stored)) }
+    const generated = this.#spec.tokens.map(name => [`${name}Token`, randomBytes(32).toString('base64url')])
+    const tokens = { ...Object.fromEntries(generated), ...(await readPrivateJson(this.#file, stored)) }
     await writePrivateFile(this.#file, `${JSON.stringify(tokens)}\n`)
     return tokens
   }

@@ -25,20 +25,20 @@ export function systemImages(systems: readonly UsedSystem[], platform: string, o
     sources.set(name, source)
     return name
   }
-  const ofFolders = systems.flatMap(({ system, use }) =>
+  const folderImages = systems.flatMap(({ system, use }) =>
     (use.images ?? []).map(key => {
       const folder = ownFolder(system, 'images', key)
       const name = reserve(system.name, repositoryName(key), folder)
       return { system, key, name, read: () => imageContext(key, platform, folder) }
     }),
   )
-  const ofBuilds = systems.flatMap(({ system, use }) =>
+  const buildImages = systems.flatMap(({ system, use }) =>
     Object.entries(use.builds ?? {}).map(([key, build]) => {
       const name = reserve(system.name, build.name, JSON.stringify(build))
       return { system, key, name, read: () => buildContext(build, platform) }
     }),
   )
-  return [...ofFolders, ...ofBuilds]
+  return [...folderImages, ...buildImages]
     .filter(({ system }) => only === undefined || system.name === only)
     .map(({ system, key, name, read }) => ({
       system: system.name,
@@ -76,7 +76,7 @@ export function imagesOfSystem(
     references.set(key, reference)
     return reference
   }
-  const keys = own ? [...Object.keys(own.use.builds ?? {}), ...plainlyNamed(own)] : []
+  const keys = own ? [...Object.keys(own.use.builds ?? {}), ...listUntemplatedImages(own)] : []
   const usesIn = own?.use.builds ? imageUsesIn : containersIn
   /** Returns the object with built images in place of the names that it has for them. */
   function replace(object: AnyObject): AnyObject {
@@ -94,7 +94,7 @@ export function imagesOfSystem(
 }
 
 /** The images of a user's system, unless it uses `it.image`: then a plain `redis:7` means the public image. */
-function plainlyNamed({ system, use: { images = [], manifests = [] } }: UsedSystem): readonly string[] {
+function listUntemplatedImages({ system, use: { images = [], manifests = [] } }: UsedSystem): readonly string[] {
   if (!system.folder || images.length === 0) return []
   const usesTemplates = manifests
     .flatMap(name => ownFolder(system, 'manifests', name) ?? [])

@@ -203,11 +203,11 @@ export function usedSystems(known: readonly AnySystem[], view: RoleView): readon
     validateFields(system.name, ' in `needs`', use?.needs ?? {}, needsFields)
     return use
   }
-  const wanted = known.filter(system => useOf(system) !== undefined)
+  const enabled = known.filter(system => useOf(system) !== undefined)
   const ordered: AnySystem[] = []
-  const add = (system: AnySystem, way: readonly string[]): void => {
-    const path = [...way, system.name]
-    if (way.includes(system.name)) throw invalid(`Systems require each other: ${path.join(' -> ')}`)
+  const add = (system: AnySystem, ancestors: readonly string[]): void => {
+    const path = [...ancestors, system.name]
+    if (ancestors.includes(system.name)) throw invalid(`Systems require each other: ${path.join(' -> ')}`)
     if (ordered.includes(system)) return
     for (const name of system.requires ?? []) {
       const required = byName.get(name)
@@ -217,7 +217,7 @@ export function usedSystems(known: readonly AnySystem[], view: RoleView): readon
     }
     ordered.push(system)
   }
-  for (const system of wanted) add(system, [])
+  for (const system of enabled) add(system, [])
   return ordered.map(system => {
     const use = useOf(system)
     if (use) return { system, use }

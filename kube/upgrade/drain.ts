@@ -23,8 +23,8 @@ export interface DrainObstacles {
 const pods = { apiVersion: 'v1', kind: 'Pod' }
 
 /**
- * What is in the way of draining these nodes. A budget that only waits for a pod counts unless `isResumed`: then the pod
- * may be waiting for a node that the killed run has cordoned.
+ * Finds what blocks draining these nodes. A PodDisruptionBudget that only lacks a ready pod is ignored if `isResumed`:
+ * the pod may be waiting for a node that the killed run has cordoned.
  */
 export async function findObstacles(
   api: ClusterReader,
@@ -38,7 +38,7 @@ export async function findObstacles(
   ])
   const evicted = all.filter(pod => nodes.includes(pod.spec.nodeName ?? '') && isMovable(pod))
   const show = (kind: string, { metadata }: KubeObject): string => showRef({ ...metadata, kind })
-  const closed = budgets.flatMap(budget => {
+  const blockingBudgets = budgets.flatMap(budget => {
     const { disruptionsAllowed = 0, desiredHealthy = 0, expectedPods = 0 } = budget.status ?? {}
     if (disruptionsAllowed > 0 || expectedPods === 0) return []
     const name = show('PodDisruptionBudget', budget)
@@ -47,18 +47,18 @@ export async function findObstacles(
   })
   const bare = evicted.filter(pod => !controllerOf(pod))
   return {
-    blocking: [...closed, ...bare.map(pod => `${show('Pod', pod)} has no controller that would recreate it`)],
+    blocking: [...blockingBudgets, ...bare.map(pod => `${show('Pod', pod)} has no controller that would recreate it`)],
     losses: emptyDirLosses(evicted, 'yes'),
   }
 }
 
 /** Marks a cordon of ours, which a resumed upgrade undoes too. */
 const cordonAnnotation = 'andamio.dev/cordoned-for-upgrade'
-const returnLimitSeconds = 600
+const replaceTimeoutSeconds = 600
 
 /**
  * Drains a node for `work`, uncordons it, and waits until the evicted pods have been replaced. If the drain fails, the
- * node takes pods again.
+ * node is uncordoned.
  */
 export async function whileDrained(api: ClusterWriter, host: string, work: () => Promise<void>): Promise<void> {
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name: host }
@@ -77,7 +77,7 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
   })
   await work()
   await cordon(null)
-  await api.until(`the pods of ${host} to be replaced`, returnLimitSeconds, async () => {
+  await api.until(`the pods of ${host} to be replaced`, replaceTimeoutSeconds, async () => {
     const missing = findMissing(host, before, await api.list<Pod>(pods))
     return missing.length === 0 || missing.join('; ')
   })
@@ -90,7 +90,9 @@ export function findMissing(host: string, before: readonly Pod[], now: readonly 
     const own = (list: readonly Pod[]) =>
       list.filter(pod => controllerOf(pod)?.uid === uid && pod.status.phase !== 'Failed')
     const countReady = (list: readonly Pod[]) => own(list).filter(pod => podStanding(pod).ready).length
-    const [had, has] = [countReady(before), countReady(now)]
-    return has < had && has < own(now).length ? [`${kind} ${name}: ${has} of ${had} pods are ready`] : []
+    const [readyBefore, readyNow] = [countReady(before), countReady(now)]
+    return readyNow < readyBefore && readyNow < own(now).length
+      ? [`${kind} ${name}: ${readyNow} of ${readyBefore} pods are ready`]
+      : []
   })
 }

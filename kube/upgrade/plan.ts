@@ -11,12 +11,12 @@ import { companionsOf, kubernetesMinors, minorOf, versions } from '../versions.t
 import { type Installed, type Program, programs } from './packages.ts'
 
 /**
- * What is left of an upgrade. The packages show each node's progress, so a killed run resumes: kubeadm is replaced before
- * the static pods, the kubelet after the drain, and kubectl when the node takes pods again.
+ * What is left of an upgrade. The packages show each node's progress, so a killed run resumes: kubeadm is replaced
+ * before the static pods, the kubelet after the drain, and kubectl when the node is uncordoned.
  */
 export interface Upgrade {
   readonly version: string
-  /** The nodes that have an older package, in the order of their turns. */
+  /** The nodes that have an older package, in upgrade order. */
   readonly outdated: { readonly [host: string]: Installed }
 }
 
@@ -30,7 +30,7 @@ export const upgradeOf = ({ lab }: View): Upgrade | undefined => lab.fact(upgrad
 export const installedVersion = (view: View, host: string, program: Program): string | undefined =>
   upgradeOf(view)?.outdated[host]?.[program] || undefined
 
-/** kubeadm's settings and addons follow the last control plane. */
+/** kubeadm's settings and addons are upgraded after the last control plane. */
 export const oldestControlPlane = (view: View): string | undefined =>
   surveyOf(view)
     .members.flatMap(host => installedVersion(view, host, 'kubeadm') ?? [])
@@ -85,12 +85,12 @@ export function findVersionBlocker({ version, outdated }: Upgrade): Failure | un
 
 /** Returns why the upgrade must not begin. */
 export function findUpgradeBlocker(upgrade: Upgrade, findings: Findings): Failure | undefined {
-  const [silent] = [...findings].flatMap(([host, answer]) =>
+  const [unreachable] = [...findings].flatMap(([host, answer]) =>
     answer.is === 'unknown'
       ? impossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
       : [],
   )
-  return findVersionBlocker(upgrade) ?? silent
+  return findVersionBlocker(upgrade) ?? unreachable
 }
 
 export const impossible = (cause: string, next: string): Failure => ({
@@ -102,10 +102,11 @@ export const impossible = (cause: string, next: string): Failure => ({
 
 /** Without a pin, the roles would install the default version on a lab that has been upgraded. */
 export function findMissingPin(view: View, running: string | undefined): Failure | undefined {
-  const usual = versions.kubernetes.version
+  const defaultVersion = versions.kubernetes.version
   if (pinnedVersion(view) !== undefined || running === undefined || !(minorOf(running) in kubernetesMinors))
     return undefined
-  if (view.lab.source === 'mirror' ? running === usual : minorOf(running) === minorOf(usual)) return undefined
+  if (view.lab.source === 'mirror' ? running === defaultVersion : minorOf(running) === minorOf(defaultVersion))
+    return undefined
   return {
     code: 'version-not-pinned',
     message: `The lab runs Kubernetes ${running}, which the inventory does not name`,

@@ -18,7 +18,7 @@ import { type Installed, installHeld, programs, readInstalled } from './packages
 // biome-ignore lint/suspicious/noExplicitAny: each has a state of its own.
 type Settings = Resource<any, NodesWriter>
 
-interface Turn {
+interface HostUpgrade {
   readonly host: string
   readonly version: string
   readonly settings: Settings
@@ -31,21 +31,22 @@ async function applySettings(nodes: NodesWriter, settings: Settings): Promise<bo
 
 const restartKubelet = 'systemctl daemon-reload; systemctl restart kubelet'
 
-const changed = (attribute: string, before: string, after: string): readonly Change[] =>
+const diffVersion = (attribute: string, before: string, after: string): readonly Change[] =>
   before === after ? [] : [{ attribute, before: before || null, after }]
 
 /**
- * Replaces kubeadm on a control plane that runs the version `from`, and then its static pods by the rolling procedure. It
- * does not read the packages again: it could find the new kubeadm of a killed run whose apt has gone on, and skip the pods.
+ * Replaces kubeadm on a control plane that runs the version `from`, and then its static pods by a rolling restart. It
+ * does not read the packages again: it could find the new kubeadm of a killed run whose apt has gone on, and skip the
+ * pods.
  */
 export function controlPlaneUpgrade(
-  { host, version, settings }: Turn,
+  { host, version, settings }: HostUpgrade,
   components: readonly Component[],
   from: string,
   etcd = companionsOf(from).etcd,
 ): Resource<boolean, NodesWriter> {
   const changes = components.flatMap(name =>
-    name === 'etcd' ? changed(name, etcd, companionsOf(version).etcd) : changed(name, from, version),
+    name === 'etcd' ? diffVersion(name, etcd, companionsOf(version).etcd) : diffVersion(name, from, version),
   )
   return task({ kind: 'control-plane-upgrade', id: host }, nodesTarget, changes, async nodes => {
     await installHeld(await nodes.shell(host), ['kubeadm'], version)
@@ -53,7 +54,7 @@ export function controlPlaneUpgrade(
   })
 }
 
-/** A new kubelet may restart etcd some seconds after its start. Ending etcd first makes that a restart to wait for. */
+/** A new kubelet may restart etcd some seconds after its start. Stopping etcd first lets us wait for that restart. */
 const restartKubeletAndEtcd = `systemctl daemon-reload; systemctl stop kubelet
 pidof etcd | xargs -r kill || :
 while pidof -q etcd; do sleep 1; done
@@ -61,13 +62,13 @@ systemctl start kubelet`
 
 /** The same for a member of an external etcd, with all its packages: it has no node to drain. */
 export function etcdUpgrade(
-  { host, version, settings }: Turn,
+  { host, version, settings }: HostUpgrade,
   installed: Installed,
   etcd = companionsOf(installed.kubeadm).etcd,
 ): Resource<boolean, NodesWriter> {
   const changes = [
-    ...changed('etcd', etcd, companionsOf(version).etcd),
-    ...programs.flatMap(name => changed(name, installed[name], version)),
+    ...diffVersion('etcd', etcd, companionsOf(version).etcd),
+    ...programs.flatMap(name => diffVersion(name, installed[name], version)),
   ]
   return task({ kind: 'etcd-upgrade', id: host }, nodesTarget, changes, async nodes => {
     const on = await nodes.shell(host)
@@ -79,10 +80,13 @@ export function etcdUpgrade(
 }
 
 /** Upgrades kube-proxy, CoreDNS and kubeadm's ConfigMaps. */
-export function addonsUpgrade({ version, settings }: Omit<Turn, 'host'>, from: string): Resource<boolean, NodesWriter> {
+export function addonsUpgrade(
+  { version, settings }: Omit<HostUpgrade, 'host'>,
+  from: string,
+): Resource<boolean, NodesWriter> {
   const changes = [
-    ...changed('kube-proxy', from, version),
-    ...changed('CoreDNS', companionsOf(from).coredns, companionsOf(version).coredns),
+    ...diffVersion('kube-proxy', from, version),
+    ...diffVersion('CoreDNS', companionsOf(from).coredns, companionsOf(version).coredns),
   ]
   return task({ kind: 'addons-upgrade', id: 'kube-proxy and CoreDNS' }, nodesTarget, changes, nodes =>
     applySettings(nodes, settings),
@@ -92,13 +96,16 @@ export function addonsUpgrade({ version, settings }: Omit<Turn, 'host'>, from: s
 const readyLimitSeconds = 480
 
 /** Replaces the kubelet of a node. Without `drains`, its pods keep running. */
-export function nodeUpgrade({ host, version, settings }: Turn, drains: boolean): Resource<Installed, NodesWriter> {
+export function nodeUpgrade(
+  { host, version, settings }: HostUpgrade,
+  drains: boolean,
+): Resource<Installed, NodesWriter> {
   return {
     kind: 'node-upgrade',
     id: host,
     probe: onNodes(nodes => readInstalled(nodes, host)),
     diff: current =>
-      current.is === 'absent' ? [] : programs.slice(1).flatMap(name => changed(name, current.state[name], version)),
+      current.is === 'absent' ? [] : programs.slice(1).flatMap(name => diffVersion(name, current.state[name], version)),
     async apply(nodes) {
       const [on, api] = await Promise.all([nodes.shell(host), nodes.apiWriter()])
       async function replaceKubelet(): Promise<void> {

@@ -4,19 +4,19 @@ import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
 import type { Endpoint } from '../wire.ts'
 
-/** A request to the API server, and its answer. */
+/** A request to the API server, and its response. */
 export interface Exchange {
   readonly request: string
   readonly status?: number
   readonly body?: unknown
-  /** Handles the request in another way than by an answer. */
+  /** A custom handler that replaces the response. */
   readonly instead?: (stream: ServerHttp2Stream) => void
 }
 
 const authority = await makeAuthority('test', 1)
 const identity = await makeServer(authority, ['kubernetes'], 1)
 
-/** Returns the body of an error answer. */
+/** Returns the body of an error response. */
 export const refusal = (code: number, reason: string, message = 'no') => {
   return { kind: 'Status', status: 'Failure', reason, code, message }
 }
@@ -30,7 +30,7 @@ export class ScriptedServer {
 
   private constructor() {
     this.#server = createSecureServer({ cert: identity.certificate, key: identity.key })
-    this.#server.on('stream', (stream, headers) => this.#answer(stream, `${headers[':method']} ${headers[':path']}`))
+    this.#server.on('stream', (stream, headers) => this.#respond(stream, `${headers[':method']} ${headers[':path']}`))
   }
 
   static async start(): Promise<ScriptedServer> {
@@ -39,7 +39,7 @@ export class ScriptedServer {
     return server
   }
 
-  /** Endpoint to connect to, trusting the server's own authority unless another is given. */
+  /** Endpoint to connect to, trusting the server's own CA unless another is given. */
   endpoint(ca = authority.certificate): Endpoint {
     const { port } = this.#server.address() as AddressInfo
     const { certificate: cert, key } = identity
@@ -50,7 +50,7 @@ export class ScriptedServer {
     await new Promise(resolve => this.#server.close(resolve))
   }
 
-  #answer(stream: ServerHttp2Stream, request: string): void {
+  #respond(stream: ServerHttp2Stream, request: string): void {
     const at = this.script.findIndex(exchange => exchange.request === request)
     if (at < 0) {
       this.unexpected.push(request)

@@ -36,7 +36,7 @@ const kinds = [
 const findCrd = (objects: readonly AnyObject[], plural: string): AnyObject | undefined =>
   objects.find(({ metadata }) => metadata.name === `${plural}.${gatewayGroup}`)
 
-/** A plan is made before anything is fetched, so each CRD starts as an outline that accepts any field. */
+/** A plan is made before anything is fetched, so each CRD starts as a stub that accepts any field. */
 export function declareCrds(fetched: Late<readonly AnyObject[]>): readonly Document[] {
   const file = `Gateway API ${gatewayApi.version}`
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } }

@@ -91,7 +91,7 @@ export const listAttachments = (route: AnyObject, objects: readonly AnyObject[])
       }),
   )
 
-/** The paths of an HTTPRoute that need no certain header, query or method. */
+/** The paths of an HTTPRoute that need no specific header, query or method. */
 export const listOpenPaths = (route: AnyObject): readonly string[] =>
   valuesAt(gatewayKindOf(route) === 'HTTPRoute' && route, 'spec.rules').flatMap(rule => {
     const matches = valuesAt(rule, 'matches')

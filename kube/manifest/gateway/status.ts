@@ -14,57 +14,57 @@ export async function readGatewayStatus(reader: ClusterReader, live: AnyObject):
   if (!isGateway(live) && !isRoute(live)) return undefined
   const gatewayClass = await reader.find(labClass)
   if (!gatewayClass || !isLabClass(gatewayClass)) return undefined
-  if (isGateway(live)) return hasLabClass(live) ? judgeGateway(live) : undefined
+  if (isGateway(live)) return hasLabClass(live) ? evaluateGateway(live) : undefined
 
   const parents = parentsOf(live)
   const gateways = await Promise.all(parents.map(({ ref }) => reader.find(ref)))
   const missing = parents.find((_, index) => !gateways[index])
-  if (missing) return conclude([`${showRef(missing.ref)} does not exist`])
-  return gateways.some(gateway => gateway && hasLabClass(gateway)) ? judgeRoute(live) : undefined
+  if (missing) return toStatus([`${showRef(missing.ref)} does not exist`])
+  return gateways.some(gateway => gateway && hasLabClass(gateway)) ? evaluateRoute(live) : undefined
 }
 
 /** An app's own Traefik has a class of the same name. */
 export const isLabClass = (object: AnyObject): boolean =>
   object.kind === labClass.kind && labelOf(object)?.endsWith('.ingress') === true
 
-/** Whether the cluster has Gateway API from someone else. */
+/** Whether the cluster has Gateway API CRDs that andamio did not install. */
 export async function hasForeignCrds(reader: ClusterReader): Promise<boolean> {
   const kind = { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' }
   const crd = await reader.find({ ...kind, name: `gatewayclasses.${gatewayGroup}` })
   return crd !== undefined && labelOf(crd) === undefined
 }
 
-const unseen: Status = { ready: false, why: 'Traefik has not seen it yet' }
+const notObserved: Status = { ready: false, why: 'Traefik has not seen it yet' }
 
-function judgeGateway(gateway: AnyObject): Status {
-  if (!isCurrent(gateway.status, gateway)) return unseen
-  const ofListeners = valuesAt(gateway, 'status.listeners').flatMap(listener =>
-    listObjections(listener).map(objection => `listener ${fieldAt(listener, ['name'])}: ${objection}`),
+function evaluateGateway(gateway: AnyObject): Status {
+  if (!isCurrent(gateway.status, gateway)) return notObserved
+  const listenerFailures = valuesAt(gateway, 'status.listeners').flatMap(listener =>
+    listFailures(listener).map(failure => `listener ${fieldAt(listener, ['name'])}: ${failure}`),
   )
-  const status = conclude(ofListeners.length > 0 ? ofListeners : listObjections(gateway.status))
+  const status = toStatus(listenerFailures.length > 0 ? listenerFailures : listFailures(gateway.status))
   const hasIssuer = Object.keys(gateway.metadata.annotations ?? {}).some(key => key.startsWith('cert-manager.io/'))
   return hasIssuer && status.why.includes('InvalidCertificateRef') ? { ready: false, why: status.why } : status
 }
 
-function judgeRoute(route: AnyObject): Status {
+function evaluateRoute(route: AnyObject): Status {
   const filters = stringsAt(route, 'spec.rules.filters.type').filter(type => unsupportedFilter.test(type))
-  if (filters.length > 0) return conclude(filters.map(type => `Traefik lacks the filter ${type}`))
+  if (filters.length > 0) return toStatus(filters.map(type => `Traefik lacks the filter ${type}`))
   const parents = valuesAt(route, 'status.parents').filter(parent => isCurrent(parent, route))
-  return parents.length === 0 ? unseen : conclude(parents.flatMap(listObjections))
+  return parents.length === 0 ? notObserved : toStatus(parents.flatMap(listFailures))
 }
 
 const isCurrent = (status: unknown, { metadata }: AnyObject): boolean =>
   valuesAt(status, 'conditions.observedGeneration').some(generation => generation === metadata.generation)
 
-const isObjection = (condition: Json): boolean =>
+const isFailedCondition = (condition: Json): boolean =>
   /^((Accepted|Programmed|ResolvedRefs) False|Conflicted True)$/.test(stringsAt(condition, 'type', 'status').join(' '))
 
-const listObjections = (status: unknown): readonly string[] =>
+const listFailures = (status: unknown): readonly string[] =>
   valuesAt(status, 'conditions')
-    .filter(isObjection)
+    .filter(isFailedCondition)
     .map(condition => stringsAt(condition, 'reason', 'message').filter(Boolean).join(': '))
 
-const conclude = (objections: readonly string[]): Status =>
-  objections.length === 0
+const toStatus = (failures: readonly string[]): Status =>
+  failures.length === 0
     ? { ready: true, why: '' }
-    : { ready: false, why: [...new Set(objections)].join('; '), rejected: true }
+    : { ready: false, why: [...new Set(failures)].join('; '), rejected: true }

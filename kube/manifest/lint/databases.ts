@@ -40,7 +40,7 @@ export const findDatabaseProblems = (catalog: Catalog, objects: readonly Declare
     )
 
 /** The kubelet signals only PID 1, and kills the rest after the grace period. */
-function runsBelowShell({ value }: Field): boolean {
+function runsAsShellChild({ value }: Field): boolean {
   const [program = '', , script = ''] = [...stringsAt(value, 'command'), ...stringsAt(value, 'args')]
   return /(^|\/)sh$/.test(program) && /(^|[\n;&])\s*(redis-server|postgres|mysqld|mariadbd|mongod)(\s|$)/.test(script)
 }
@@ -120,7 +120,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       severity: 'warning',
     }
 
-  if (!mountsOnlySettings && runsBelowShell(container))
+  if (!mountsOnlySettings && runsAsShellChild(container))
     yield {
       declared,
       path: [...container.path, 'command'],

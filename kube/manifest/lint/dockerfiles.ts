@@ -16,7 +16,7 @@ export type BuildOf = (declared: Declared, image: string) => AppImage | undefine
 
 export type Dockerfile = ReturnType<typeof readBuild> & {
   readonly build: ImageBuild
-  /** Of the stages that are built. */
+  /** The instructions of the stages that are built. */
   readonly instructions: readonly Instruction[]
   placeOf(line: number): string
 }
@@ -68,7 +68,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
     }),
   )
 
-const largestSource = 256 * 1024
+const maxSourceBytes = 256 * 1024
 
 /** Whether the base image or a source file names this port, so that an `EXPOSE` of another is only outdated. */
 export function mayListenOn(build: ImageBuild, port: number, manifests: readonly ReadObject[]): boolean {
@@ -81,7 +81,7 @@ export function mayListenOn(build: ImageBuild, port: number, manifests: readonly
     return listContext(build, sources)
       .filter(file => !/(^|\/)(\.git|node_modules)\/|\.(md|css|svg|lock)$|lock\.json$|compose[^/]*$/.test(file))
       .map(file => join(build.folder, file))
-      .filter(file => !skipped.has(file) && lstatSync(file).isFile() && lstatSync(file).size < largestSource)
+      .filter(file => !skipped.has(file) && lstatSync(file).isFile() && lstatSync(file).size < maxSourceBytes)
       .flatMap(file => readFileSync(file, 'latin1').split('\n'))
       .some(line => number.test(line) && /listen|port|addr|bind|serve/i.test(line))
   } catch {

@@ -18,7 +18,7 @@ export interface Finding extends Problem {
   readonly severity: Severity
   /** The API server is certain to refuse the object. */
   readonly isInvalid?: boolean
-  /** Of a finding about an absent object: words that its manifest would have. */
+  /** For a missing object: keywords that its manifest would contain. */
   readonly missing?: readonly string[]
   /** The image that its registry does not offer. */
   readonly unknownImage?: string
@@ -30,9 +30,9 @@ export const placeOf = ({ place, declared, path }: Finding): string => place ?? 
 
 /** `Deployment default/web`. */
 const subject = /^[A-Z]\w+ [\w-]+\/[^\s:]+/
-const mostNamed = 5
+const maxNamed = 5
 
-/** One finding for those that say the same about several objects. */
+/** Merges findings that say the same about several objects. */
 export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
   const groups = indexBy(findings, ({ severity, message, missing, next }) => [
     JSON.stringify([severity, missing ?? message.replace(subject, ''), next]),
@@ -41,8 +41,8 @@ export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
     const [first, ...rest] = group as readonly [Finding, ...Finding[]]
     const others = rest.filter(({ message }) => message !== first.message)
     if (others.length === 0) return first
-    const named = others.slice(0, mostNamed).map(other => `${subject.exec(other.message)} (${placeOf(other)})`)
-    const more = others.length > mostNamed ? ` and ${others.length - mostNamed} more` : ''
+    const named = others.slice(0, maxNamed).map(other => `${subject.exec(other.message)} (${placeOf(other)})`)
+    const more = others.length > maxNamed ? ` and ${others.length - maxNamed} more` : ''
     return { ...first, message: `${first.message}. The same holds for ${named.join(', ')}${more}` }
   })
 }

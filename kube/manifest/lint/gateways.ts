@@ -39,7 +39,7 @@ export function findGatewayProblems(catalog: Catalog, objects: readonly Declared
   const findings = own
     .filter(isForTraefik)
     .flatMap(declared => [
-      ...parentsOf(declared.object).flatMap(parent => findDetachment(catalog, declared, parent)),
+      ...parentsOf(declared.object).flatMap(parent => findUnattachedRoute(catalog, declared, parent)),
       ...findClosedPorts(declared),
       ...findMissingGrants(catalog, declared),
       ...findUnsupported(declared),
@@ -75,7 +75,7 @@ function findMissingController(catalog: Catalog, [user]: readonly Declared[]): r
   ]
 }
 
-function findDetachment(catalog: Catalog, declared: Declared, parent: Parent): readonly Finding[] {
+function findUnattachedRoute(catalog: Catalog, declared: Declared, parent: Parent): readonly Finding[] {
   const gateway = catalog.find(parent.ref)
   if (!gateway) return [describeMissingGateway(catalog, declared, parent)]
   const listeners = valuesAt(gateway.object, 'spec.listeners')
@@ -205,16 +205,16 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
   const findings = new Map<Declared, Finding>()
   for (const [url, claimants] of claims) {
     const declared = claimants.findLast(each => objects.includes(each))
-    const rival = declared && claimants.find(other => sourceOf(other) !== sourceOf(declared))
-    if (!declared || !rival) continue
-    const hasRoute = isRoute(declared.ref) || isRoute(rival.ref)
+    const conflicting = declared && claimants.find(other => sourceOf(other) !== sourceOf(declared))
+    if (!declared || !conflicting) continue
+    const hasRoute = isRoute(declared.ref) || isRoute(conflicting.ref)
     findings.set(declared, {
       declared,
       path: ['spec'],
-      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(rival.ref)} of ${rival.bundle.name} both claim ${url}, and only one gets its requests`,
-      next: `Give one of them another host name or path. The other is at ${rival.place}.`,
-      // One of two Ingress objects may be a canary, and one app may offer two ways to the same pods.
-      severity: errorIf(hasRoute && declared.bundle !== rival.bundle),
+      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(conflicting.ref)} of ${conflicting.bundle.name} both claim ${url}, and only one gets its requests`,
+      next: `Give one of them another host name or path. The other is at ${conflicting.place}.`,
+      // One of two Ingress objects may be a canary, and one app may offer two routes to the same pods.
+      severity: errorIf(hasRoute && declared.bundle !== conflicting.bundle),
       ...(hasRoute && { isResolved: hasForeignCrds }),
     })
   }

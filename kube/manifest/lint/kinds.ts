@@ -1,4 +1,4 @@
-/** Objects of kinds that the lab lacks, and the way to their operators. */
+/** Objects of kinds that the lab lacks, and advice on installing their operators. */
 import { counted } from '../../../engine/report/text.ts'
 import { isUnknownKind } from '../../api/errors.ts'
 import { gatewayGroup, isCustom } from '../../api/kinds.ts'
@@ -19,11 +19,11 @@ const operators: Readonly<Record<string, readonly [name: string, repository: str
 }
 
 /** Their operators would need the key or the vault of the project's authors. */
-const secretStandIn = /^(SealedSecret|ExternalSecret|(Cluster)?SecretStore)$/
+const externalSecretKind = /^(SealedSecret|ExternalSecret|(Cluster)?SecretStore)$/
 
 /**
  * Findings for `objects`, which have no schema, followed by the `others`. An app gets one for all kinds that need an
- * operator. It takes the place of those about what the operator would make.
+ * operator. That finding replaces those about missing objects which the operator would create.
  */
 export function findUnknownKinds(
   catalog: Catalog,
@@ -33,14 +33,14 @@ export function findUnknownKinds(
 ): readonly Finding[] {
   if (objects.length === 0) return others
   const installers = findCreators(catalog).get('customresourcedefinitions') ?? []
-  // An operator that installs its own CRDs also has rights in their group.
+  // An operator that installs its own CRDs also has RBAC permissions in their group.
   const groups = catalog.objects.flatMap(({ object, bundle }) => [
     ...(object.kind === 'APIService' ? stringsAt(object, 'spec.group') : []),
     ...(installers.some(installer => installer.bundle === bundle) ? stringsAt(object, 'rules.apiGroups') : []),
   ])
   const needsOperator = ({ ref }: Declared) => isCustom(ref) && !catalog.crdOf(ref)
   const unknown = objects.filter(each => !needsOperator(each) || !groups.includes(groupOf(each.ref)))
-  const makers = unknown.filter(needsOperator).filter(mayMakeObjects)
+  const creators = unknown.filter(needsOperator).filter(mayMakeObjects)
   const causeOf = (each: Declared) => [`${each.bundle.name} ${needsOperator(each) ? '' : each.ref.apiVersion}`]
   const findings = [...indexBy(unknown, causeOf).values()].map((group): Finding => {
     const [declared] = group as readonly [Declared]
@@ -49,27 +49,29 @@ export function findUnknownKinds(
       ([apiVersion, refs]) => `${refs.map(({ kind }) => kind).join(', ')} of ${apiVersion}`,
     )
     const more = group.length > 1 ? ` and ${counted(group.length - 1, 'other object')}` : ''
-    const made = others.filter(other => group.some(each => makers.includes(each) && wouldResolve(each, other)))
+    const dependentFindings = others.filter(other =>
+      group.some(each => creators.includes(each) && wouldResolve(each, other)),
+    )
     return {
       declared,
       path: ['kind'],
       message: `${declared.id}${more} cannot be applied: nothing in the lab defines the kind${kinds.length > 1 ? 's' : ''} ${names.join('; ')}`,
       next: needsOperator(declared)
-        ? adviseOnOperators(kinds, made, isApp(declared) ? declared.bundle.name : undefined)
+        ? adviseOnOperators(kinds, dependentFindings, isApp(declared) ? declared.bundle.name : undefined)
         : adviseOnVersion(declared, catalog),
       severity: 'error',
       isResolved: async reader => (await Promise.all(kinds.map(kind => isServed(reader, kind)))).every(Boolean),
     }
   })
-  return [...findings, ...others.filter(other => !makers.some(maker => wouldResolve(maker, other)))]
+  return [...findings, ...others.filter(other => !creators.some(creator => wouldResolve(creator, other)))]
 }
 
-/** Operators name what they create after the custom resource, or as it says. */
+/** Operators name what they create after the custom resource, or as its spec says. */
 function wouldResolve({ ref, object }: Declared, { missing: [kind, name] = [], declared }: Finding): boolean {
   if (!kind || (declared.ref.namespace ?? ref.namespace) !== ref.namespace) return false
   if (/Secret$|^Certificate$/.test(ref.kind))
     return kind === 'Secret' && name === (stringsAt(object, 'spec.secretName', 'spec.target.name')[0] ?? ref.name)
-  // For a selector without pods, the selecting object has the telling name.
+  // For a selector without pods, compare the name of the selecting object.
   return `${kind === 'containers' ? declared.ref.name : name}-`.startsWith(`${ref.name}-`)
 }
 
@@ -80,8 +82,12 @@ function adviseOnVersion({ ref }: Declared, catalog: Catalog): string {
     : 'Correct `apiVersion` or `kind`.'
 }
 
-function adviseOnOperators(kinds: readonly ObjectRef[], made: readonly Finding[], app: string | undefined): string {
-  const groups = [...new Set(kinds.filter(({ kind }) => !secretStandIn.test(kind)).map(groupOf))]
+function adviseOnOperators(
+  kinds: readonly ObjectRef[],
+  dependentFindings: readonly Finding[],
+  app: string | undefined,
+): string {
+  const groups = [...new Set(kinds.filter(({ kind }) => !externalSecretKind.test(kind)).map(groupOf))]
   const additions = groups.map(group => {
     if (group === gatewayGroup) return 'Add the CRDs and a controller of your own as apps: docs/guides/gateway-api.md'
     const [name, repository, file] = operators[group] ?? []
@@ -90,7 +96,7 @@ function adviseOnOperators(kinds: readonly ObjectRef[], made: readonly Finding[]
       : `Add the operator of ${group} as an app, from its URL or chart: docs/guides/operators.md`
   })
   if (!app) return additions.join('\n') || 'Add the operator as an app.'
-  const lost = made.map(({ missing: [kind, name] = [], declared }) =>
+  const lost = dependentFindings.map(({ missing: [kind, name] = [], declared }) =>
     kind === 'containers' ? `the pods of ${declared.id}` : `${kind} ${name}`,
   )
   const supply = lost.some(name => name.startsWith('Secret ')) ? '; supply a Secret under `secrets`' : ''

@@ -1,4 +1,4 @@
-/** Judges the objects of a lab before it has a cluster. */
+/** Lints the objects of a lab before it has a cluster. */
 import type { Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../api/kinds.ts'
 import { defaultServiceSubnet } from '../../nodes/service-subnet.ts'
@@ -55,11 +55,11 @@ export function lint(
       else if (!('render' in declared))
         invalid.push(...findInvalidFields(declared, schema, definitions ?? {}, serviceSubnet))
   }
-  const mayBeCompleted = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
+  const mayBeMutated = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
     kind => catalog.ofKind(kind).length > 0,
   )
   return [
-    ...(mayBeCompleted
+    ...(mayBeMutated
       ? invalid.map(finding => ({ ...finding, isInvalid: false, severity: 'warning' as const }))
       : invalid),
     ...findUnknownKinds(catalog, unknown, isApp, [

@@ -68,7 +68,7 @@ export const replicasOf = (workload: AnyObject): number => Number(fieldAt(worklo
 export const startsPods = (object: AnyObject): boolean =>
   podSpecOf(object) !== undefined && replicasOf(object) > 0 && !fieldAt(object, ['spec', 'suspend'])
 
-/** Workloads that lack a node, whatever the size of the nodes. */
+/** Workloads that cannot be scheduled, whatever the size of the nodes. */
 export function findUnschedulable(
   catalog: Catalog,
   objects: readonly Declared[],
@@ -190,15 +190,15 @@ const sum = (numbers: readonly number[]): number => numbers.reduce((total, numbe
 function requestOf(pod: unknown, resource: keyof Amounts): number {
   const read = (holder: unknown, bound: string) => fieldAt(holder, ['resources', bound, resource])
   const amountOf = (container: unknown) => parseQuantity(read(container, 'requests') ?? read(container, 'limits')) || 0
-  const first = valuesAt(pod, 'initContainers')
+  const initContainers = valuesAt(pod, 'initContainers')
   const running = [
     ...valuesAt(pod, 'containers'),
-    ...first.filter(init => fieldAt(init, ['restartPolicy']) === 'Always'),
+    ...initContainers.filter(init => fieldAt(init, ['restartPolicy']) === 'Always'),
   ]
-  return parseQuantity(read(pod, 'requests')) || Math.max(sum(running.map(amountOf)), ...first.map(amountOf))
+  return parseQuantity(read(pod, 'requests')) || Math.max(sum(running.map(amountOf)), ...initContainers.map(amountOf))
 }
 
-/** Of the workloads that `up` waits for. */
+/** The resource requests of the workloads that `up` waits for. */
 export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
   const autoscalers = new Map(objects.map(object => [scaleTargetOf(object), object]))
   return objects.flatMap(workload => {
@@ -206,9 +206,11 @@ export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
     if (!startsPods(workload) || !isAwaited(workload)) return []
     const requests = { memory: requestOf(pod, 'memory'), cpu: Math.round(requestOf(pod, 'cpu') * 1000) }
     const autoscaler = autoscalers.get(showRef(refOf(workload)))
-    const least = autoscaler ? Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1) : Number.POSITIVE_INFINITY
+    const minReplicas = autoscaler
+      ? Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1)
+      : Number.POSITIVE_INFINITY
     return requests.memory + requests.cpu > 0
-      ? { workload, requests, replicas: Math.min(replicasOf(workload), least) }
+      ? { workload, requests, replicas: Math.min(replicasOf(workload), minReplicas) }
       : []
   })
 }
@@ -245,26 +247,26 @@ type Bin = PlannedNode & { readonly free: Record<keyof Amounts, number> }
 type Pod = Demand & { readonly bins: readonly Bin[] }
 export type Resources = readonly (keyof Amounts)[]
 
-const roomFor = ({ requests }: Pod, { free }: Bin, resources: Resources): number =>
+const countFitting = ({ requests }: Pod, { free }: Bin, resources: Resources): number =>
   Math.min(
     ...resources.map(name =>
       requests[name] > 0 ? Math.max(0, Math.floor(free[name] / requests[name])) : Number.POSITIVE_INFINITY,
     ),
   )
 
-function put({ requests }: Pod, { free }: Bin, count: 1 | -1): void {
+function allocate({ requests }: Pod, { free }: Bin, count: 1 | -1): void {
   free.memory -= count * requests.memory
   free.cpu -= count * requests.cpu
 }
 
-/** Kubernetes' limit for a cluster of ten nodes. More pods are only added up. */
-const mostPods = 1100
-const mostAttempts = 5000
+/** Kubernetes' limit for a cluster of ten nodes. With more pods, only the sum of their requests is checked. */
+const maxPods = 1100
+const maxAttempts = 5000
 
 /**
  * Returns the workloads that do not fit; none if all do.
  * - `any`: they fit if any placement exists, or if the search for one gives up. So a shortage is certain.
- * - `spread`: small pods come first, each on the emptiest node, which is the scheduler on a bad day.
+ * - `spread`: small pods come first, each on the emptiest node, which is the scheduler's worst case.
  */
 export function findUnplaced(
   demands: readonly Demand[],
@@ -280,27 +282,29 @@ export function findUnplaced(
     .sort((one, other) => other.requests[main] - one.requests[main])
   const isDaemon = ({ workload }: Pod) => kindOf(workload) === 'DaemonSet'
   for (const daemon of groups.filter(isDaemon)) {
-    if (daemon.bins.some(bin => roomFor(daemon, bin, resources) < 1)) return [daemon]
-    for (const bin of daemon.bins) put(daemon, bin, 1)
+    if (daemon.bins.some(bin => countFitting(daemon, bin, resources) < 1)) return [daemon]
+    for (const bin of daemon.bins) allocate(daemon, bin, 1)
   }
   const others = groups.filter(group => !isDaemon(group))
-  const tooLarge = others.filter(group => sum(group.bins.map(bin => roomFor(group, bin, resources))) < group.replicas)
+  const tooLarge = others.filter(
+    group => sum(group.bins.map(bin => countFitting(group, bin, resources))) < group.replicas,
+  )
   if (tooLarge.length > 0) return tooLarge
 
-  // A pod that ends gives its room back.
-  const lasting = others.filter(
+  // Pods that run to completion free their resources again.
+  const longRunning = others.filter(
     ({ workload }) => (fieldAt(podSpecOf(workload), ['restartPolicy']) ?? 'Always') === 'Always',
   )
-  const usable = all.filter(bin => lasting.some(({ bins }) => bins.includes(bin)))
+  const usable = all.filter(bin => longRunning.some(({ bins }) => bins.includes(bin)))
   const exceeds = (name: keyof Amounts) =>
-    sum(lasting.map(({ requests, replicas }) => requests[name] * replicas)) >
+    sum(longRunning.map(({ requests, replicas }) => requests[name] * replicas)) >
     sum(usable.map(({ free }) => Math.max(0, free[name])))
-  if (resources.some(exceeds)) return lasting
-  if (sum(lasting.map(({ replicas }) => replicas)) > mostPods) return []
-  const pods = lasting.flatMap(group => Array.from({ length: group.replicas }, () => group))
+  if (resources.some(exceeds)) return longRunning
+  if (sum(longRunning.map(({ replicas }) => replicas)) > maxPods) return []
+  const pods = longRunning.flatMap(group => Array.from({ length: group.replicas }, () => group))
   return (strategy === 'any' ? canPack(pods, usable, resources) : canSpread(pods.toReversed(), resources))
     ? []
-    : lasting
+    : longRunning
 }
 
 /** Backtracks over pods, largest first. Nodes that accept the same pods and have the same room are interchangeable. */
@@ -312,13 +316,13 @@ function canPack(pods: readonly Pod[], bins: readonly Bin[], resources: Resource
   const failed = new Set<string>()
   function place(index: number): boolean {
     const pod = pods[index]
-    if (!pod || failed.size > mostAttempts) return true
+    if (!pod || failed.size > maxAttempts) return true
     const state = `${index} ${describeState()}`
     if (failed.has(state)) return false
-    for (const bin of pod.bins.filter(each => roomFor(pod, each, resources) > 0)) {
-      put(pod, bin, 1)
+    for (const bin of pod.bins.filter(each => countFitting(pod, each, resources) > 0)) {
+      allocate(pod, bin, 1)
       if (place(index + 1)) return true
-      put(pod, bin, -1)
+      allocate(pod, bin, -1)
     }
     failed.add(state)
     return false
@@ -329,10 +333,10 @@ function canPack(pods: readonly Pod[], bins: readonly Bin[], resources: Resource
 function canSpread(pods: readonly Pod[], resources: Resources): boolean {
   const [main = 'memory'] = resources
   for (const pod of pods) {
-    const fitting = pod.bins.filter(bin => roomFor(pod, bin, resources) > 0)
+    const fitting = pod.bins.filter(bin => countFitting(pod, bin, resources) > 0)
     if (fitting.length === 0) return false
     const emptiest = fitting.reduce((best, bin) => (bin.free[main] > best.free[main] ? bin : best))
-    put(pod, emptiest, 1)
+    allocate(pod, emptiest, 1)
   }
   return true
 }

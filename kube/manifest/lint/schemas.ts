@@ -23,7 +23,7 @@ const port = { minimum: 1, maximum: 65535, description: 'a number from 1 to 6553
 const protocol = optional('TCP', 'UDP', 'SCTP')
 const accessModes = { items: oneOf('ReadWriteOnce', 'ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOncePod') }
 
-/** The OpenAPI document has no values or formats. These are from pkg/apis/GROUP/validation of Kubernetes. */
+/** The OpenAPI document has no enums or formats. These are from pkg/apis/GROUP/validation of Kubernetes. */
 const constraints: Readonly<Record<string, Readonly<Record<string, Schema>>>> = {
   'meta.v1.ObjectMeta': {
     labels: {

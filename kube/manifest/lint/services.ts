@@ -1,4 +1,4 @@
-/** The way of a request: from a host name or an Ingress to a Service, from its selector to pods, and on to their ports. */
+/** Checks a request's path: from a host name or an Ingress to a Service, then to its pods and their ports. */
 
 import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../api/kinds.ts'
@@ -28,7 +28,7 @@ const serviceHost = /^(?!localhost\b)([a-z][a-z0-9-]*)(?:\.([a-z0-9-]+)\.svc(?:\
 
 /** Frameworks put variables with these prefixes into the code that runs in the browser. */
 export const browserVariable = /^(VITE|REACT_APP|NEXT_PUBLIC|VUE_APP|NUXT_PUBLIC|GATSBY|EXPO_PUBLIC)_/
-/** In a variable's name, or as the scheme of its URL. */
+/** Matches a database in a variable's name, or as the scheme of its URL. */
 const dataStore = /(^|[_:])(db|database|postgres(ql)?|mysql|mariadb|mongo(db)?|redis)($|[_:+])/i
 
 export interface Address {
@@ -36,7 +36,7 @@ export interface Address {
   readonly port: string | undefined
   /** The Service that a pod finds under this name. */
   readonly service: ObjectRef | undefined
-  /** Of a database, without which few programs run. */
+  /** It is the address of a database, without which few programs run. */
   readonly isDataStore: boolean
 }
 
@@ -118,11 +118,11 @@ const selectorFields: Readonly<Record<string, string>> = {
 }
 
 /** Groups whose objects only configure their controller. */
-const makesNothing = /^((\w+\.)?(istio|traefik)\.io|gateway\.networking\.k8s\.io)$/
+const configOnlyGroup = /^((\w+\.)?(istio|traefik)\.io|gateway\.networking\.k8s\.io)$/
 
 /** Whether an operator may create Secrets, Services or pods for this custom resource. */
 export const mayMakeObjects = ({ ref }: Declared): boolean =>
-  !makesNothing.test(groupOf(ref)) && !/(Monitor|PrometheusRule)$/.test(ref.kind)
+  !configOnlyGroup.test(groupOf(ref)) && !/(Monitor|PrometheusRule)$/.test(ref.kind)
 
 /** Labels that controllers add to pods. */
 const controllerLabel = /(statefulset|apps|batch)\.kubernetes\.io\/|job-name/
@@ -194,9 +194,9 @@ function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, wo
   const own = workloads.filter(workload => workload.bundle === bundle)
   const elsewhere = own.find(({ object }) => matches(selector, podLabelsOf(object)))
   if (elsewhere) return `For the pods of ${elsewhere.id}, write \`namespace: ${elsewhere.ref.namespace}\`.`
-  const meant =
+  const suggestion =
     own.find(workload => ref.name.startsWith(workload.ref.name)) ?? own.find(workload => workload.file === file)
-  return meant ? adviseToSelect(meant) : 'Select the labels of a pod template, or add the workload.'
+  return suggestion ? adviseToSelect(suggestion) : 'Select the labels of a pod template, or add the workload.'
 }
 
 function adviseToSelect({ id, object }: Declared): string {
@@ -234,16 +234,16 @@ function findClosedPorts(
   const countsNumbers = declaresPorts && areAllClosed && fieldAt(object, ['spec', 'clusterIP']) !== 'None'
   const wrong = closed.filter(({ port }) => typeof port === 'string' || countsNumbers)
   if (!wrong[0]) return []
-  const namesake = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
-  const workload = selected.find(other => other === namesake) ?? (selected[0] as Declared)
-  const missesNamesake = namesake && namesake !== workload && listOpenPorts([namesake]).includes(wrong[0].port)
+  const sameNamed = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
+  const workload = selected.find(other => other === sameNamed) ?? (selected[0] as Declared)
+  const selectsWrongWorkload = sameNamed && sameNamed !== workload && listOpenPorts([sameNamed]).includes(wrong[0].port)
   return [
     {
       declared,
       path: wrong[0].path,
       message: `${id} leads to the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
-      next: missesNamesake
-        ? adviseToSelect(namesake)
+      next: selectsWrongWorkload
+        ? adviseToSelect(sameNamed)
         : `Write \`targetPort: ${listOpenPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
       severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
     },

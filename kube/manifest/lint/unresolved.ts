@@ -1,4 +1,4 @@
-/** Finds what objects name and the lab lacks: other objects, and their keys and ports. */
+/** Finds references to objects, keys and ports that the lab does not have. */
 
 import { errorIf } from '../../../engine/errors.ts'
 import { closest } from '../../../engine/suggest.ts'
@@ -27,7 +27,7 @@ import { type Address, listHostReferences, mayMakeObjects } from './services.ts'
 
 type Use = Reference & { readonly declared: Declared; readonly address?: Address }
 
-/** One finding for each object that is missing or lacks a key or a port, at its first use. `isApp` tells who has an entry. */
+/** One finding for each object that is missing or lacks a key or a port, at its first use. */
 export function findUnresolved(
   catalog: Catalog,
   objects: readonly Declared[],
@@ -45,13 +45,13 @@ export function findUnresolved(
       .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoLogin(declared)))
       .map((reference): Use => ({ ...reference, declared })),
   )
-  const isMadeLater = findMakers(catalog)
+  const isCreatedLater = predictCreated(catalog)
   const byKind = indexBy(catalog.objects, ({ ref }) => [ref.kind])
   return [...indexBy(uses, ({ ref }) => [keyOf(ref)]).values()].flatMap(group => {
     const [first] = group as readonly [Use]
     const target = catalog.find(first.ref)
-    if (target) return findMissingParts(group, target, isApp(target), isMadeLater)
-    if (isOfEveryCluster(first.ref) || isMadeLater(first)) return []
+    if (target) return findMissingParts(group, target, isApp(target), isCreatedLater)
+    if (isBuiltInObject(first.ref) || isCreatedLater(first)) return []
     const keys = [...new Set(group.flatMap(keysOf).map(({ value }) => String(value)))]
     const ofKind = byKind.get(first.ref.kind) ?? []
     return {
@@ -59,7 +59,7 @@ export function findUnresolved(
       path: first.path,
       message: describeMissing(first, group, keys),
       next: adviseOnMissing(first, ofKind, isApp(first.declared)),
-      severity: errorIf(group.some(use => isEssential(use) && isMeant(use, ofKind))),
+      severity: errorIf(group.some(use => isEssential(use) && isRequiredHost(use, ofKind))),
       missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
         const live = await reader.find(first.ref)
@@ -69,7 +69,7 @@ export function findUnresolved(
   })
 }
 
-/** An Ingress does without its TLS Secret; the listener of a Gateway does not. */
+/** An Ingress works without its TLS Secret; the listener of a Gateway does not. */
 const hasDefaultCertificate = (path: Use['path']): boolean => path.includes('tls') && !path.includes('certificateRefs')
 
 /** Whether the object that has this reference cannot do its job without the other. */
@@ -83,13 +83,13 @@ function isEssential({ declared: { object }, path }: Use): boolean {
 }
 
 /** A host name may be that of something optional, such as tracing, unless a Service has a name like it. */
-const isMeant = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
+const isRequiredHost = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
   !address || address.isDataStore || services.some(other => other.ref.name.replace(/-(service|svc)$/, '') === ref.name)
 
 const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean => isOurs(lab, live) && !holdsData(live)
 
 /** What Kubernetes and kubeadm create. */
-const isOfEveryCluster = (ref: ObjectRef): boolean =>
+const isBuiltInObject = (ref: ObjectRef): boolean =>
   isProvided(ref) ||
   [
     /^ConfigMap .*\/kube-root-ca\.crt$/,
@@ -114,15 +114,15 @@ export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Dec
 }
 
 /** Returns a test for objects that a controller or a pod is likely to create. */
-function findMakers(catalog: Catalog): (use: Use) => boolean {
+function predictCreated(catalog: Catalog): (use: Use) => boolean {
   let creators: ReturnType<typeof findCreators> | undefined
   const custom = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayMakeObjects(each))
   const sets = catalog.ofKind('StatefulSet')
   const hasCertManager = catalog.crdOf({ apiVersion: 'cert-manager.io/v1', kind: 'Certificate' }) !== undefined
   return ({ ref, declared, path }) => {
     creators ??= findCreators(catalog)
-    const isNeighbour = (other: Declared) => other.ref.namespace === ref.namespace
-    // Operators name what they create after the custom resource, or as it says.
+    const isInNamespace = (other: Declared) => other.ref.namespace === ref.namespace
+    // Operators name what they create after the custom resource, or as its spec says.
     const isNamedBy = ({ object }: Declared) =>
       `${ref.name}-`.startsWith(`${object.metadata.name}-`) ||
       stringsAt(object, 'spec.secretName', 'spec.target.name').includes(ref.name)
@@ -130,9 +130,9 @@ function findMakers(catalog: Catalog): (use: Use) => boolean {
       key.startsWith('cert-manager.io/'),
     )
     return (
-      custom.filter(isNeighbour).some(isNamedBy) ||
+      custom.filter(isInNamespace).some(isNamedBy) ||
       (creators.get(builtInKind(ref)?.resource ?? '') ?? [])
-        .filter(isNeighbour)
+        .filter(isInNamespace)
         .some(({ bundle }) => bundle === declared.bundle) ||
       (ref.kind === 'PersistentVolumeClaim' && sets.some(({ object }) => isClaimOf(object, ref))) ||
       (path.includes('tls') && hasCertManager && asksForCertificate)
@@ -175,24 +175,24 @@ function showEntryLine({ ref, path }: Use, { bundle }: Declared, key?: string): 
 }
 
 /** Comparing a name with more candidates than this takes too long if many are missing. */
-const mostCandidates = 100
+const maxCandidates = 100
 
 function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean): string {
   const { ref, declared } = use
-  const namesake = ofKind.find(other => other.ref.name === ref.name)
-  if (namesake && use.address)
-    return `${namesake.id}, at ${namesake.place}, is in another namespace: write the host ${ref.name}.${namesake.ref.namespace}.svc`
+  const sameNamed = ofKind.find(other => other.ref.name === ref.name)
+  if (sameNamed && use.address)
+    return `${sameNamed.id}, at ${sameNamed.place}, is in another namespace: write the host ${ref.name}.${sameNamed.ref.namespace}.svc`
   const names = ofKind.flatMap(other => (other.ref.namespace === ref.namespace ? [other.ref.name] : []))
-  const meant =
-    closest(ref.name, names.slice(0, mostCandidates), 2) ??
+  const suggestion =
+    closest(ref.name, names.slice(0, maxCandidates), 2) ??
     closest(
       ref.name,
       names.filter(name => name.startsWith(ref.name) || ref.name.startsWith(name)),
     )
   const choice = names.length > 0 && names.length < 10 ? `one of: ${names.join(', ')}` : 'another'
   return [
-    namesake && `${namesake.id}, at ${namesake.place}, is in another namespace.`,
-    meant && `Did you mean ${meant}? If not:`,
+    sameNamed && `${sameNamed.id}, at ${sameNamed.place}, is in another namespace.`,
+    suggestion && `Did you mean ${suggestion}? If not:`,
     isApp && ref.kind in entryFields
       ? `Supply it ${showEntryLine(use, declared)}`
       : `Add a manifest for it, or name ${choice}.`,
@@ -206,7 +206,7 @@ function findMissingParts(
   uses: readonly Use[],
   target: Declared,
   isApp: boolean,
-  isMadeLater: (use: Use) => boolean,
+  isCreatedLater: (use: Use) => boolean,
 ): readonly Finding[] {
   const { object, ref } = target
   const isService = ref.kind === 'Service'
@@ -223,16 +223,16 @@ function findMissingParts(
   const [first] = missing
   if (!first) return []
   const names = [...new Set(missing.map(({ name }) => name))]
-  const meant = isService ? present.slice(0, 1) : names.flatMap(name => closest(name, present) ?? [])
-  const [parts, them] = names.length > 1 ? ['s', 'them'] : ['', 'it']
+  const suggestion = isService ? present.slice(0, 1) : names.flatMap(name => closest(name, present) ?? [])
+  const [plural, them] = names.length > 1 ? ['s', 'them'] : ['', 'it']
   const supply = isApp && !isService ? `, or supply ${them} ${showEntryLine(first.use, target, first.name)}` : '.'
   return [
     {
       declared: first.use.declared,
       path: first.path,
-      message: `${describeUsers(missing.map(({ use }) => use))} to the ${isService ? 'port' : 'key'}${parts} ${names.join(', ')} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
-      next: `${meant.length > 0 ? `Did you mean ${meant.join(', ')}? Otherwise add` : 'Add'} ${them} at ${target.place}${supply}`,
-      severity: errorIf(missing.some(({ use }) => isEssential(use) && (isService || !isMadeLater(use)))),
+      message: `${describeUsers(missing.map(({ use }) => use))} to the ${isService ? 'port' : 'key'}${plural} ${names.join(', ')} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
+      next: `${suggestion.length > 0 ? `Did you mean ${suggestion.join(', ')}? Otherwise add` : 'Add'} ${them} at ${target.place}${supply}`,
+      severity: errorIf(missing.some(({ use }) => isEssential(use) && (isService || !isCreatedLater(use)))),
       async isResolved(reader) {
         const live = await reader.find(ref)
         return names.every(name => live && keysIn(live).includes(name) && !appliedKeys(live, 'data').includes(name))

@@ -58,7 +58,7 @@ const typeNames: Readonly<Record<string, readonly [name: string, next: string]>>
   object: ['a mapping', 'Write `key: value`, with a space after the colon and no dash before the key.'],
 }
 
-/** The OpenAPI document also requires fields that the server lets default to zero. These it does not. */
+/** Fields that the server really requires. The OpenAPI document also requires some that default to zero. */
 const essentialFields = [
   'selector',
   'template',
@@ -130,15 +130,15 @@ function explain(
 function adviseOnField(path: FieldPath, schemaOf: (path: FieldPath) => Schema): string {
   const [name, parent] = [String(path.at(-1)), path.slice(0, -1)]
   const fieldsOf = (at: FieldPath) => Object.keys(schemaOf(at).properties ?? schemaOf([...at, 0]).properties ?? {})
-  const meant = closest(name, fieldsOf(parent), 2)
-  if (meant) return `Did you mean \`${meant}\`?`
+  const suggestion = closest(name, fieldsOf(parent), 2)
+  if (suggestion) return `Did you mean \`${suggestion}\`?`
   const ancestors = parent.map((_, depth) => parent.slice(0, depth)).reverse()
   const childrenOf = (at: FieldPath) => fieldsOf(at).map(field => [...at, field])
   const isItem = /^\d+$/.test(String(parent.at(-1)))
   const otherLists = isItem ? childrenOf(parent.slice(0, -2)).filter(at => schemaOf(at).items) : []
-  const home = [...ancestors, ...childrenOf(parent), ...otherLists].find(at => fieldsOf(at).includes(name))
-  if (!home) return 'Remove it; `kubectl explain` lists the fields.'
-  return `Check its indentation: ${home.filter(key => Number.isNaN(Number(key))).join('.') || 'the top level'} has such a field.`
+  const likelyParent = [...ancestors, ...childrenOf(parent), ...otherLists].find(at => fieldsOf(at).includes(name))
+  if (!likelyParent) return 'Remove it; `kubectl explain` lists the fields.'
+  return `Check its indentation: ${likelyParent.filter(key => Number.isNaN(Number(key))).join('.') || 'the top level'} has such a field.`
 }
 
 function* checkPod(workload: AnyObject): Iterable<Violation> {
@@ -167,7 +167,11 @@ function* checkPod(workload: AnyObject): Iterable<Violation> {
         ]
     for (const variable of fieldsAt([container], 'env'))
       if (fieldAt(variable.value, ['value']) && fieldAt(variable.value, ['valueFrom']))
-        yield [[...variable.path, 'value'], 'stands beside `valueFrom`', 'Keep one of them, or start a new `- name:`.']
+        yield [
+          [...variable.path, 'value'],
+          'cannot be combined with `valueFrom`',
+          'Keep one of them, or start a new `- name:`.',
+        ]
     for (const [resource, limit] of Object.entries(mappingAt(value, 'resources.limits')))
       if (parseQuantity(fieldAt(value, ['resources', 'requests', resource])) > parseQuantity(limit))
         yield [[...path, 'resources', 'requests', resource], 'is above its limit', `Request at most ${limit}.`]
@@ -199,7 +203,7 @@ function isBase64(text: string): boolean {
   return joined.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(joined)
 }
 
-const mostDataBytes = 2 ** 20
+const maxDataBytes = 2 ** 20
 
 function* checkData(object: AnyObject): Iterable<Violation> {
   let bytes = 0
@@ -212,7 +216,7 @@ function* checkData(object: AnyObject): Iterable<Violation> {
       if (isEncoded && !isBase64(String(value ?? '')))
         yield [[field, key], 'is not base64', `Plain text goes under \`${field === 'data' ? 'stringData' : 'data'}:\`.`]
     }
-  if (bytes > mostDataBytes) yield [['data'], 'is larger than 1 MiB', 'Put large files into the image or a volume.']
+  if (bytes > maxDataBytes) yield [['data'], 'is larger than 1 MiB', 'Put large files into the image or a volume.']
 }
 
 /** Rules that relate several fields, by kind. */

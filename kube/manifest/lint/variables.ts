@@ -25,7 +25,7 @@ interface Scope {
   readonly outsideNetworks: readonly string[]
 }
 
-/** Findings with the same `cause`, such as a value of a shared ConfigMap, are one. */
+/** Findings with the same `cause`, such as a value of a shared ConfigMap, are merged. */
 type VariableFinding = Finding & { readonly cause: string }
 
 export function findVariableProblems(
@@ -44,7 +44,7 @@ export function findVariableProblems(
         return [
           findEarlyReferences,
           findServiceLinks,
-          findDeadAddresses,
+          findUnreachableAddresses,
           findMountedAddresses,
           findBrowserAddresses,
         ].flatMap(find => [...find(scope)])
@@ -132,21 +132,21 @@ const isInServiceRange = (host: string, { serviceSubnet, outsideNetworks }: Scop
 
 const adviceOnForeignHost = "Write a Service's name if pods use it, or else the address that `up` prints."
 
-/** Why nobody reaches a host; continues a sentence that has named it. */
-function explainForeign(host: string): string | undefined {
+/** Why a host is unreachable, as a phrase that follows "which is". */
+function explainUnreachable(host: string): string | undefined {
   if (minikubeHost.test(host)) return 'an address of minikube'
   return placeholder.test(host) ? 'a placeholder' : undefined
 }
 
 /** Addresses that the pod itself cannot reach. Names of Services are looked up with the other references. */
-function* findDeadAddresses(scope: Scope): Iterable<VariableFinding> {
+function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
   const { catalog, declared, variables } = scope
   for (const [variable, { value, path }] of variables) {
     const address = browserVariable.test(variable) ? undefined : readAddress(variable, value, declared.object)
     if (!address) continue
     const { host, isDataStore } = address
     const finding = { cause: host, declared, path }
-    const foreign = explainForeign(host)
+    const foreign = explainUnreachable(host)
     if (foreign)
       yield {
         ...finding,
@@ -186,13 +186,13 @@ function* findMountedAddresses({ catalog, declared }: Scope): Iterable<VariableF
       const code = String(text).replace(/^[ \t]*(#|\/\/|;).*/gm, '')
       const host = [...code.matchAll(/:\/\/(?:[^\s/@]*@)?(<[\w -]+>|[\w.-]+)(?![^\s/]*@)/g)]
         .map(([, host = '']) => host)
-        .find(explainForeign)
+        .find(explainUnreachable)
       if (host)
         yield {
           cause: host,
           declared: configMap,
           path: ['data', key],
-          message: `${configMap.id} has ${host} in ${key}, which is ${explainForeign(host)}`,
+          message: `${configMap.id} has ${host} in ${key}, which is ${explainUnreachable(host)}`,
           next: adviceOnForeignHost,
           severity: 'warning',
         }
@@ -207,10 +207,10 @@ const serverSide = /PROXY|TARGET|INTERNAL|SSR/
 function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
   const { declared, container, variables, dockerfile } = scope
   const isBundled = dockerfile?.instructions.some(({ name, text }) => name === 'RUN' && /\sbuild(?!-)\b/.test(text))
-  const ofBuild = [...(dockerfile?.values ?? [])].filter(([variable]) => isBundled || !variables.has(variable))
+  const buildVariables = [...(dockerfile?.values ?? [])].filter(([variable]) => isBundled || !variables.has(variable))
   const sources = [
     ...[...variables].map(([variable, field]) => ({ variable, ...field, place: undefined })),
-    ...ofBuild.map(([variable, { value, line }]) => ({
+    ...buildVariables.map(([variable, { value, line }]) => ({
       variable,
       value,
       path: container.path,
@@ -220,7 +220,7 @@ function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
 
   for (const { variable, value, path, place } of sources) {
     const address = readAddress(variable, value, declared.object)
-    const reason = address && explainToBrowser(address, scope)
+    const reason = address && whyBrowserCannotReach(address, scope)
     if (!address || !reason) continue
     // An image that is pulled or has a built bundle may have a working address, whatever `env` says.
     const isRead = place !== undefined || (dockerfile !== undefined && !isBundled)
@@ -239,18 +239,18 @@ function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
   }
 }
 
-function explainToBrowser(address: Address, scope: Scope): string | undefined {
+function whyBrowserCannotReach(address: Address, scope: Scope): string | undefined {
   const { host, service } = address
   const ingressHosts = scope.catalog.ofKind('Ingress').flatMap(({ object }) => stringsAt(object, 'spec.rules.host'))
   if (ingressHosts.includes(host)) return undefined
-  if (host === 'localhost') return findMeantService(address, scope) && "which is the browser's own machine"
-  const foreign = explainForeign(host)
+  if (host === 'localhost') return findIntendedService(address, scope) && "which is the browser's own machine"
+  const foreign = explainUnreachable(host)
   if (foreign) return `which is ${foreign}`
   return service || isInServiceRange(host, scope) ? 'which only pods can reach' : undefined
 }
 
 /** The Service of this name, or else another workload's Service with this port. */
-function findMeantService({ service, port }: Address, { catalog, declared }: Scope): Declared | undefined {
+function findIntendedService({ service, port }: Address, { catalog, declared }: Scope): Declared | undefined {
   const hasPort = ({ object }: Declared): boolean =>
     ['port', 'targetPort', 'nodePort'].some(field => valuesAt(object, `spec.ports.${field}`).includes(Number(port)))
   const others = catalog
@@ -260,7 +260,7 @@ function findMeantService({ service, port }: Address, { catalog, declared }: Sco
 }
 
 function adviseOnBrowser(address: Address, scope: Scope): string {
-  const service = findMeantService(address, scope)
+  const service = findIntendedService(address, scope)
   const ports = valuesAt(service?.object, 'spec.ports.port').map(Number)
   const port = ports.find(each => each === Number(address.port)) ?? ports[0]
   if (!service || !port) return 'Write a path such as /api that an Ingress routes, or the address that `up` prints.'

@@ -83,14 +83,15 @@ export function findVolumeProblems(
         return [...findings, ...unbound.map(finding => ({ ...finding, severity: errorIf(blocksPods(user)) }))]
       }
       free.delete(volume)
-      if (user) findings.push(...findMisplaced(volume, user, nodes), ...findCloudDisk(catalog, volume, ['spec'], user))
+      if (user)
+        findings.push(...findAffinityProblems(volume, user, nodes), ...findCloudDisk(catalog, volume, ['spec'], user))
     }
     return findings
   }
 
   return objects.flatMap(declared => [
     ...claimFields(declared.object).flatMap(claim => bind(declared, claim)),
-    ...listDataFolders(declared.object).flatMap(({ path }) => findScattered(declared, path, declared, nodes)),
+    ...listDataFolders(declared.object).flatMap(({ path }) => findUnpinnedHostPath(declared, path, declared, nodes)),
     ...findHomeFolders(declared),
     ...fieldsAt(podFields(declared.object), 'volumes').flatMap(({ path }) =>
       findCloudDisk(catalog, declared, path, declared),
@@ -131,10 +132,12 @@ function findUnbound(
   ]
 }
 
-function findMisplaced(volume: Declared, user: Declared, nodes: readonly PlannedNode[]): readonly Finding[] {
+function findAffinityProblems(volume: Declared, user: Declared, nodes: readonly PlannedNode[]): readonly Finding[] {
   const terms = valuesAt(volume.object, 'spec.nodeAffinity.required.nodeSelectorTerms')
   if (terms.length === 0)
-    return fieldAt(volume.object, ['spec', 'hostPath']) ? findScattered(volume, ['spec', 'hostPath'], user, nodes) : []
+    return fieldAt(volume.object, ['spec', 'hostPath'])
+      ? findUnpinnedHostPath(volume, ['spec', 'hostPath'], user, nodes)
+      : []
   const isReachable = (among: readonly PlannedNode[]) =>
     selectNodes(user.object, among).some(node => matchesTerms(terms, node))
   const [node] = selectNodes(user.object, nodes)
@@ -205,7 +208,7 @@ const listDataFolders = (workload: AnyObject): readonly Field[] =>
       ),
   )
 
-function findScattered(
+function findUnpinnedHostPath(
   declared: Declared,
   path: FieldPath,
   user: Declared,

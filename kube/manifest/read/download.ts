@@ -32,20 +32,20 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
         place,
         next: "Use the file's own address: on GitHub, that of its Raw button or of a release asset. If a login page has answered, sign in to the network.",
       })
-    const seen = sha256Of(content)
+    const actual = sha256Of(content)
     if (!pinned)
       throw usageError({
         code: 'app-invalid',
         message: 'The URL has no checksum',
         place,
-        next: `If you trust this file, append to the URL: #sha256=${seen}`,
+        next: `If you trust this file, append to the URL: #sha256=${actual}`,
       })
-    if (seen !== pinned.toLowerCase())
+    if (actual !== pinned.toLowerCase())
       throw usageError({
         code: 'package-altered',
         message: 'The download does not have the checksum of its URL',
         place,
-        cause: `It has ${seen}, not ${pinned}.`,
+        cause: `It has ${actual}, not ${pinned}.`,
         next: 'If you changed the version, write the new checksum. Otherwise the file has changed: use the URL of a fixed release.',
       })
     await writeFile(join(scratch, 'manifest'), content)
@@ -55,8 +55,8 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
 
 const timeoutSeconds = 300
 
-/** Throws `manifest-folder`, also for a body of more than `mostBytes`. */
-export async function download(url: string, mostBytes: number): Promise<Buffer> {
+/** Throws `manifest-folder`, also for a body of more than `maxBytes`. */
+export async function download(url: string, maxBytes: number): Promise<Buffer> {
   const timeout = AbortSignal.timeout(timeoutSeconds * 1000)
   try {
     const response = await httpStream(url, timeout)
@@ -65,7 +65,7 @@ export async function download(url: string, mostBytes: number): Promise<Buffer> 
     let bytes = 0
     for await (const chunk of response) {
       bytes += chunk.length
-      if (bytes > mostBytes) throw new Error(`The response is larger than ${mostBytes / 2 ** 20} MiB`)
+      if (bytes > maxBytes) throw new Error(`The response is larger than ${maxBytes / 2 ** 20} MiB`)
       chunks.push(chunk)
     }
     return Buffer.concat(chunks)

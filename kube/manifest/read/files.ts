@@ -132,7 +132,7 @@ export function listFolder(root: string, skipped = /^(\.|node_modules$)/): reado
   return list(root)
 }
 
-/** Hidden folders, and those with the code of others. A search for a project's manifests skips them. */
+/** Hidden folders, and those with third-party code. A search for a project's manifests skips them. */
 export const foreignFolders = /^(\.|(node_modules|vendor|venv)$)/
 
 export const manifestFilesIn = (folder: string, skipped?: RegExp): readonly string[] =>

@@ -145,7 +145,7 @@ async function addDependencies(helm: Helm, chart: string, parents: readonly stri
 
 async function renderRelease({ program, scratch }: Helm, source: ChartSource, place: string): Promise<Reading> {
   const { release, chart, namespace = 'default', valuesFiles = [], values = {} } = source
-  // Values may hold passwords, so they are no arguments.
+  // Values may hold passwords, so they are not passed as arguments.
   const valuesFile = join(scratch, 'values.json')
   await writeFile(valuesFile, JSON.stringify(values), { mode: 0o600 })
   const args = [

@@ -73,7 +73,7 @@ export function findRelease(name: Renderer, os: string = process.platform, cpu: 
   return { name, sha256, url: fill(url), member: fill(member) }
 }
 
-/** Returns a file of the cache. If it is missing, `create` makes it in a scratch folder, and it is moved in whole. */
+/** Returns a file of the cache. If it is missing, `create` makes it in a scratch folder, and it is moved atomically. */
 export async function cacheFile(name: string, create: (scratch: string) => Promise<string>): Promise<string> {
   const path = join(cacheFolder(), name)
   if (existsSync(path)) return path
@@ -163,7 +163,7 @@ function adviseOn(stderr: string): string {
   return networkError.test(stderr) ? networkAdvice : 'Correct the files or the values, and run the command again.'
 }
 
-/** Whether the files may be in order, and only a chart, a base or the renderer could not be downloaded. */
+/** Whether the files may be valid, and only a chart, a base or the renderer could not be downloaded. */
 export const isDownloadFailure = ({ code, next }: Failure): boolean =>
   next === networkAdvice || code === 'tool-missing' || code === 'package-altered'
 

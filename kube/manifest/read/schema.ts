@@ -40,12 +40,12 @@ export function findMisspelling(ref: KindRef): { message: string; next: string }
   const { apiVersion, kind } = ref
   if (builtInKind(ref) || !isBuiltInGroup(apiVersion)) return undefined
   const letters = kind.normalize('NFKC').replace(/\W/g, '').toLowerCase()
-  const meant = builtIn.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
-  const isOtherVersion = meant?.kind === kind && meant.apiVersion.split('/')[0] === apiVersion.split('/')[0]
-  if (!meant || isOtherVersion) return undefined
+  const suggestion = builtIn.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
+  const isOtherVersion = suggestion?.kind === kind && suggestion.apiVersion.split('/')[0] === apiVersion.split('/')[0]
+  if (!suggestion || isOtherVersion) return undefined
   return {
     message: `Kubernetes has no kind "${kind}" in ${apiVersion}`,
-    next: `Write apiVersion: ${meant.apiVersion} and kind: ${meant.kind}.`,
+    next: `Write apiVersion: ${suggestion.apiVersion} and kind: ${suggestion.kind}.`,
   }
 }
 
@@ -58,14 +58,14 @@ export const isToolConfiguration = ({ apiVersion, kind }: KindRef): boolean =>
 export const isBuiltInGroup = (apiVersion: string): boolean =>
   !apiVersion.includes('.') || !isCustom({ apiVersion, kind: '' })
 
-const words = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(/\s+/))
+const toSet = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(/\s+/))
 
 /** Mappings in which the user chooses the keys, and all values are text. */
-const textMaps = words(`
+const textMaps = toSet(`
   annotations binaryData data labels matchLabels nodeSelector options parameters selector stringData volumeAttributes`)
 
 /** The boolean fields that manifests set in those groups. */
-const booleanFields = words(`
+const booleanFields = toSet(`
   allocateLoadBalancerNodePorts allowPrivilegeEscalation allowVolumeExpansion attachRequired
   automountServiceAccountToken blockOwnerDeletion chapAuthDiscovery chapAuthSession controller deprecated
   enableServiceLinks globalDefault hostIPC hostNetwork hostPID hostProcess hostUsers immutable insecureSkipTLSVerify
@@ -86,7 +86,7 @@ export function isTextField(path: FieldPath): boolean {
 }
 
 /** The usual kinds whose names are DNS names. Those of RBAC, for one, allow more. */
-const kindsWithDnsNames = words(`
+const kindsWithDnsNames = toSet(`
   ConfigMap CronJob DaemonSet Deployment Ingress Job Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim Pod
   ReplicaSet Secret Service ServiceAccount StatefulSet StorageClass`)
 

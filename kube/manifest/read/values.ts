@@ -26,7 +26,7 @@ function resolveScalar({ source, type, tag }: Scalar.Parsed): Json {
 }
 
 /** To YAML, a no-break space is a letter: what looks like indentation, `- item` or `key: value` is one word. */
-const startsWithFalseSpace = (text: string): boolean => /^(-|[\w./-]+:)?[\u00a0\u2000-\u200b\u202f\u3000]/.test(text)
+const startsWithUnicodeSpace = (text: string): boolean => /^(-|[\w./-]+:)?[\u00a0\u2000-\u200b\u202f\u3000]/.test(text)
 
 interface Conversion {
   /** Whether unquoted text stays text in this field, although kubectl reads a boolean or a number. */
@@ -76,7 +76,7 @@ export function toJson(root: ParsedNode | null, { keepsText, note }: Conversion)
   }
 
   function convertScalar(node: Scalar.Parsed): Json {
-    if (!keepsText && node.type === 'PLAIN' && startsWithFalseSpace(node.source))
+    if (!keepsText && node.type === 'PLAIN' && startsWithUnicodeSpace(node.source))
       throw new TextError(node.range[0], 'An invisible character is used as a space', 'Replace it, or add quotes.')
     const value = resolveScalar(node)
     if (typeof value !== 'string' && typeof node.value === 'string' && keepsText?.(keys)) return node.value

@@ -1,4 +1,4 @@
-/** Cases that the linter judges in lint.test.ts, and a real API server in test/api/findings.e2e.ts. */
+/** Cases that the linter checks in lint.test.ts, and a real API server in test/api/findings.e2e.ts. */
 import type { AnyObject } from '../../api/objects.ts'
 import { versions } from '../../versions.ts'
 import { Catalog } from '../catalog.ts'
@@ -54,7 +54,7 @@ export const strictCrd = withField(
   ],
 )
 
-/** With a part of the finding's text. */
+/** Invalid objects, each with a part of the finding's text. */
 export const invalidObjects: readonly (readonly [string, AnyObject])[] = [
   ['containers[0].image is missing', withContainer({ image: undefined })],
   ['Did you mean `command`?', withContainer({ comand: ['x'] })],
@@ -62,7 +62,7 @@ export const invalidObjects: readonly (readonly [string, AnyObject])[] = [
   ['spec.template.spec.containers has such a field', withPod({ env: [] })],
   ['containers.env has such a field', withContainer({ ports: [{ containerPort: 80, value: 'a' }] })],
   [
-    'stands beside `valueFrom`',
+    'cannot be combined with `valueFrom`',
     withContainer({ env: [{ name: 'A', value: 'a', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } }] }),
   ],
   ['containers[0].name is missing', withContainer({ name: '' })],

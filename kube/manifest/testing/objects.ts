@@ -1,4 +1,4 @@
-/** Small objects for tests and proofs of the manifest pipeline. */
+/** Small objects for unit and e2e tests of the manifest pipeline. */
 import type { AnyObject } from '../../api/objects.ts'
 import { ownerLabel } from '../ownership.ts'
 import { parseManifests } from '../read/parse.ts'

@@ -1,4 +1,4 @@
-/** Recorded answers of a registry: its challenge, where uploads continue, and how it reports an existing blob. */
+/** Recorded responses of a registry: its challenge, where uploads continue, and how it reports an existing blob. */
 export interface RecordedRegistry {
   readonly of: string
   /** Program and version, or the date for a hosted one, and how it was recorded or where it was published. */
@@ -11,11 +11,11 @@ export interface RecordedRegistry {
   readonly challenge: string
   /** Location of its 202 to POST. */
   readonly location: string
-  /** Answer to HEAD for an existing blob. */
+  /** Status of a HEAD request for an existing blob. */
   readonly blobThere: number
 }
 
-/** From the distribution specification 1.1, for registries without a published answer. */
+/** From the distribution specification 1.1, for registries without a published response. */
 const ok = 200
 
 /** Verbatim, except for opaque tokens, which are shortened. */
