@@ -30,15 +30,15 @@ import { type Deployment, type Findings, findDeployments, listProject } from './
 import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
 
 export interface App extends Findings {
-  /** After a mistake its objects are incomplete, and must be neither applied nor pruned. */
+  /** If the app has errors, these objects are incomplete and must be neither applied nor pruned. */
   readonly system: AnySystem
-  /** By the names that its objects have for the images. Unlike those of `system`, also after a mistake. */
+  /** Keyed by the image names in the manifests. Unlike the builds of `system`, also set if the app has errors. */
   readonly builds: Readonly<Record<string, AppImage>>
   /** Changes when an object is added, removed, renamed or moved to another namespace. */
   readonly objectNames: string
-  /** It is fitted to the lab's Gateway API, although the inventory has not asked for that. */
+  /** The app was adapted to the lab's Gateway API, although the inventory did not request that. */
   readonly assumesGatewayApi: boolean
-  /** The files that it is made of at this moment. */
+  /** Lists the app's current source files. */
   listFiles(): readonly string[]
 }
 
@@ -194,10 +194,10 @@ function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry
     ...valuesFiles,
     ...[folder, chart].filter(path => path !== undefined),
   ]
-  const ofSource = (path: string): readonly string[] => {
+  const listSourceFiles = (path: string): readonly string[] => {
     if (!isFolder(path)) return [path]
     if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProject)
     return listProject(path).filter(file => /\.(ya?ml|json)$/.test(file) || isDockerfile(file))
   }
-  return [...sources.flatMap(ofSource), ...builds.flatMap(listInputs)]
+  return [...sources.flatMap(listSourceFiles), ...builds.flatMap(listInputs)]
 }

@@ -38,7 +38,7 @@ interface AppSource {
   readonly base: string
 }
 
-/** The builds and archives of an app, by the names that its objects have for the images. */
+/** Returns the builds and archives of an app, keyed by the image names in its manifests. */
 export async function planBuilds(
   app: AppSource,
   documents: readonly ReadObject[],
@@ -129,7 +129,7 @@ export function checkBuild(key: string, build: ImageBuild): readonly string[] {
       adviseBuildTool(missing[0].path),
     )
   return [
-    // The comment that names the original could name any file.
+    // An untrusted Dockerfile could name any file on this machine as its original.
     ...(areBuildsUntrusted() ? [] : findOutdatedCopy(dockerfile, text)),
     ...copies
       .filter(({ sources }) => sources.length > 0 && !sources.some(source => hasSource(folder, source)))
@@ -166,7 +166,7 @@ function describeUnsetArgs([first, ...others]: ReturnType<typeof findUnsetArgs>)
   ]
 }
 
-/** Containers that declare none of the ports in `EXPOSE`, unless a setting may make the program listen on theirs. */
+/** Warns of containers that declare no `EXPOSE` port, unless a setting may change the program's port. */
 function findUnexposedPorts(
   build: ImageBuild,
   documents: readonly ReadObject[],
@@ -247,7 +247,7 @@ function checkUse(key: string, keys: readonly string[], containers: readonly Con
 
 type Proposals = ReadonlyMap<string, readonly Proposal[]>
 
-/** Builds whose entries say nothing of a target or of arguments that the project declares. */
+/** Warns of builds whose entries omit a target or build arguments that the project declares. */
 function findDroppedOptions(
   { base }: AppSource,
   builds: Readonly<Record<string, AppImage>>,
@@ -265,10 +265,7 @@ function findDroppedOptions(
   })
 }
 
-/**
- * Reports the images that nothing builds, and among them those that look like the project's own or that no node can
- * pull. Returns whether there is such an image.
- */
+/** Reports unbuilt images that look like the project's own or have an invalid name. Returns whether there are any. */
 function checkPulled(
   { entry: { pull = [] }, base }: AppSource,
   uses: readonly (Container & { readonly place: string })[],

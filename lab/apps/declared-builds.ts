@@ -38,7 +38,7 @@ interface Command {
   readonly args: readonly string[]
 }
 
-/** The commands in a project's workflows, scripts and READMEs that begin with `start`, with the words after that. */
+/** Finds commands that begin with `start` in workflows, scripts and READMEs, and returns their arguments. */
 export function findCommands(root: string, files: readonly string[], start: RegExp): readonly Command[] {
   const scripts = files.filter(file => /(\.sh|\/(readme[^/]*|makefile|jenkinsfile|\.gitlab-ci\.yml))$/i.test(file))
   return [...listWorkflows(root), ...scripts].flatMap(file => {
@@ -114,16 +114,16 @@ function readBuildActions(workflow: string, root: string): readonly DeclaredBuil
     )
 }
 
-const valued = { type: 'string', multiple: true } as const
+const stringOption = { type: 'string', multiple: true } as const
 const buildOptions = {
-  tag: { ...valued, short: 't' },
-  file: { ...valued, short: 'f' },
-  'build-arg': valued,
-  target: valued,
-  platform: valued,
-  label: valued,
-  network: valued,
-  'cache-from': valued,
+  tag: { ...stringOption, short: 't' },
+  file: { ...stringOption, short: 'f' },
+  'build-arg': stringOption,
+  target: stringOption,
+  platform: stringOption,
+  label: stringOption,
+  network: stringOption,
+  'cache-from': stringOption,
 } as const
 
 function readBuildCommand({ file, args }: Command, root: string): readonly DeclaredBuild[] {
@@ -135,13 +135,13 @@ function readBuildCommand({ file, args }: Command, root: string): readonly Decla
   return (values.tag ?? []).map(image => ({ image: String(image), ...place, ...options, isGuess: true as const }))
 }
 
-const mostHintBytes = 2 ** 20
+const maxHintBytes = 2 ** 20
 
-/** A file of another tool that cannot be read is no mistake of the app. */
+/** Returns '' for an unreadable or large file: it belongs to another tool, so that is not an error in the app. */
 export function readHint(file: string): string {
   try {
     const stats = statSync(file)
-    return stats.isFile() && stats.size <= mostHintBytes ? readFileSync(file, 'utf8') : ''
+    return stats.isFile() && stats.size <= maxHintBytes ? readFileSync(file, 'utf8') : ''
   } catch {
     return ''
   }

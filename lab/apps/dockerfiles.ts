@@ -67,8 +67,8 @@ function wordsOf(name: string): readonly string[] {
     .replace(/\b(front|back)[-_]?end/g, '$1')
     .split(/[^a-z0-9]+/)
     .filter(Boolean)
-  const telling = words.filter(word => !/^(service|svc|app|image|img|container)$/.test(word))
-  return (telling.length > 0 ? telling : words).map(word => word.replace(/(?<=...)(service|s)$/, ''))
+  const significant = words.filter(word => !/^(service|svc|app|image|img|container)$/.test(word))
+  return (significant.length > 0 ? significant : words).map(word => word.replace(/(?<=...)(service|s)$/, ''))
 }
 
 const synonyms: Readonly<Record<string, string>> = {
@@ -85,7 +85,7 @@ export function score({ name, declared }: Pick<FoundDockerfile, 'name' | 'declar
   const repository = repositoryOf(container.image)
   if (declared.some(({ image, isGuess }) => !isGuess && image === container.image)) return 70
   if (isWellKnown(container.image)) return 0
-  const namesakes = declared.filter(({ image }) => image && basename(repositoryOf(image)) === basename(repository))
+  const sameNameBuilds = declared.filter(({ image }) => image && basename(repositoryOf(image)) === basename(repository))
   const image = wordsOf(basename(repository))
   const tagged = wordsOf(basename(container.image))
   const same = (one: readonly string[], other: readonly string[]) => one.join('') === other.join('')
@@ -102,13 +102,13 @@ export function score({ name, declared }: Pick<FoundDockerfile, 'name' | 'declar
   })
   const byName = Math.max(...scores)
   // Where several builds share a repository, as ana/shop:web and ana/shop:api do, the names decide among them.
-  if (namesakes.some(({ isGuess }) => !isGuess)) return 60 + byName / 10
-  return byName + (namesakes.length > 0 ? 5 : 0)
+  if (sameNameBuilds.some(({ isGuess }) => !isGuess)) return 60 + byName / 10
+  return byName + (sameNameBuilds.length > 0 ? 5 : 0)
 }
 
 /**
- * The Dockerfiles that fit each image best. Images without any are left out. What existing entries build depends on
- * this, so new rules belong in proposals.ts.
+ * Returns the best matching Dockerfiles for each image that has any. A change here changes what existing inventories
+ * build, so new rules belong in proposals.ts.
  */
 export function matchDockerfiles(
   containers: readonly Container[],
@@ -128,7 +128,7 @@ export function matchDockerfiles(
   }
   const matches = new Map<string, readonly FoundDockerfile[]>()
   for (const { image, file } of taken) matches.set(image, [...new Set([...(matches.get(image) ?? []), file])])
-  // The last image and the last Dockerfile need no common name, if they are the only ones or no registry has the image.
+  // Pair the last unmatched image and Dockerfile if nothing else matched, or the image name has no registry.
   const images = containers.map(({ image }) => image).filter(image => !isWellKnown(image) && !matches.has(image))
   const files = dockerfiles.filter(({ name }) => !taken.some(({ file }) => file.name === name))
   const isLast = new Set(images.map(nameOf)).size === 1 && new Set(files.map(({ name }) => name)).size === 1
@@ -137,7 +137,7 @@ export function matchDockerfiles(
   return matches
 }
 
-/** The sources of one `COPY` that fail it with every builder. A pattern needs its folder, unless another source exists. */
+/** Missing `COPY` sources that fail with every builder. A glob needs its folder, unless another source exists. */
 export function missingSources(sources: readonly string[], folder: string): readonly string[] {
   const missing = sources.filter(source => !hasSource(folder, source))
   return missing.filter(

@@ -31,7 +31,7 @@ export function fitGateways(
     if (name && name !== labClass.name) notes.push(`the gateway class ${name} becomes ${labClass.name}`)
   }
 
-  // Listeners that only their ports tell apart must keep them.
+  // Listeners that differ only by port must keep their ports.
   const listeners = gateways.flatMap(gateway => valuesAt(gateway, 'spec.listeners')).filter(isMapping)
   const movable = listeners.filter(
     ({ protocol, hostname, port }) =>

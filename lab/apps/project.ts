@@ -30,7 +30,7 @@ export interface Findings {
   readonly place: string
   readonly mistakes: Failure[]
   readonly warnings: string[]
-  /** Warnings of pulled images that look like the project's own, by the image. */
+  /** Warnings for pulled images that look like the project's own, keyed by image. */
   readonly unbuilt: Map<string, UnbuiltImage>
   /** What was found, chosen or changed for the user. */
   readonly notes: string[]
@@ -82,7 +82,7 @@ const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
  * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
  *
- * An entry with just `folder` must deploy what it did, so finer rules apply only to one that `isNew`.
+ * An existing entry with only `folder` must keep deploying the same files, so newer rules apply only if `isNew`.
  */
 export function findDeployments(
   root: string,
@@ -106,7 +106,7 @@ export function findDeployments(
   const hasEnvironments = overlays.flat().some(path => rank(path) === 0 || forEnvironment.test(relative(root, path)))
   const bases = isNew && !hasEnvironments ? findNamedBase(overlays) : []
   // Folders are read recursively, so one that contains an alternative is listed file by file.
-  const spell = (chosen: readonly string[]): readonly string[] => {
+  const toManifestPaths = (chosen: readonly string[]): readonly string[] => {
     const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
     const isWhole = (folder: string) => !left.some(({ path }) => isInside(path, folder))
     const [common = root, ...others] = new Set(chosen.map(dirname))
@@ -118,7 +118,7 @@ export function findDeployments(
   }
   return {
     choices: [
-      ...[...bases, ...overlays, ...variants.map(file => [file]), ...folders.map(spell)].map(manifests => ({
+      ...[...bases, ...overlays, ...variants.map(file => [file]), ...folders.map(toManifestPaths)].map(manifests => ({
         manifests,
       })),
       ...pathsOf('chart').map(chart => ({ chart })),
@@ -149,7 +149,7 @@ function findNamedBase(overlays: readonly (readonly string[])[]): readonly (read
   return overlays.length > 1 && only && !other && !/base|common|shared/i.test(basename(only)) ? [bases] : []
 }
 
-/** The files of a folder if each has the same several workloads, and so the whole app. NodePorts work on any lab. */
+/** Returns a folder's files if each defines the same workloads. NodePort variants, which always work, rank higher. */
 function listVariants(folder: string): readonly string[] {
   const files = ownFiles(folder).filter(isManifest)
   const [first = [], ...others] = files.map(file =>

@@ -1,4 +1,4 @@
-/** The builds that `init` writes into an entry. `up` only warns where an entry falls short of them. */
+/** The builds that `init` writes into an entry. `up` only warns if an entry lacks them. */
 import { readFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -66,7 +66,7 @@ export const accountOf = (image: string): string => dirname(repositoryOf(image))
 /** Whether the name of the image is this one, or ends with it. */
 const isCalled = ({ image }: Container, name = ''): boolean => score({ name, declared: [] }, { image }) >= 40
 
-/** A copy of the project may lie inside it. */
+/** Prefers plain Dockerfiles, then shallow paths: a project may contain a copy of itself. */
 export const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): number =>
   +one.isVariant - +other.isVariant || one.path.split('/').length - other.path.split('/').length
 

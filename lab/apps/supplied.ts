@@ -48,7 +48,7 @@ export function omitObjects(
 type Resolve = (path: string) => string
 
 const kinds = { secrets: 'Secret', configMaps: 'ConfigMap' } as const
-const mostBytes = 2 ** 20
+const maxBytes = 2 ** 20
 
 /**
  * Adds the entry's Secrets and ConfigMaps to each namespace whose objects refer to them. One that the manifests define
@@ -71,15 +71,15 @@ export async function supplyObjects(
       })
       if (!data) continue
       if (kind === 'Secret') maskInLogs(data, JSON.stringify([documents, place, resolve('.')]))
-      const isNamesake = ({ object }: ReadObject) => kindOf(object) === kind && object.metadata.name === name
+      const hasSameName = ({ object }: ReadObject) => kindOf(object) === kind && object.metadata.name === name
       const users = documents.filter(({ object }) =>
         listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name),
       )
       const found = source.namespace
         ? [source.namespace]
-        : (users.length > 0 ? users : documents.filter(isNamesake)).map(namespaceOf)
+        : (users.length > 0 ? users : documents.filter(hasSameName)).map(namespaceOf)
       for (const namespace of new Set(found.length > 0 ? found : [entry.namespace ?? 'default'])) {
-        const index = all.findLastIndex(document => isNamesake(document) && namespaceOf(document) === namespace)
+        const index = all.findLastIndex(document => hasSameName(document) && namespaceOf(document) === namespace)
         const base = all[index] ?? {
           object: { ...blank, metadata: { name, namespace } },
           file: `${field}.${name}`,
@@ -170,7 +170,7 @@ async function readData(
       )
     }
     const stats = statSync(path)
-    if (!stats.isFile() || stats.size > mostBytes)
+    if (!stats.isFile() || stats.size > maxBytes)
       throw invalid(
         `${showPath(path)} is not a file of at most 1 MiB`,
         `A ${kind} cannot hold it: put it into the image or a volume.`,

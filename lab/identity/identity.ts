@@ -32,8 +32,8 @@ interface Search {
   readonly lab: LabHosts
   readonly emit: Emit
   /**
-   * `exact` fails if the provider cannot tell the place. `tolerant`, for a run that changes nothing, then goes by
-   * provider and region; `offline` always does.
+   * If the provider cannot report the place (AWS account, Docker daemon), `exact` fails, and `tolerant`, for read-only
+   * runs, matches by provider and region. `offline` always matches that way.
    */
   readonly mode: 'exact' | 'tolerant' | 'offline'
   providerAt(stateFolder: string): Promise<Provider>
@@ -46,15 +46,15 @@ export async function identifyLab(search: Search): Promise<Identity> {
   const { name, provider } = lab
   const region = lab.settings.region as string | undefined
   await refuseUnreadable(stateFolder(name))
-  if (mode === 'exact') await separateHiddenGuest(search)
+  if (mode === 'exact') await separateUnrecordedLab(search)
   for (const stored of listLabsNamed(name)) {
     if (readLabs(stored.key)[0]?.provider !== stored.provider) await separate(stored, emit)
   }
-  const namesakes = listLabsNamed(name)
-  const candidates = namesakes.filter(one => one.provider === provider && (one.region ?? region) === region)
+  const sameNameLabs = listLabsNamed(name)
+  const candidates = sameNameLabs.filter(one => one.provider === provider && (one.region ?? region) === region)
   let found = candidates[0]
   try {
-    if (mode !== 'offline') found = await findByPlace(candidates, namesakes, search)
+    if (mode !== 'offline') found = await findByPlace(candidates, sameNameLabs, search)
   } catch (error) {
     if (mode === 'exact' || !(error instanceof AndamioError)) throw error
   }
@@ -78,24 +78,24 @@ function refuseSudo(folder: string): void {
   })
 }
 
-/** Evidence outranks the record: old folders have none, and one Docker daemon can have several addresses. */
+/** Also looks for the lab's hosts: old folders record no place, and a Docker daemon can have several addresses. */
 async function findByPlace(
   candidates: readonly StoredLab[],
-  namesakes: readonly StoredLab[],
+  sameNameLabs: readonly StoredLab[],
   { providerAt }: Search,
 ): Promise<StoredLab | undefined> {
   for (const lab of candidates) {
     const provider = await providerAt(stateFolder(lab.key))
     if (!provider.isHere || lab.place === (await provider.place?.())) return lab
   }
-  for (const lab of new Set([...candidates, ...namesakes])) {
+  for (const lab of new Set([...candidates, ...sameNameLabs])) {
     if (await (await providerAt(stateFolder(lab.key))).isHere?.()) return lab
   }
   return undefined
 }
 
-/** Runs once, before an earlier release's folder gets its record; else `down` would delete the other lab's keys. */
-async function separateHiddenGuest({ lab: { name, provider }, dockerAt, emit }: Search): Promise<void> {
+/** Moves an unrecorded second lab out of an earlier release's folder, so that `down` does not delete its keys. */
+async function separateUnrecordedLab({ lab: { name, provider }, dockerAt, emit }: Search): Promise<void> {
   const folder = stateFolder(name)
   if (!['local', 'vagrant'].includes(provider) || readLabRecord(folder)) return
   const [owner, ...guests] = readLabs(name)
@@ -127,7 +127,7 @@ async function separate(guest: StoredLab, emit: Emit): Promise<StoredLab> {
 export async function claimFolder(identity: Identity, provider: Provider): Promise<void> {
   const folder = stateFolder(identity.key)
   const [owner] = readLabs(identity.key)
-  // Without a place, the next run goes by evidence. This run reports the provider's failure when it needs the provider.
+  // Without a place, the next run looks for the hosts. A provider error is reported later, when it matters.
   const place = (await provider.place?.().catch(() => undefined)) ?? identity.place
   if (owner && (owner.provider !== identity.provider || ![identity.place, place].includes(owner.place))) {
     const message = `Another run has just created the lab ${describeLab(owner)} in this folder`

@@ -1,4 +1,4 @@
-// Tells a run which lab it is for, and keeps that lab's record.
+// Identifies the lab of a run, and updates that lab's record.
 import { type Asked, commandFor, flagsOf } from '../../engine/inventory/command-for.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
@@ -71,7 +71,7 @@ export async function locateLab(search: LabSearch, purpose: Purpose): Promise<Lo
       if (needsLab) await claimFolder(identity, provider)
       if (buildsLab && identity.isNew) recordInventory(identity, lab)
     },
-    // A run that was refused or declined does not make its inventory the lab's.
+    // The inventory is recorded only on success, not after a refused or declined run.
     succeeded() {
       if (buildsLab) recordInventory(identity, lab)
     },

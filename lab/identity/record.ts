@@ -38,8 +38,8 @@ export function writeLabRecord(folder: string, record: LabRecord): void {
 }
 
 /**
- * Files that only one provider writes, in the state folder or in a host's. Of labs that share a folder, the first one
- * here keeps it: running hosts use its paths.
+ * Files that only one provider writes, in the state folder or a host's folder. If labs share a folder, the provider
+ * listed first keeps it, because its running hosts use paths in it.
  */
 export const providerFiles: Readonly<Record<string, RegExp>> = {
   local: /^(disk\.img.*|seed\.tar|process\.json)$/,

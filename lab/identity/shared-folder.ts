@@ -40,7 +40,7 @@ function readAddresses(certificate: string): readonly string[] {
   }
 }
 
-/** Gives `guest` a folder of its own, and returns its key. The caller holds the lock of the shared folder. */
+/** Moves the lab `guest` out of `owner`'s folder, and returns its new key. The caller holds that folder's lock. */
 export function moveOut(guest: StoredLab, owner: StoredLab): string {
   const shared = stateFolder(owner.key)
   const key = findCopy(guest)?.key ?? copyLab(guest, owner)

@@ -20,8 +20,8 @@ const reservedFlags: readonly (readonly [RegExp, string])[] = [
 
 const flagVariables = ['apiServerFlags', 'controllerManagerFlags', 'schedulerFlags', 'etcdFlags'] as const
 
-/** Refuses a control plane that cannot work. Only a playbook that surveys the control plane can have several. */
-export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: boolean): void {
+/** Validates the control plane. Several control planes need a playbook with the `surveyControlPlane` step. */
+export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, hasSurveyStep: boolean): void {
   const hosts = lab.groups.get(controlPlaneGroup) ?? []
   const [first, second] = hosts
   if (first === undefined) {
@@ -32,12 +32,12 @@ export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: bo
     )
     return
   }
-  if (second !== undefined && !surveys)
+  if (second !== undefined && !hasSurveyStep)
     refuse(second, `is a second control plane beside ${first}`, 'this playbook supports one: use the plays of up')
   else if (![1, 3, 5].includes(hosts.length))
     refuse(hosts.at(-1), `makes ${hosts.length} control planes`, 'use 1, 3 or 5: etcd needs a majority of its members')
   const etcd = externalEtcdHostsOf(inventoryView(lab, '').lab)
-  if (surveys && ![0, 1, 3, 5].includes(etcd.length))
+  if (hasSurveyStep && ![0, 1, 3, 5].includes(etcd.length))
     refuse(etcd.at(-1), `makes ${etcd.length} members of etcd`, 'use 1, 3 or 5: etcd needs a majority of its members')
   for (const host of hosts.slice(1))
     for (const variable of Object.keys(controlPlane.vars).filter(name => name !== 'ignorePreflightErrors'))
@@ -48,7 +48,7 @@ export function controlPlaneNeeds(lab: LabHosts, refuse: RefuseHost, surveys: bo
         )
       )
         refuse(host, `has another ${variable} than ${first}`, 'control planes share their settings: set it under vars')
-  refuseValues(lab, first, refuse)
+  validateVars(lab, first, refuse)
 }
 
 /** Refuses what contradicts `manualCluster: true`. */
@@ -58,37 +58,37 @@ export function manualClusterNeeds(
   runsKubeadm: boolean,
   used: readonly UsedSystem[],
 ): void {
-  const at = (problem: string, next: string) => refuse(['manualCluster'], problem, next)
-  if (runsKubeadm) at('is set, but this command would run kubeadm', 'use a lab without this key')
-  if (lab.apps || lab.systems) at('is set, so up deploys no apps or systems', 'remove them, and use kubectl')
+  const reject = (problem: string, next: string) => refuse(['manualCluster'], problem, next)
+  if (runsKubeadm) reject('is set, but this command would run kubeadm', 'use a lab without this key')
+  if (lab.apps || lab.systems) reject('is set, so up deploys no apps or systems', 'remove them, and use kubectl')
   const names = used.flatMap(({ system: { name } }) => (name in lab.vars ? name : []))
   if (names.length > 0)
-    at(`is set, so up does not deploy ${names.join(', ')}`, 'remove that from vars, and use kubectl')
+    reject(`is set, so up does not deploy ${names.join(', ')}`, 'remove that from vars, and use kubectl')
   if (!lab.groups.get(controlPlaneGroup)?.length)
-    at(`no host is in the group ${controlPlaneGroup}`, `give one host { groups: [${controlPlaneGroup}] }`)
+    reject(`no host is in the group ${controlPlaneGroup}`, `give one host { groups: [${controlPlaneGroup}] }`)
 }
 
-function refuseValues(lab: LabHosts, host: string, refuse: RefuseHost): void {
+function validateVars(lab: LabHosts, host: string, refuse: RefuseHost): void {
   const view = inventoryView(lab, host)
   const vars = view.varsOf(controlPlane)
-  const at = (variable: string, problem: string, next: string) =>
+  const reject = (variable: string, problem: string, next: string) =>
     refuse(host, problem, next, { role: controlPlane.name, variable })
   for (const variable of flagVariables)
     for (const [flag, value] of Object.entries(vars[variable])) {
       const [, reason] = reservedFlags.find(([pattern]) => pattern.test(flag)) ?? []
-      if (flag.startsWith('-')) at(variable, `${flag} has dashes in front`, `write ${flag.replace(/^-+/, '')}`)
-      else if (reason) at(variable, `--${flag} cannot be set`, reason)
+      if (flag.startsWith('-')) reject(variable, `${flag} has dashes in front`, `write ${flag.replace(/^-+/, '')}`)
+      else if (reason) reject(variable, `--${flag} cannot be set`, reason)
       else if (typeof value === 'object')
-        at(variable, `--${flag} has no single value`, 'write it as on the command line: a,b')
+        reject(variable, `--${flag} has no single value`, 'write it as on the command line: a,b')
     }
   for (const path of vars.apiServerMounts.filter(path => !/^(\/[\w.-]+)+$/.test(path)))
-    at('apiServerMounts', `${path} is not the absolute path of a folder`, 'such as /var/log/kubernetes')
+    reject('apiServerMounts', `${path} is not the absolute path of a folder`, 'such as /var/log/kubernetes')
   if (vars.encryptSecrets !== null && typeof vars.encryptSecrets !== 'boolean')
-    at('encryptSecrets', `expected true or false, got ${vars.encryptSecrets}`, 'leave it out for the default')
+    reject('encryptSecrets', `expected true or false, got ${vars.encryptSecrets}`, 'leave it out for the default')
   if (vars.encryptSecrets && encryptionFlag in vars.apiServerFlags)
-    at('encryptSecrets', `--${encryptionFlag} is set too`, 'keep one of the two')
+    reject('encryptSecrets', `--${encryptionFlag} is set too`, 'keep one of the two')
   if (!Number.isInteger(vars.encryptionKey) || vars.encryptionKey < 1)
-    at('encryptionKey', `${vars.encryptionKey} is not a generation`, 'count from 1')
+    reject('encryptionKey', `${vars.encryptionKey} is not a generation`, 'count from 1')
   const { proxyMode } = view.varsOf(addons)
   if (proxyMode === 'ipvs' && lab.source === 'mirror')
     refuse(host, "the mirror's kube-proxy lacks ipset, which ipvs needs", 'use nftables', {
@@ -103,20 +103,21 @@ function refuseValues(lab: LabHosts, host: string, refuse: RefuseHost): void {
 }
 
 /** Refuses a version of Kubernetes that the lab cannot get. */
-export function versionNeeds(lab: LabHosts, refuse: RefuseHost, surveys: boolean): void {
+export function versionNeeds(lab: LabHosts, refuse: RefuseHost, hasSurveyStep: boolean): void {
   const pinned = pinnedVersion(inventoryView(lab, ''))
   const [first] = lab.groups.get(controlPlaneGroup) ?? []
-  const at = (host: string | undefined, problem: string, next: string) =>
+  const reject = (host: string | undefined, problem: string, next: string) =>
     refuse(host, problem, next, { role: kubernetesVars.name, variable: 'version' })
   for (const host of lab.groups.get('cluster') ?? [])
     if (String(givenVars(lab, host, kubernetesVars.name).version ?? '') !== (pinned ?? ''))
-      at(host, `has another version than ${first}`, 'nodes share their version: set it under vars')
+      reject(host, `has another version than ${first}`, 'nodes share their version: set it under vars')
   if (pinned === undefined) return
   const known = `this release knows ${mirroredPatches.join(', ')}`
-  if (!/^\d+\.\d+\.\d+$/.test(pinned)) at(first, `${pinned} is not a complete version`, known)
-  else if (!(minorOf(pinned) in kubernetesMinors)) at(first, `Kubernetes ${minorOf(pinned)} is not supported`, known)
+  if (!/^\d+\.\d+\.\d+$/.test(pinned)) reject(first, `${pinned} is not a complete version`, known)
+  else if (!(minorOf(pinned) in kubernetesMinors))
+    reject(first, `Kubernetes ${minorOf(pinned)} is not supported`, known)
   else if (lab.source === 'mirror' && !mirroredPatches.includes(pinned))
-    at(first, `the mirror cannot build ${pinned}`, `${known}; source: upstream has other patches`)
-  else if (lab.manualCluster) at(first, 'up does not upgrade a cluster that is built by hand', 'remove the version')
-  else if (!surveys) at(first, 'this playbook cannot upgrade a lab', 'use the plays of up')
+    reject(first, `the mirror cannot build ${pinned}`, `${known}; source: upstream has other patches`)
+  else if (lab.manualCluster) reject(first, 'up does not upgrade a cluster that is built by hand', 'remove the version')
+  else if (!hasSurveyStep) reject(first, 'this playbook cannot upgrade a lab', 'use the plays of up')
 }

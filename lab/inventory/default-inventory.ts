@@ -38,7 +38,7 @@ const dockerInventories = ['docker', 'small']
 /** Below this, the lab of docker.yaml has too little room for its builds. */
 const comfortableMemory = 5 * 2 ** 30
 
-/** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. It goes with the state folder. */
+/** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. Deleted with the state folder. */
 const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 
 /** Fills in the inventory if neither the command line nor a plan names one. Warns on native Windows. */
@@ -60,7 +60,7 @@ export async function adaptToMachine(
   }
 }
 
-/** Scripts of earlier releases get the default lab beside a file without `apps`, so such a file has to ask for more. */
+/** A project inventory without `apps` must opt in, because scripts for earlier releases expect the default lab. */
 async function usesProjectInventory({ yes }: Options): Promise<boolean> {
   const text = await readFile(projectInventory).then(textOfFile, () => '')
   if (/^(apps|default):/m.test(text)) return true
@@ -77,7 +77,7 @@ async function usesProjectInventory({ yes }: Options): Promise<boolean> {
   })
 }
 
-/** The nearest one in the working folder or above it. */
+/** Finds the nearest andamio.yaml in the working folder or above it. */
 function findProjectInventory(folder: string = process.cwd()): string | undefined {
   const path = join(folder, projectInventory)
   if (existsSync(path)) return relative(process.cwd(), path)

@@ -30,12 +30,12 @@ import { expectedServiceSubnet } from './network-needs.ts'
 import * as roles from './roles.ts'
 import { ingress } from './systems.ts'
 
-/** Apps share their names with systems, with the keys under `vars:`, and with the values of templates. */
+/** Apps share one namespace with systems, the keys under `vars:`, and template values. */
 export const isReservedName = (name: string): boolean =>
   [...systems, ...Object.values(roles)].some(known => known.name === name) ||
   ['upstream', 'workers', 'storage', 'image'].includes(name)
 
-/** With the lab's name it must fit into a label. */
+/** Together with the lab's name, an app's name must fit into a Kubernetes label. */
 const appName = /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/
 
 /** Checks of `apps` beyond its schema. */
@@ -87,15 +87,15 @@ export const objectsOf = (run: Run, system: string): readonly AnyObject[] =>
 interface Files {
   readonly lab: LabHosts
   readonly apps: readonly App[]
-  /** With those of the apps. */
+  /** All systems, including the apps. */
   readonly known: readonly AnySystem[]
-  /** Of `up --app`, which need not hash the sources of other apps. */
+  /** The app of `up --app`, which need not hash the sources of other apps. */
   readonly app: string | undefined
 }
 
 /**
- * If the run applies manifests, throws one error with all mistakes in manifests and Dockerfiles, before any question
- * or host; it carries the other findings. Returns the steps, with those that report what was found.
+ * If the run applies manifests, validates them and the Dockerfiles before any prompt or connection. Throws one error
+ * with all mistakes and warnings. Otherwise returns `steps` plus the steps that report the findings.
  */
 export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: readonly string[]): readonly Step[] {
   const { lab, apps } = files

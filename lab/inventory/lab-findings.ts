@@ -1,4 +1,4 @@
-/** Reports what will not work and advice, at the points of a run where the user can act on them. */
+/** Reports lint errors and warnings at the points of a run where the user can act on them. */
 import { AndamioError, isError, usageError } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
@@ -26,7 +26,7 @@ const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
 
 const listValid = (findings: readonly Finding[]): readonly Finding[] => findings.filter(({ isInvalid }) => !isInvalid)
 
-/** A finding that a cluster may resolve is not certain until that cluster has been asked. */
+/** Downgrades an error to a warning if the cluster might resolve it but could not be queried. */
 function unconfirmed(finding: Finding): Finding {
   if (!finding.isResolved || !isError(finding)) return finding
   const next = `${finding.next}\nThis will fail unless the cluster has it already; the plan could not ask.`
@@ -41,13 +41,13 @@ const toNotice = (place: string, message: string, next: string, isFatal = false)
   data: { place, message, next },
 })
 
-/** What will not work comes last. */
+/** Sorts errors after warnings. */
 const toNotices = (findings: readonly Finding[]): readonly UnsentNotice[] =>
   mergeRepeats(findings)
     .toSorted((one, other) => Number(isError(one)) - Number(isError(other)))
     .map(finding => toNotice(placeOf(finding), finding.message, finding.next, isError(finding)))
 
-/** Throws one error with all mistakes and invalid objects. It carries the other findings, because no run reports them. */
+/** Throws one error with all mistakes and invalid objects. The other findings are attached, since no run starts. */
 export function refuseFiles(
   mistakes: readonly Failure[],
   findings: readonly Finding[],
@@ -68,7 +68,7 @@ export function refuseFiles(
   }
 }
 
-/** The words of each manifest file with a mistake: it may have an object that seems to be missing. */
+/** Returns the words in each invalid manifest file, which may define an object that seems to be missing. */
 function readFlawedFiles(mistakes: readonly Failure[]): readonly ReadonlySet<string>[] {
   const files = mistakes.flatMap(({ code, place = '' }) => (code.startsWith('manifest-') ? place.split(/:\d/, 1) : []))
   return [...new Set(files)].flatMap(file => {
@@ -80,7 +80,7 @@ function readFlawedFiles(mistakes: readonly Failure[]): readonly ReadonlySet<str
   })
 }
 
-/** Advice on an image that nothing builds, by the image. */
+/** Warnings for images that nothing builds, keyed by image. */
 type Unbuilt = ReadonlyMap<string, { readonly advice: UnsentNotice; readonly fix: string }>
 
 /** If a registry lacks an unbuilt image, that finding takes the place of the advice, and gets its fix. */
@@ -112,8 +112,9 @@ function refuseFatal({ options, lab }: Run, findings: readonly Finding[]): void 
 const step = (title: string, perform: Step['perform']): Step => defineStep({ title, perform })
 
 /**
- * A new lab is judged `first`, before the mirror is built, and refused if it has invalid objects or too small hosts. An
- * existing one may have another version or larger hosts, and what its cluster may have is judged `beforeApply`.
+ * Returns two steps. `first` checks a new lab before the mirror is built, and fails on invalid objects or too small
+ * hosts. An existing lab may have another version or larger hosts, so it only gets warnings; findings that depend on
+ * its cluster are checked in `beforeApply`.
  */
 export function reportFindings(
   findings: readonly Finding[],

@@ -10,7 +10,7 @@ import { containerFields, valuesAt } from '../../kube/manifest/references.ts'
 import { images as clusterImages } from '../../kube/versions.ts'
 import { planNodes } from './lab-requests.ts'
 
-/** An image that a container runs, or that its Dockerfile takes, and that the app does not build. */
+/** A container image or a Dockerfile's base image that the app does not build. */
 export interface AppImageUse extends Pick<Finding, 'declared' | 'path' | 'place'> {
   readonly written: string
   /** Its complete name. */

@@ -176,7 +176,7 @@ function storageNeeds(lab: LabHosts, refuse: RefuseHost, users: readonly UsedSys
   )
 }
 
-/** Warnings about the ends of support of what this lab runs. */
+/** End-of-life warnings for the software that this lab runs. */
 export function supportWarnings(lab: LabHosts): readonly string[] {
   const hasCluster = (lab.groups.get(controlPlaneGroup) ?? []).length > 0
   const kubernetes = hasCluster ? desiredVersion(inventoryView(lab, '')) : undefined

@@ -63,7 +63,7 @@ const portsOfSystems = (lab: LabHosts, known: readonly AnySystem[]): readonly Op
     ...Object.entries(opensOnControlPlanes).map(([what, port]) => open(controlPlaneGroup, nodes, 'tcp', port, what)),
   ])
 
-/** For a provider, which exists before the run. */
+/** Reads the systems from the inventory alone, because providers are created before the run. */
 export function systemsInInventory(lab: LabHosts, known: readonly AnySystem[] = systems): readonly UsedSystem[] {
   try {
     return usedSystems(known, inventoryView(lab, 'lab'))

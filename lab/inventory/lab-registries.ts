@@ -1,4 +1,4 @@
-/** Which images of apps cannot be pulled. Only what this machine can know for the one who pulls is certain. */
+/** Finds app images that cannot be pulled. A finding is an error only if it also holds on the machine that pulls. */
 import { setMaxListeners } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
@@ -33,7 +33,7 @@ import { platformOf } from '../../roles/images/role.ts'
 import { type AppImageUse, namesOf } from './lab-images.ts'
 import { findPlatform } from './platform.ts'
 
-/** For all requests together. */
+/** Timeout for all requests together. */
 const limitSeconds = 5
 
 /** Names that may mean another server on this machine than on a node. */
@@ -41,12 +41,12 @@ const isLabName = (registry: string): boolean =>
   isIP(registry.replace(/:\d+$/, '')) !== 0 ||
   /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
 
-type Answer =
+type Availability =
   | { readonly is: 'offered' | 'missing' | 'private' }
   | { readonly is: 'foreign'; readonly architectures: readonly string[] }
   | { readonly is: 'unreachable' | 'unknown'; readonly why: string }
 
-/** Those whose registries this run asks. With `source: upstream`, base images are checked with the rest of upstream. */
+/** Selects the images to look up in registries. With `source: upstream`, upstream-checks.ts covers base images. */
 export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
   if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
   return uses
@@ -54,7 +54,7 @@ export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[
     .filter(({ dockerfile }) => !dockerfile || lab.source === 'mirror')
 }
 
-/** Asks the registries for the images that the lab does not have yet, which `reader` tells for an existing cluster. */
+/** Queries the registries for the images that the lab lacks. `reader` shows which ones an existing cluster has. */
 export async function findUnavailableImages(
   run: Run,
   uses: readonly AppImageUse[],
@@ -65,21 +65,24 @@ export async function findUnavailableImages(
   if (run.lab.source === 'upstream') await findPlatform(run)
   const access = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
   const lacking = await selectLacking(run, outside, reader)
-  const asked = isClosed(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
-  const answers = await askRegistries(run, asked, access)
-  const judged = asked.map(use => ({ use, answer: weigh(run.lab, use, answers.get(questionOf(use)), access) }))
-  const causes = indexBy(judged, ({ use, answer }) => {
-    if (answer.is === 'offered') return []
-    return [answer.is === 'unreachable' || answer.is === 'unknown' ? answer.is : use.reference]
+  const queried = isAirGapped(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
+  const results = await queryRegistries(run, queried, access)
+  const checked = queried.map(use => ({
+    use,
+    result: adjustForPuller(run.lab, use, results.get(queryKeyOf(use)), access),
+  }))
+  const causes = indexBy(checked, ({ use, result }) => {
+    if (result.is === 'offered') return []
+    return [result.is === 'unreachable' || result.is === 'unknown' ? result.is : use.reference]
   })
   return [...causes.values()].flatMap(group => {
     const some = group.map(({ use }) => use)
-    return group[0] ? describe(group[0].answer, group[0].use, some, run.lab) : []
+    return group[0] ? describe(group[0].result, group[0].use, some, run.lab) : []
   })
 }
 
-/** A lab with its own copies of both package repositories is in a closed network, and asks no public server. */
-function isClosed({ source, vars }: LabHosts): boolean {
+/** A lab with its own copies of both package repositories counts as air-gapped, and contacts no public server. */
+function isAirGapped({ source, vars }: LabHosts): boolean {
   const origins = originsFrom(vars.upstream)
   return source === 'upstream' && vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
 }
@@ -128,40 +131,42 @@ const settingsFor = ({ dockerfile, reference }: AppImageUse, { registries }: Ups
   return dockerfile && settings.mirror ? {} : settings
 }
 
-const questionOf = ({ dockerfile, reference }: AppImageUse): string => `${dockerfile ? 'base' : 'pod'} ${reference}`
+const queryKeyOf = ({ dockerfile, reference }: AppImageUse): string => `${dockerfile ? 'base' : 'pod'} ${reference}`
 
-/** A server that does not answer for its first image is not asked for the others. */
-async function askRegistries(
+/** If a server does not respond for its first image, its other images are not queried. */
+async function queryRegistries(
   run: Run,
   uses: readonly AppImageUse[],
   access: UpstreamAccess,
-): Promise<ReadonlyMap<string, Answer>> {
+): Promise<ReadonlyMap<string, Availability>> {
   const signal = withTimeout(run.signal, limitSeconds * 1000)
   setMaxListeners(0, signal)
   const architecture = platformOf(run.view(sharedTarget)).split('/')[1] ?? 'amd64'
-  const ask = (use: AppImageUse) => askRegistry(use.reference, architecture, settingsFor(use, access), signal)
-  const distinct = [...new Map(uses.map(use => [questionOf(use), use])).values()]
+  const query = (use: AppImageUse) => queryRegistry(use.reference, architecture, settingsFor(use, access), signal)
+  const distinct = [...new Map(uses.map(use => [queryKeyOf(use), use])).values()]
   const byServer = indexBy(distinct, use => [settingsFor(use, access).mirror ?? registryOf(use.reference)])
-  const answers = new Map<string, Answer>()
-  async function askServer([first, ...others]: readonly AppImageUse[]): Promise<void> {
+  const results = new Map<string, Availability>()
+  async function queryServer([first, ...others]: readonly AppImageUse[]): Promise<void> {
     if (!first) return
-    const answer = await ask(first)
-    answers.set(questionOf(first), answer)
-    await Promise.all(others.map(async use => answers.set(questionOf(use), 'why' in answer ? answer : await ask(use))))
+    const result = await query(first)
+    results.set(queryKeyOf(first), result)
+    await Promise.all(
+      others.map(async use => results.set(queryKeyOf(use), 'why' in result ? result : await query(use))),
+    )
   }
-  await Promise.all([...byServer.values()].map(askServer))
+  await Promise.all([...byServer.values()].map(queryServer))
   run.signal.throwIfAborted()
-  return answers
+  return results
 }
 
 const noConnection = ['ENOTFOUND', 'EAI_AGAIN', 'ENETUNREACH', 'EHOSTUNREACH', 'ECONNREFUSED']
 
-async function askRegistry(
+async function queryRegistry(
   reference: string,
   architecture: string,
   settings: PullSettings,
   signal: AbortSignal,
-): Promise<Answer> {
+): Promise<Availability> {
   try {
     const { architectures } = await inspectImage(reference, architecture, settings, signal)
     if (architectures.length === 0) return { is: 'missing' }
@@ -177,24 +182,29 @@ async function askRegistry(
   }
 }
 
-/** What this machine's answer means for the one who pulls, who may have another route or a login. */
-function weigh(lab: LabHosts, use: AppImageUse, answer: Answer | undefined, access: UpstreamAccess): Answer {
-  if (!answer || answer.is === 'offered') return { is: 'offered' }
+/** Adjusts this machine's result for the machine that pulls, which may have another route or credentials. */
+function adjustForPuller(
+  lab: LabHosts,
+  use: AppImageUse,
+  result: Availability | undefined,
+  access: UpstreamAccess,
+): Availability {
+  if (!result || result.is === 'offered') return { is: 'offered' }
   const { mirror, login } = settingsFor(use, access)
   const isOfficial = use.reference.startsWith('docker.io/library/')
-  if (answer.is === 'unreachable') {
+  if (result.is === 'unreachable') {
     const hasOwnRoute = use.dockerfile ? hasBuildahMirror() : lab.source !== 'mirror' || access.proxy || mirror
-    return hasOwnRoute ? { is: 'unknown', why: `${answer.why} on this machine` } : answer
+    return hasOwnRoute ? { is: 'unknown', why: `${result.why} on this machine` } : result
   }
-  if (answer.is === 'unknown' || answer.is === 'foreign') return answer
+  if (result.is === 'unknown' || result.is === 'foreign') return result
   if (mirror) return { is: 'unknown', why: `${mirror} does not offer it` }
   // Registries hide private images from a request without their login.
   const mayLogIn = use.dockerfile || hasPullSecret(use.declared)
   if (mayLogIn && !isOfficial) return { is: 'offered' }
-  return login && answer.is === 'private' ? { is: 'unknown', why: 'the login is refused for it' } : answer
+  return login && result.is === 'private' ? { is: 'unknown', why: 'the login is refused for it' } : result
 }
 
-/** A ServiceAccount of the app may bring one, too. */
+/** A ServiceAccount of the app may also have `imagePullSecrets`. */
 const hasPullSecret = ({ object, bundle }: Declared): boolean =>
   [podSpecOf(object), ...bundle.documents.map(document => document.object)].some(
     holder => valuesAt(holder, 'imagePullSecrets').length > 0,
@@ -214,22 +224,22 @@ function hasBuildahMirror(): boolean {
   })
 }
 
-function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
+function describe(result: Availability, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
   const { declared, path, place, written, reference } = first
-  const finding = { declared, path, ...(place && { place }), severity: errorIf(answer.is !== 'unknown') }
+  const finding = { declared, path, ...(place && { place }), severity: errorIf(result.is !== 'unknown') }
   const registries = [...new Set(uses.map(use => registryOf(use.reference)))].join(', ')
   const entry = `under apps.${declared.bundle.name}`
-  switch (answer.is) {
+  switch (result.is) {
     case 'unknown':
       return {
         ...finding,
-        message: `It is unknown whether ${namesOf(uses)} can be pulled from ${registries}: ${answer.why}`,
+        message: `It is unknown whether ${namesOf(uses)} can be pulled from ${registries}: ${result.why}`,
         next: 'If a pull fails, see docs/guides/network.md.',
       }
     case 'unreachable':
       return {
         ...finding,
-        message: `${namesOf(uses)} cannot be pulled: this machine does not reach ${registries} (${answer.why})`,
+        message: `${namesOf(uses)} cannot be pulled: this machine does not reach ${registries} (${result.why})`,
         next: ['Connect to the internet, or do without:', ...listAlternatives(uses, entry)].join('\n- '),
       }
     case 'foreign':
@@ -237,12 +247,12 @@ function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse
         ...finding,
         // Docker Desktop emulates other architectures.
         severity: errorIf(lab.provider !== 'docker'),
-        message: `The image ${written} exists only for ${answer.architectures.join(', ')}`,
+        message: `The image ${written} exists only for ${result.architectures.join(', ')}`,
         next: 'Use another image, or hosts of that architecture.',
       }
     default: {
       const build = `, or build it ${entry}: \`images: { ${repositoryOf(written)}: FOLDER }\``
-      const isPrivate = answer.is === 'private'
+      const isPrivate = result.is === 'private'
       return {
         ...finding,
         unknownImage: written,
@@ -255,17 +265,17 @@ function describe(answer: Answer, first: AppImageUse, uses: readonly AppImageUse
 
 /** What works without a registry: the mirror's base images in Dockerfiles, and archives in pods. */
 function listAlternatives(uses: readonly AppImageUse[], entry: string): readonly string[] {
-  const [bases, ofPods] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
-  const ofBases = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, some]) =>
+  const [bases, podImages] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
+  const baseAdvice = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, some]) =>
     nearest
       ? `write \`FROM ${nearest}\`, the mirror's nearest, at ${[...new Set(some.map(({ place }) => place))].join(', ')}`
       : `the mirror has nothing like ${namesOf(some)}: start \`FROM debian:13\` and install what you need`,
   )
-  const others = [...indexBy(ofPods, use => [nearestImage(use.reference)])].map(([nearest, some]) => {
+  const others = [...indexBy(podImages, use => [nearestImage(use.reference)])].map(([nearest, some]) => {
     const key = repositoryOf(some[0]?.written ?? '')
     return nearest
       ? `build ${namesOf(some)} \`FROM ${nearest}\`, the mirror's nearest, ${entry}: \`images: { ${key}: FOLDER }\``
       : `take ${namesOf(some)} from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
   })
-  return [...ofBases, ...others]
+  return [...baseAdvice, ...others]
 }

@@ -1,4 +1,4 @@
-// Whether the scheduler can place the lab's pods, judged by the inventory and the manifests alone.
+// Predicts from the inventory and the manifests whether the scheduler can place the lab's pods.
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { formatGiB, inBytes } from '../../engine/state/layout.ts'
@@ -98,7 +98,7 @@ type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 /** A kubelet in a container reports the memory and the CPUs of the whole machine. */
 const hasSizedWorkers = ({ provider, hosts }: Lab): boolean => provider !== 'docker' && hosts.some(isWorker)
 
-/** A failure if the scheduler cannot place all pods of these objects: `certainly`, or only in some orders or in an update. */
+/** A failure if the pods cannot be scheduled. Unless `certainly`, also if that depends on order or on an update. */
 export function findShortage(
   lab: Lab & Pick<LabHosts, 'file'>,
   objects: readonly AnyObject[],
@@ -177,7 +177,7 @@ export function enlarge(host: InventoryHost, fields: WorkerSize): InventoryHost 
   return isWorker(host) ? { ...host, size: { ...host.size, ...Object.fromEntries(larger) } } : host
 }
 
-/** The least size of the workers at which the hosts `suffice`. */
+/** Returns the smallest worker size for which `suffice` is true. */
 export function findLeastSize(
   lab: Lab,
   suffice: (hosts: readonly InventoryHost[], resource: keyof Amounts) => boolean,

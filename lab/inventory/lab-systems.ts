@@ -42,7 +42,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
       })
     const program = join(folder, 'system.mjs')
     const { default: make } = await import(pathToFileURL(program).href).catch(async (error: Error) => {
-      throw invalid(`The system ${written} cannot be loaded`, await reasonOf(error, program))
+      throw invalid(`The system ${written} cannot be loaded`, await explainLoadError(error, program))
     })
     const system: AnySystem | undefined = typeof make === 'function' ? await make({ defineSystem, resources }) : make
     if (typeof system?.name !== 'string' || typeof system.use !== 'function')
@@ -55,7 +55,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
 }
 
 /** Node reports the line of a syntax error only if the file is its entry point. */
-async function reasonOf({ message }: Error, program: string): Promise<string> {
+async function explainLoadError({ message }: Error, program: string): Promise<string> {
   const output = await promisify(execFile)(process.execPath, ['--check', program]).then(
     () => '',
     ({ stderr }: { readonly stderr: string }) => stderr,
@@ -92,12 +92,17 @@ export async function withLab<T>(
   work: (labFor: (system: AnySystem) => CheckedLab) => Promise<T>,
 ): Promise<T> {
   await findPlatform(run)
-  const ends: (() => Promise<void>)[] = []
+  const cleanups: (() => Promise<void>)[] = []
   const view = run.view(sharedTarget)
   try {
-    return await work(system => ({ run, keep, vars: view.varsOf(system), atEnd: end => void ends.unshift(end) }))
+    return await work(system => ({
+      run,
+      keep,
+      vars: view.varsOf(system),
+      atEnd: cleanup => void cleanups.unshift(cleanup),
+    }))
   } finally {
-    for (const end of ends) await end()
+    for (const cleanup of cleanups) await cleanup()
   }
 }
 

@@ -24,7 +24,7 @@ export function networkNeeds(lab: LabHosts, refuse: RefuseHost): void {
   else refuseHostsIn(lab, refuse, 'services', pinned)
 }
 
-/** Proxies are not asked for these, and no server on the internet has such an address. */
+/** Private ranges: they bypass proxies, and no server on the internet has such an address. */
 const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16']
 
 function findSubnetProblem(subnet: string): string | undefined {

@@ -20,7 +20,7 @@ export interface OwnRoles {
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[]
 }
 
-/** Not for users' roles, because variables and `--only` go by name. */
+/** Reserved names: variables and `--only` refer to roles by name, so users' roles cannot reuse these. */
 export const builtInNames: readonly string[] = [
   'upstream',
   ...[...Object.values(labRoles), ...Object.values(systems)].map(({ name }) => name),

@@ -49,7 +49,7 @@ export async function findPlatform(run: Run): Promise<void> {
   run.setFact(platformFact, platform)
 }
 
-/** Without a node in this run, the other hosts stand for them. */
+/** If this run includes no node, uses the other hosts instead. */
 async function platformsOfNodes(run: Run): Promise<ReadonlyMap<string, string>> {
   const nodes = run.hostsIn('cluster')
   const entries = (nodes.length > 0 ? nodes : run.hostsIn('all')).map(async host => {
@@ -60,7 +60,7 @@ async function platformsOfNodes(run: Run): Promise<ReadonlyMap<string, string>> 
   return new Map((await Promise.all(entries)).flat())
 }
 
-/** A slower login goes on in the background, and the first play waits for it. */
+/** Timeout for the SSH login. A slower login continues in the background, and the first play waits for it. */
 const loginMs = 15_000
 
 async function architectureOf(run: Run, host: string): Promise<string | undefined> {

@@ -1,5 +1,5 @@
-// Steps that several shipped playbooks share, and that are not promised to users. Those of one command come from its
-// entry in commands.mjs.
+// Steps that several shipped playbooks share; not public API. Steps that only one command uses are loaded by its entry
+// in commands.mjs.
 
 export { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 export { forgetLab } from '../../engine/play/forget-lab.ts'

@@ -45,12 +45,12 @@ export interface LoadedLab {
   readonly lab: LabHosts
   readonly steps: readonly Step[]
   readonly traits: Traits
-  /** The shipped ones, the inventory's own, and its apps. */
+  /** The shipped systems, the inventory's own systems, and its apps. */
   readonly systems: readonly AnySystem[]
   readonly hasCluster: boolean
-  /** Of `--app`. */
+  /** The value of `--app`. */
   readonly app: string | undefined
-  /** Under `--watch`: nothing can have left the app since it was last pruned. */
+  /** Under `--watch`: no object has been removed from the app since it was last pruned. */
   readonly isPruned: boolean | undefined
   /** Undefined if the lab's own roles are all played. */
   readonly onlyRoles: readonly string[] | undefined
@@ -61,7 +61,7 @@ interface Call {
   readonly name: string
   readonly about: About
   readonly options: Options
-  /** Of `--plan`, which has named the inventory. */
+  /** The file of `--plan`, which names the inventory. */
   readonly planFile: string | undefined
   readonly stderr: Output
   readonly round: Round | undefined
@@ -74,14 +74,14 @@ export async function loadLab(
   const skipped = splitNames(options.skip)
   const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
   const command = commandsByName.get(name)
-  const words = {
+  const api = {
     ...(await command?.load?.()),
     ...vocabulary,
     ownRoles,
     phases: upPhases(ownRoles),
     roles: strictWords(name, 'role', vocabulary.roles),
   }
-  const list = await stepsOf(name, () => steps(strictWords(name, 'step', words), options))
+  const list = await stepsOf(name, () => steps(strictWords(name, 'step', api), options))
   const traits = { buildsLab: createsHosts(list) && mayAct(about, options), ...command?.traits }
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
@@ -96,7 +96,7 @@ export async function loadLab(
       namedBy: planFile && `--plan ${planFile}`,
       ...varsOptions(known),
       overrides,
-      // The same for groups: `down` has no plays, and reads the same inventories.
+      // Every playbook accepts the lab's groups: `down` has no plays, but reads the same inventories.
       knownGroups: labGroups,
       // Not among the known groups, which would hide a host named etcd.
       playTargets: [...list.flatMap(step => step.groups), etcdGroup],
@@ -169,10 +169,11 @@ async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<rea
     if (given === undefined)
       throw new PlaybookError(`the playbook ${name} gives no steps`, 'Return a list: [play(...)].')
     const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
-    const odd = list.findIndex(
+    const invalidIndex = list.findIndex(
       ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
     )
-    if (odd >= 0) throw new PlaybookError(`the playbook ${name}: number ${odd + 1} of its steps is not a step`)
+    if (invalidIndex >= 0)
+      throw new PlaybookError(`the playbook ${name}: number ${invalidIndex + 1} of its steps is not a step`)
     return list
   } catch (error) {
     const mistake = error instanceof AndamioError ? undefined : playbookFailure(error)

@@ -55,8 +55,8 @@ export function askedFor(options: Options): Json {
 }
 
 /**
- * Key of the digests by which a plan shows secret content (`$XDG_STATE_HOME/andamio-plans/key`), made where there is
- * none. The check that writes a plan and the run that applies it share it; a reader of the plan does not have it.
+ * Reads or creates the key with which plans hash secret content (`$XDG_STATE_HOME/andamio-plans/key`). The runs that
+ * write and apply a plan share it; someone who only has the plan does not.
  */
 export function planKey(): Uint8Array {
   const file = `${labsFolder()}-plans/key`
@@ -75,10 +75,10 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
   const unusable = (cause: string, asked: Asked = { inventory: 'ITS_INVENTORY' }) =>
     usageError({
       code: 'plan-unreadable',
-      message: `${file} is no plan of ${playbook}`,
+      message: `${file} is not a plan of ${playbook}`,
       cause,
       // The file may be anything, even the inventory: do not suggest overwriting it.
-      next: `Make one: ${checkAnew(playbook, 'plan.json', asked)}`,
+      next: `Make one: ${replanCommand(playbook, 'plan.json', asked)}`,
     })
   const text = await readFile(file, 'utf8').catch(error => {
     throw unusable((error as Error).message)
@@ -110,13 +110,13 @@ export function argvOfPlan(argv: readonly string[], { asked }: PlanFile): readon
 }
 
 /** Command that makes this plan again, with the same options. */
-const checkAnew = (playbook: string, file: string, asked: Asked): string =>
+const replanCommand = (playbook: string, file: string, asked: Asked): string =>
   commandFor({ asked }, playbook, '--check', '--out', file)
 
 export interface PlanRuns {
-  /** Runs the same playbook in check mode and emits these events. */
+  /** Runs the same playbook in check mode with these reporters. */
   look(reporters: readonly Reporter[]): Promise<ExitCode>
-  /** Runs the playbook itself, asking before it applies anything. */
+  /** Runs the playbook, calling `permits` before it applies each resource. */
   act(permits: (host: string, resource: Ref) => void): Promise<ExitCode>
 }
 
@@ -128,17 +128,17 @@ export async function performPlan(
   file: string,
   plan: PlanFile,
   { look, act }: PlanRuns,
-  said: (text: string) => void,
+  print: (text: string) => void,
 ): Promise<ExitCode> {
   const collector = new PlanCollector()
   const exit = await look([collector])
   const found = collector.collected()
   if (found.failure) throw new AndamioError(found.failure, exit)
   if (exit !== exitCode.done && exit !== exitCode.changesFound && exit !== exitCode.unknownsFound) return exit
-  const moved = differences(plan, found.plan)
-  if (moved.length > 0) throw outdated(file, plan, moved)
-  const things = new Set(plan.changes.map(change => keyOf(change.host, change)))
-  said(`${file} of ${plan.madeAt}: ${counted(things.size, 'change')}, still up to date.\n`)
+  const mismatches = differences(plan, found.plan)
+  if (mismatches.length > 0) throw outdated(file, plan, mismatches)
+  const changedResources = new Set(plan.changes.map(change => keyOf(change.host, change)))
+  print(`${file} of ${plan.madeAt}: ${counted(changedResources.size, 'change')}, still up to date.\n`)
   return act(permitsOf(file, plan))
 }
 
@@ -153,18 +153,18 @@ function permitsOf(file: string, plan: PlanFile): (host: string, resource: Ref) 
   }
 }
 
-const SHOWN = 10
+const maxShown = 10
 
-function outdated(file: string, { playbook, madeAt, asked }: PlanFile, moved: readonly string[]): AndamioError {
+function outdated(file: string, { playbook, madeAt, asked }: PlanFile, mismatches: readonly string[]): AndamioError {
   return new AndamioError({
     code: 'plan-outdated',
     message: `The plan ${file} is out of date`,
     place: `${file}, of ${madeAt}`,
     cause: [
       'what the plan has and would no longer change (-), and what would change now (+):',
-      ...shortened(moved, SHOWN),
+      ...shortened(mismatches, maxShown),
     ].join('\n'),
-    next: `Make a new plan: ${checkAnew(playbook, file, asked)}`,
+    next: `Make a new plan: ${replanCommand(playbook, file, asked)}`,
   })
 }
 
@@ -181,8 +181,8 @@ interface Part {
  * `- cp file /etc/hosts: +mode 0644, +content (known after create)`.
  */
 export function differences(before: Compared, after: Compared): readonly string[] {
-  const [old, young] = [partsOf(withSecretsOf(before, after)), partsOf(after)]
-  return [...gone(old, young).map(line => `- ${line}`), ...gone(young, old).map(line => `+ ${line}`)]
+  const [old, fresh] = [partsOf(withSecretsOf(before, after)), partsOf(after)]
+  return [...listMissing(old, fresh).map(line => `- ${line}`), ...listMissing(fresh, old).map(line => `+ ${line}`)]
 }
 
 /**
@@ -206,10 +206,10 @@ function withSecretsOf<T extends Compared>(plan: T, now: Compared): T {
 
 const placeOf = ({ host, kind, id, attribute }: PlannedChange): string => JSON.stringify([host, kind, id, attribute])
 
-function gone(from: ReadonlyMap<string, Part>, to: ReadonlyMap<string, Part>): readonly string[] {
-  const byThing = new Map<string, string[]>()
-  for (const [key, { of, how }] of from) if (!to.has(key)) byThing.set(of, [...(byThing.get(of) ?? []), how])
-  return [...byThing].map(([of, all]) => `${of}: ${all.join(', ')}`)
+function listMissing(from: ReadonlyMap<string, Part>, to: ReadonlyMap<string, Part>): readonly string[] {
+  const byResource = new Map<string, string[]>()
+  for (const [key, { of, how }] of from) if (!to.has(key)) byResource.set(of, [...(byResource.get(of) ?? []), how])
+  return [...byResource].map(([of, all]) => `${of}: ${all.join(', ')}`)
 }
 
 function partsOf({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string, Part> {
@@ -217,21 +217,21 @@ function partsOf({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string
     { of: `lab ${lab}`, how: hosts.join(', ') },
     ...changes
       .filter(change => !isCondition(change))
-      .map(change => ({ of: thing(change), how: howOf(change), exact: [change.before, change.after] })),
-    ...unknown.map(each => ({ of: thing(each), how: `unknown, ${each.why}` })),
+      .map(change => ({ of: labelOf(change), how: showChange(change), exact: [change.before, change.after] })),
+    ...unknown.map(each => ({ of: labelOf(each), how: `unknown, ${each.why}` })),
   ]
   return new Map(parts.map(part => [JSON.stringify(part), part]))
 }
 
-const thing = ({ host, kind, id }: Pick<PlannedChange, 'host' | 'kind' | 'id'>): string => `${host} ${kind} ${id}`
+const labelOf = ({ host, kind, id }: Pick<PlannedChange, 'host' | 'kind' | 'id'>): string => `${host} ${kind} ${id}`
 
-function howOf({ attribute, before, after }: PlannedChange): string {
+function showChange({ attribute, before, after }: PlannedChange): string {
   if (after !== null && typeof after === 'object' && 'late' in after)
     return `${before === null ? '+' : ''}${attribute} (known after create)`
-  if (before === null) return `+${attribute} ${said(after)}`
-  return after === null ? `-${attribute} ${said(before)}` : `${attribute} ${said(before)} -> ${said(after)}`
+  if (before === null) return `+${attribute} ${show(after)}`
+  return after === null ? `-${attribute} ${show(before)}` : `${attribute} ${show(before)} -> ${show(after)}`
 }
 
 const hash = /\b([\da-f]{12})[\da-f]{52}\b/g
-const said = (value: Json): string =>
+const show = (value: Json): string =>
   (typeof value === 'string' && value !== '' ? value : JSON.stringify(value)).replace(hash, '$1…')

@@ -87,9 +87,9 @@ export async function runPlaybook(
   const { stdout, stderr } = surroundings
   const loaded = await loadLab({ name, about, options, planFile: given.plan, stderr, round }, steps)
   const { lab, traits } = loaded
-  const acts = mayAct(about, options)
+  const mayChange = mayAct(about, options)
   const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
-  // A plan that has been started is out of date: to resume, run the playbook that it was a plan of.
+  // A partly applied plan is out of date, so the resume command runs its playbook without --plan.
   const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
 
   const reporters = await openReporters(about, options, asked, surroundings)
@@ -97,8 +97,8 @@ export async function runPlaybook(
   const ignored = options.ignoredInventory ? [warnOfIgnored(options.ignoredInventory, options.inventory, lab.name)] : []
   if (about.quiet) for (const text of ignored) stderr.write(`${text}\n`)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
-  const silent = !acts || options.check || options.json
-  const unread = whenUnread(stdout, () => silent || stderr.write(endsUnread(command)))
+  const silent = !mayChange || options.check || options.json
+  const unread = whenUnread(stdout, () => silent || stderr.write(brokenPipeMessage(command)))
 
   const skipsRoles = options.skip !== undefined
   const build = buildOf({ ...traits, playbook: name, steps: loaded.steps, command, asked, skipsRoles })
@@ -112,7 +112,7 @@ export async function runPlaybook(
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: loaded.steps, exclusive: acts, tells: about.tells, build },
+      { name, steps: loaded.steps, exclusive: mayChange, tells: about.tells, build },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
@@ -201,7 +201,7 @@ export const recoverOrphans =
   }
 
 /** Printed at once, because the user no longer sees where the run stops. */
-const endsUnread = (command: string): string =>
+const brokenPipeMessage = (command: string): string =>
   'The output of this run is no longer read (EPIPE). It finishes the current tasks and ends (exit 130).\n' +
   `To resume: ${command}\n`
 
@@ -229,14 +229,14 @@ export function commandOf(name: string, argv: readonly string[]): string {
 }
 
 /**
- * Aborted when `stdout` cannot be written any more. `tell` is called where its reader has left (EPIPE), as `head` does
- * once it has its lines; any other error `watchOutput` reports.
+ * Returns a signal that aborts when `stdout` is no longer writable. Calls `onEpipe` if the reader has closed the pipe,
+ * as `head` does. `watchOutput` reports other errors.
  */
-export function whenUnread(stdout: Output, tell: () => void): AbortSignal {
+export function whenUnread(stdout: Output, onEpipe: () => void): AbortSignal {
   const controller = new AbortController()
   stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (controller.signal.aborted) return
-    if (error.code === 'EPIPE') tell()
+    if (error.code === 'EPIPE') onEpipe()
     controller.abort()
   })
   return controller.signal

@@ -32,8 +32,8 @@ export function refuseUnknownGroups(
   labGroups: readonly string[],
 ): void {
   // The inventory accepts every group that a play names; a typing error shows by the group being empty.
-  const peopled = [...groups].filter(([, members]) => members.length > 0).map(([group]) => group)
-  const known = [...new Set([...peopled, ...hosts.map(({ name }) => name), ...labGroups])]
+  const nonEmpty = [...groups].filter(([, members]) => members.length > 0).map(([group]) => group)
+  const known = [...new Set([...nonEmpty, ...hosts.map(({ name }) => name), ...labGroups])]
   for (const { title, place = placeOf(playbook), groups: named } of steps) {
     const unknown = named.find(group => !known.includes(group))
     if (unknown === undefined) continue
@@ -54,8 +54,8 @@ export const onlyRoles = (only: string | undefined, played: readonly Named[]): r
   knownRoles('--only', only, played)
 
 /**
- * The roles that `--only` and `--skip` leave. Undefined if the lab is still built as a whole: nothing in it depends on
- * the inventory's `own` roles, whose plays leave out the skipped ones themselves.
+ * Returns the roles selected by `--only` and `--skip`. Undefined if only the inventory's `own` roles are skipped: the
+ * lab does not depend on them, and their plays apply `--skip` themselves.
  */
 export function selectRoles(
   { only, skip }: Pick<Options, 'only' | 'skip'>,

@@ -12,7 +12,7 @@ export interface Round {
   readonly outdated: AbortSignal
   /** Sets the files to watch. Until it is called, the previous round's list applies. */
   watch(listFiles: () => readonly string[]): void
-  /** Returns the connection to this place that the previous round left open, or a new one. */
+  /** Returns the connection to this endpoint that the previous round left open, or a new one. */
   reuse(place: string, connect: () => Promise<Connection>): Promise<Connection>
   /** Whether the previous round succeeded with the same objects, so nothing is left to prune. */
   isPruned(objects: string): boolean
@@ -55,7 +55,7 @@ class ConnectionPool {
  */
 export async function repeatOnChanges(
   run: (round: Round) => Promise<ExitCode>,
-  say: (text: string) => void,
+  print: (text: string) => void,
 ): Promise<ExitCode> {
   let listFiles: (() => readonly string[]) | undefined
   let pruned: string | undefined
@@ -92,9 +92,9 @@ export async function repeatOnChanges(
       if (!listFiles || (exit === exitCode.interrupted && !outdated.signal.aborted)) return exit
       if (outdated.signal.aborted) continue
       watch(listFiles)
-      say('Watching for changes. Press Ctrl+C to stop.')
+      print('Watching for changes. Press Ctrl+C to stop.')
       await change
-      if (!interrupt.signal.aborted) say(outdated.signal.reason)
+      if (!interrupt.signal.aborted) print(outdated.signal.reason)
     }
     return exitCode.interrupted
   } finally {

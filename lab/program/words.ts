@@ -1,4 +1,4 @@
-// The types of the shipped playbooks. They cannot name the words of legacy.ts.
+// Types for the shipped playbooks, which may not use the exports of legacy.ts.
 import type { Options } from '../../engine/play/options.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { About } from './about.ts'
@@ -9,7 +9,7 @@ import type * as Vocabulary from './vocabulary.ts'
 /** `ownRoles` is no legacy: each run replaces it with the roles of its inventory. */
 export type Words = Omit<typeof Vocabulary, Exclude<keyof typeof Legacy, 'ownRoles'>>
 
-/** Steps of which some are lists, as the phases are. */
+/** Returns steps or lists of steps, such as phases. */
 export type Plays = (words: Words) => readonly (Step | readonly Step[])[]
 
 export type CommandName = keyof typeof commands

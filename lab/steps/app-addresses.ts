@@ -18,7 +18,7 @@ export interface Route {
   readonly host: string | undefined
   /** A path that an Ingress or a route declares. Without it `/` is tried, where many APIs rightly return 404. */
   readonly path?: string
-  /** It has no redirect of its own, so one to HTTPS means that no route has matched. */
+  /** The route has no redirect filter, so a redirect to HTTPS means that no route has matched. */
   readonly staysOnHttp?: boolean
 }
 

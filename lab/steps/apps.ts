@@ -31,7 +31,7 @@ export const needPlatform = (): Step =>
       for (const name of required) {
         const objects = objectsOf(run, name)
         const workloads = objects.filter(({ apiVersion }) => apiVersion === 'apps/v1')
-        // A new class comes with new arguments of its controller.
+        // A new IngressClass or GatewayClass also needs new arguments for its controller.
         const needed = [
           ...workloads.slice(0, 1),
           ...objects.filter(({ kind }) => /^(Ingress|Gateway)Class$/.test(kind)),
@@ -66,11 +66,11 @@ export const buildAhead = (): Step =>
     async perform(run) {
       const view = run.view(sharedTarget)
       if (run.options.check || run.isPartial || buildsInLab(view)) return
-      const workshop = buildEnvironmentOf(run)
-      const missing = allImages(view).filter(image => !workshop.cache?.has(image))
-      // The push asks again, and reports a refusal.
+      const environment = buildEnvironmentOf(run)
+      const missing = allImages(view).filter(image => !environment.cache?.has(image))
+      // Request the lease early. The push requests it again, and reports a refusal.
       if (missing.length > 0) run.lease?.permit().catch(() => undefined)
-      for (const image of missing) await withBuiltImage(image, async () => undefined, workshop)
+      for (const image of missing) await withBuiltImage(image, async () => undefined, environment)
     },
   })
 
@@ -103,7 +103,7 @@ export const appAddresses = (): Step =>
 
 interface Address {
   readonly url: string
-  /** What it leads to, and what a client needs first. */
+  /** Printed after the URL: its Service, and any setup that a client needs. */
   readonly remark: string
   readonly via: ClientPort
   readonly route: Route

@@ -34,7 +34,7 @@ export const checkControlPlane = (): Step =>
     },
   })
 
-/** Otherwise the plan ends with a count of unknowns, far below their cause. */
+/** Names an unreachable API at the end of a plan, which would otherwise only show a count of unknowns. */
 async function remindOfOutage(run: Run): Promise<void> {
   const { ok = 0, unknown = 0 } = run.counts.get(cluster.name) ?? {}
   if (unknown === 0 || ok > 0) return
@@ -57,7 +57,7 @@ async function requireNoAlarm(run: Run): Promise<void> {
   if (alarm) throw new AndamioError(alarmFailures[alarm])
 }
 
-/** The pods that a host's manifests ask for. Until its kubelet is back, the API shows their predecessors, still Ready. */
+/** Reads the restart ids of a host's static pods. Until its kubelet is back, the API shows the old pods as Ready. */
 async function readRestartedPods(run: Run, host: string): Promise<readonly { name: string; id: string }[]> {
   // The restarts of an upgrade or a key rotation count as changes of the cluster.
   if (![host, cluster.name].some(target => run.counts.get(target)?.changed)) return []
@@ -80,14 +80,14 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
       api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
       api.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
     ])
-    const mirrors = pods.filter(isComponent)
-    const silent = hosts.filter(host => !mirrors.some(({ spec }) => spec.nodeName === host))
-    if (silent.length > 0) return `the kubelet of ${silent.join(', ')} reports none`
+    const mirrorPods = pods.filter(isComponent)
+    const unreported = hosts.filter(host => !mirrorPods.some(({ spec }) => spec.nodeName === host))
+    if (unreported.length > 0) return `the kubelet of ${unreported.join(', ')} reports none`
     const stale = restarted.find(
-      ({ id }) => !mirrors.some(({ metadata }) => metadata.annotations?.[restartAnnotation] === id),
+      ({ id }) => !mirrorPods.some(({ metadata }) => metadata.annotations?.[restartAnnotation] === id),
     )
     if (stale) return `the kubelet has not reported the new ${stale.name}`
-    const troubles = await podTroubles(api, mirrors)
+    const troubles = await podTroubles(api, mirrorPods)
     if (troubles.length > 0) return troubles.join('; ')
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata

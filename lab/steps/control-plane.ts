@@ -56,7 +56,7 @@ export const removeControlPlanes = (): Step =>
     inOrder(play('Remove members of the control plane', { on: nodes, roles: [controlPlaneLeave] }), remindOfKeys()),
   )
 
-/** A host that the provider deletes keeps nothing, and one that becomes a worker is reset. */
+/** Warns of keys left on former members. A deleted host keeps nothing, and one that becomes a worker is reset. */
 export const remindOfKeys = (): Step =>
   defineStep({
     title: 'Name the keys that former members keep',

@@ -44,7 +44,7 @@ export function credentials(): Step {
         sharedTarget,
         stores.map(({ name, store, credentials: { tokens } }) => ({
           role: name,
-          resource: made(run, name, store, tokens),
+          resource: credentialsResource(run, name, store, tokens),
         })),
       )
       for (const { name, store } of stores) run.setFact(credentialsFact(name), await store.existing())
@@ -74,7 +74,7 @@ export function noClients(): Step {
   })
 }
 
-function made(
+function credentialsResource(
   run: Run,
   name: string,
   store: CredentialsStore,
@@ -95,14 +95,14 @@ function made(
   }
 }
 
-/** Addresses at which this machine and other nodes reach the nodes. Late until all nodes run. */
+/** Addresses at which this machine and other nodes reach the nodes. Undefined until all nodes run. */
 function addressesOfNodes(run: Run): readonly string[] | undefined {
   const found = (run.lab.groups.get('cluster') ?? []).map(node => run.found.get(node))
   const addresses = found.flatMap(node => (node?.is === 'running' ? [node.endpoint.address, node.address] : []))
   return found.every(node => node?.is === 'running') ? [...new Set(addresses)] : undefined
 }
 
-/** Addresses at which this machine reaches the load balancer, or else the workers. Late until all of them run. */
+/** Addresses at which this machine reaches the load balancer, or else the workers. Undefined until they all run. */
 function ingressAddresses(run: Run): readonly string[] | undefined {
   const balancer = balancerOf(run.view(sharedTarget))
   const hosts = balancer === undefined ? (run.lab.groups.get('workers') ?? []) : [balancer]

@@ -96,21 +96,21 @@ export async function hasFiles(run: Run, host: string, path: string): Promise<bo
   return first === undefined ? undefined : first !== ''
 }
 
-/** Tells a storage host that has vanished from one that was never completed, also while the cluster is stopped. */
+/** Distinguishes a lost storage host from one that was never set up, even while the cluster is stopped. */
 const exportMarker = (run: Run, host: string): string => join(labLayout(run.stateFolder).host(host).folder, 'export')
 
 /** Whether an `up` has completed a cluster, by the records of this machine. */
 export const hadCluster = (run: Run): boolean =>
   (run.lab.groups.get('storage') ?? []).some(host => existsSync(exportMarker(run, host)))
 
-/** Existing hosts have no folder, and no provider that could find them missing. */
+/** Skips static hosts: they have no state folder, and their provider never reports them missing. */
 export function recordExport(run: Run): void {
   for (const marker of (run.lab.groups.get('storage') ?? []).map(host => exportMarker(run, host)))
     if (!run.options.check && existsSync(dirname(marker)) && !existsSync(marker))
       writeFileSync(marker, '', { mode: 0o600 })
 }
 
-/** Called once the user has given these hosts up, so that `up` accepts a `down` that was interrupted. */
+/** Called once the user has confirmed the removal of these hosts, so that `up` works after an interrupted `down`. */
 export function forgetExports(run: Run, hosts: readonly string[]): void {
   if (!run.options.check) for (const host of hosts) rmSync(exportMarker(run, host), { force: true })
 }

@@ -1,4 +1,4 @@
-/** What is lost with a host. A lookup that fails makes the description vaguer, and never hides the loss. */
+/** Lists the data that is lost with a host. If a lookup fails, the loss is still reported, with less detail. */
 import { diskLoss, withRetiredHosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { HostLoss } from '../../engine/report/events.ts'
@@ -104,12 +104,12 @@ export async function findDiskLosses(run: Run, hosts: readonly string[]): Promis
   return withRetiredHosts(run, () => Promise.all(hosts.map(describe)))
 }
 
-/** What etcd loses if these hosts go without leaving it first. */
-export async function findEtcdLosses(run: Run, going: readonly string[]): Promise<readonly HostLoss[]> {
+/** What etcd loses if these hosts are deleted while they are still members. */
+export async function findEtcdLosses(run: Run, removed: readonly string[]): Promise<readonly HostLoss[]> {
   const hosts = run.isPartial ? await findEtcdHosts(run.reach()) : etcdHostsOf(run.reach())
-  if (!hosts.some(host => going.includes(host))) return []
+  if (!hosts.some(host => removed.includes(host))) return []
   const loss = (what: string, detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
-  const staying = hosts.filter(host => !going.includes(host) && run.found.get(host)?.is !== 'absent')
+  const staying = hosts.filter(host => !removed.includes(host) && run.found.get(host)?.is !== 'absent')
   if (staying.length === 0) return [loss('etcd', 'with every object and Secret of the cluster')]
 
   // Without an answer, every host that exists counts as healthy: the lab may be stopped.

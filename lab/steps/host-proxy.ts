@@ -4,7 +4,7 @@ import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hostEnvironment, upstreamVarsOf } from '../../kube/upstream-access.ts'
 
-/** A proxy checks the login before it looks up the name, so the request goes no further. */
+/** A proxy checks credentials before it resolves the name, so a request for an invalid name is enough. */
 const script = `if [ -e ${hostEnvironment} ]; then . ${hostEnvironment}; fi
 [ -n "\${https_proxy-}" ] && command -v curl >/dev/null || exit 0
 http_proxy=$https_proxy curl -sS --connect-timeout 3 -m 5 -o /dev/null -w '%{http_code} %{num_connects}' http://proxy-check.invalid/ 2>&1 || :`
@@ -43,7 +43,7 @@ export function proxyChecks(run: Run): readonly Check[] {
 
 const forgetProxy = 'sudo truncate -s0 /etc/lab-host/proxy.env; sudo systemctl try-restart containerd'
 
-/** Only a warning: a laptop's lab keeps running away from the campus. */
+/** Only warns: a lab on a laptop must keep working outside the proxy's network. */
 export async function warnOfBrokenProxies(run: Run): Promise<void> {
   for (const check of proxyChecks(run))
     await check.look(run).catch(error => {

@@ -15,7 +15,7 @@ import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.t
 import { findPlatform } from '../inventory/platform.ts'
 import { buildEnvironmentOf, findArchiveToImport, imagesToBuild, registryHost } from './mirror.ts'
 
-/** Installed on machines of local hosts that have no other builder: it needs no daemon and no settings. */
+/** Installed for the provider `local` if there is no other builder: it needs no daemon and no settings. */
 const builder = 'buildah'
 
 /**
@@ -45,15 +45,15 @@ export const imageBuilderAfterImport = (): Step =>
 
 async function requireBuilder(run: Run): Promise<void> {
   const images = imagesToBuild(run)
-  const against = await whyNotBuilt(run, images)
-  if (against === undefined) return
+  const blocker = await findBuildBlocker(run, images)
+  if (blocker === undefined) return
   if (run.options.check) {
-    if (!canInstall(run, against)) run.remind(endsAtOnce(against))
+    if (!canInstall(run, blocker)) run.remind(endsAtOnce(blocker))
     return
   }
   // Problems with the hosts are reported first: without hosts nothing is built.
   await refuseBlockers(run)
-  if (!canInstall(run, against)) throw new AndamioError(against)
+  if (!canInstall(run, blocker)) throw new AndamioError(blocker)
   await installBuilder(run.emit)
   await needToBuild(images, buildEnvironmentOf(run))
 }
@@ -76,13 +76,13 @@ export async function seeImageBuilder(run: Run): Promise<string> {
   if (buildsInLab(run.view(sharedTarget)))
     return `not needed here: ${run.lab.groups.get(builderGroup)?.join(' or ') || 'the host with the most memory to spare'} builds them`
   if (await findArchiveToImport(run)) return 'not needed for the images that the mirror archive has'
-  const against = await whyNotBuilt(run, images)
-  if (against === undefined) return 'the builder is installed'
-  if (!canInstall(run, against)) throw new AndamioError(against)
+  const blocker = await findBuildBlocker(run, images)
+  if (blocker === undefined) return 'the builder is installed'
+  if (!canInstall(run, blocker)) throw new AndamioError(blocker)
   return `up installs ${builder} on this machine`
 }
 
-async function whyNotBuilt(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
+async function findBuildBlocker(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
   try {
     await needToBuild(images, buildEnvironmentOf(run))
     return undefined

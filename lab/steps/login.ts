@@ -46,7 +46,7 @@ export function login(host: string, command: readonly string[] = [], stdio: Stdi
   })
 }
 
-/** Runs the system's ssh, and ends the run unless its status is 0. `terminal` gives the command one on the host. */
+/** Runs the system's ssh, and ends the run unless it exits with 0. `terminal` allocates a TTY on the host. */
 export async function runSsh(
   run: Run,
   host: string,
@@ -88,7 +88,7 @@ async function statusOf(ssh: ChildProcess): Promise<number> {
   }
 }
 
-/** For a kubeconfig that names this address. */
+/** Overrides the API address, to write a kubeconfig that points there. */
 export const withApiAt = (reach: Reach, { host, port }: SocketAddress): Reach => ({
   ...reach,
   addressOf: () => host,
@@ -124,9 +124,9 @@ export function kubeconfig(file: string | undefined, { merge = false } = {}): St
 async function mergeContext(run: Run): Promise<readonly string[]> {
   const { file, name, previous } = await new MergedContext(run.lab.name, run.stateFolder).add()
   const { SUDO_USER = 'root' } = process.env
-  const isRoots = SUDO_USER !== 'root' && statSync(file).uid === 0
-  const kubectl = isRoots ? 'sudo kubectl' : 'kubectl'
-  if (isRoots) {
+  const isOwnedByRoot = SUDO_USER !== 'root' && statSync(file).uid === 0
+  const kubectl = isOwnedByRoot ? 'sudo kubectl' : 'kubectl'
+  if (isOwnedByRoot) {
     const again = `sudo KUBECONFIG=$HOME/.kube/config ${commandFor(run.lab, 'kubeconfig', '--merge')}`
     run.remind(
       `This is root's kubeconfig: without sudo, kubectl does not use the lab. To change that: mkdir -p ~/.kube; touch ~/.kube/config; ${again}`,
@@ -154,8 +154,8 @@ export function needCluster(): Step {
     title: 'Look for the cluster',
     async perform(run: Run): Promise<void> {
       const [notBuilt, stopped] = [hostsThatAre(run, 'absent'), hostsThatAre(run, 'stopped')]
-      const wholly = notBuilt.length === run.lab.hosts.length
-      if (!wholly && notBuilt.length + stopped.length > 0) throw notWhole(run, notBuilt, stopped)
+      const isUnbuilt = notBuilt.length === run.lab.hosts.length
+      if (!isUnbuilt && notBuilt.length + stopped.length > 0) throw hostsNotRunning(run, notBuilt, stopped)
       const session = await run.api(cluster)
       if (session.is === 'present') return
       throw noCluster(
@@ -170,13 +170,13 @@ export function needCluster(): Step {
 const hostsThatAre = ({ lab, found }: Run, is: 'absent' | 'stopped'): readonly string[] =>
   lab.hosts.map(({ name }) => name).filter(name => (found.get(name)?.is ?? 'absent') === is)
 
-function notWhole(run: Run, notBuilt: readonly string[], stopped: readonly string[]): AndamioError {
-  const words = (hosts: readonly string[], are: string) =>
-    hosts.length === 0 ? [] : [`${hosts.join(', ')} ${hosts.length === 1 ? 'is' : 'are'} ${are}`]
+function hostsNotRunning(run: Run, notBuilt: readonly string[], stopped: readonly string[]): AndamioError {
+  const describeHosts = (hosts: readonly string[], state: string) =>
+    hosts.length === 0 ? [] : [`${hosts.join(', ')} ${hosts.length === 1 ? 'is' : 'are'} ${state}`]
   return new AndamioError(
     {
       code: 'host-not-running',
-      message: [...words(notBuilt, 'not built'), ...words(stopped, 'stopped')].join('; '),
+      message: [...describeHosts(notBuilt, 'not built'), ...describeHosts(stopped, 'stopped')].join('; '),
       next: byUp(run, 'Start it'),
     },
     exitCode.unreachable,

@@ -15,9 +15,9 @@ import { kubelet } from '../../roles/kubelet/role.ts'
  * of such a lab, this shows what would be overwritten and asks. Without a yes the run goes on, and keeps the files.
  */
 export async function agreesToRepair(run: Run, blocker: Failure | undefined): Promise<boolean> {
-  if (blocker) return keep(run, `${blocker.message}.`, blocker.next ?? '')
+  if (blocker) return keepManualChanges(run, `${blocker.message}.`, blocker.next ?? '')
   const hosts = run.lab.groups.get('cluster') ?? []
-  const found = await Promise.all(hosts.map(async host => ({ host, changes: await differencesOn(run, host) })))
+  const found = await Promise.all(hosts.map(async host => ({ host, changes: await findDifferences(run, host) })))
   const lines = found.flatMap(({ host, changes }) =>
     changes.map(
       ({ attribute, before, after }) => `  ${host}: ${attribute}: ${before ?? 'not set'} -> ${after ?? 'not set'}`,
@@ -25,7 +25,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
   )
   if (lines.length === 0) return true
   const [encryption] = found.flatMap(({ host, changes }) => droppedEncryption(host, changes) ?? [])
-  if (encryption) return keep(run, `${encryption.message}.`, encryption.next ?? '')
+  if (encryption) return keepManualChanges(run, `${encryption.message}.`, encryption.next ?? '')
   const list = `These settings differ from the inventory. An earlier release left them alone:\n${lines.join('\n')}`
   const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
   if (run.options.check)
@@ -35,7 +35,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
     run.options.check ||
     run.options.yes ||
     (process.stdin.isTTY && (await agrees(`${list}\nOverwrite them? (yes/no) `, run.signal)))
-  if (!isAgreed) return keep(run, list, next)
+  if (!isAgreed) return keepManualChanges(run, list, next)
   await run.consent(
     found
       .filter(({ changes }) => changes.length > 0)
@@ -49,7 +49,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
   return true
 }
 
-function keep(run: Run, why: string, next: string): false {
+function keepManualChanges(run: Run, why: string, next: string): false {
   if (isHighlyAvailable(run.view('').lab))
     throw usageError({ code: 'not-confirmed', message: 'No control plane was added', cause: why, next })
   run.remind(`${why}\nThe settings and certificates of kubeadm were left as they are. ${next}`)
@@ -59,13 +59,13 @@ function keep(run: Run, why: string, next: string): false {
 const settingsKinds = ['kubelet-settings', 'static-pods', 'cluster-settings']
 
 /** Ignores certificate expiry and stopped processes: they are not manual edits. */
-async function differencesOn(run: Run, host: string): Promise<readonly Difference[]> {
+async function findDifferences(run: Run, host: string): Promise<readonly Difference[]> {
   const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
   const wanted = await evaluateRoles(run, host, roles)
   const resources = wanted.map(({ resource }) => resource).filter(({ kind }) => settingsKinds.includes(kind))
   const answers = await ask(resources, { session: api => run.api(api) })
-  const silent = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')
-  if (silent && !run.options.check)
+  const unreadable = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')
+  if (unreadable && !run.options.check)
     return [{ attribute: 'kubelet', before: 'cannot be read', after: "the inventory's" }]
   return [...answers]
     .flatMap(([resource, answer]) => (answer.is === 'present' ? resource.diff(answer, { change: () => false }) : []))

@@ -74,12 +74,12 @@ function removeUnlistedHosts(): Step {
   })
 }
 
-/** Whether `up` has nothing more to give to the cluster. */
+/** Whether `up` has prepared all hosts of a manual cluster, so the rest is the user's job. */
 export const isUsersTurn = ({ lab, found, heldBy }: Run): boolean =>
   lab.manualCluster === true && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
 
-/** The next step if the cluster is missing or does not work. `words` are those of `byUp`. */
-export const adviseOnCluster = (run: Run, words: string): string =>
+/** The next step if the cluster is missing or does not work. `action` is passed to `byUp`. */
+export const adviseOnCluster = (run: Run, action: string): string =>
   isUsersTurn(run)
     ? `This lab leaves kubeadm and the cluster to you: ${commandFor(run.lab, 'ssh', pickControlPlane(run))}`
-    : byUp(run, words)
+    : byUp(run, action)

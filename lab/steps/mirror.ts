@@ -62,12 +62,12 @@ async function provideMirror(run: Run, title: string): Promise<void> {
   const archive = await findArchiveToImport(run)
   if (archive) await announceImport(run, archive)
   else await announceBuild(run, others)
-  const resource = builtMirror(run, steps, archive, kept)
+  const resource = mirrorResource(run, steps, archive, kept)
   await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
   if (!run.options.check) await keepParts(cacheFolder(), run.stateFolder, steps)
 }
 
-/** In check mode the mirror may still lack them, and they stay unknown. */
+/** In check mode the mirror may not have the CRDs yet; they then stay unknown. */
 async function provideGatewayCrds(run: Run): Promise<void> {
   if (await isBuilt(cacheFolder(), gatewayCrds))
     run.setFact(gatewayCrdsFact, await readCrds(crdsFileIn(await folderOf(cacheFolder(), gatewayCrds))))
@@ -75,11 +75,11 @@ async function provideGatewayCrds(run: Run): Promise<void> {
     run.setFact(gatewayCrdsFact, await readCrds(await downloadCrds()))
 }
 
-/** Parts that the lab needs only when it grows. Without them, its hosts ask Debian. */
+/** HAProxy packages, which the lab needs only if it grows. Without them, hosts download from Debian. */
 export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
   lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
-/** They come with the first build, which needs the internet anyway: a built mirror must stay usable without it. */
+/** Adds the spare parts to the first build, which needs the internet anyway, so the mirror later works offline. */
 async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
   const isFirst =
     steps.includes(apt) &&
@@ -87,12 +87,12 @@ async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[
   return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
 }
 
-/** Most apps have a claim, and so need this image. */
+/** The volume provisioner's image, which every app with a PersistentVolumeClaim needs. */
 export const spareImage = (): ImageContext => imageContext('volumes', 'linux/amd64')
 
 /**
- * Builds what a first app may need, while Go has its compiled packages of Kubernetes. It deletes them after five days
- * without use, and the image then takes minutes instead of seconds.
+ * Builds what a first app may need while Go's build cache still has the Kubernetes packages. Go evicts them after five
+ * days without use, and the image then takes minutes instead of seconds.
  */
 async function prepareForApps(run: Run): Promise<void> {
   const { emit, signal } = run
@@ -154,19 +154,19 @@ export function imagesToBuild(run: Run): readonly ImageContext[] {
 export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
 
 /** Below this time, another source is not suggested. */
-const leastSecondsSaved = 180
+const minSecondsSaved = 180
 
 /** Reports how long building the missing parts takes here, and for a new lab what is quicker. */
-export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], processors: number, isNew = true): string {
+export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
-  const time = `${expectedTime(missing, processors)} with ${counted(processors, 'CPU')}, longer if the machine is busy`
+  const time = `${expectedTime(missing, cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
   const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once. ${interruptHint}.`
-  const saved = expectedSeconds(missing, processors) - expectedSeconds(fewer, processors)
-  if (!isNew || saved < leastSecondsSaved) return estimate
-  const there = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
-  const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, processors)})`
-  return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${there}${rest} and takes packages and images from the internet.`
+  const saved = expectedSeconds(missing, cpus) - expectedSeconds(fewer, cpus)
+  if (!isNew || saved < minSecondsSaved) return estimate
+  const builds = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
+  const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, cpus)})`
+  return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${builds}${rest} and takes packages and images from the internet.`
 }
 
 const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab && step !== haproxySteps.bookworm)
@@ -194,7 +194,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   })
 }
 
-/** Those of the inventory, the base images that Dockerfiles name, and CRDs. `up --app` needs only the last two. */
+/** The mirror steps for the inventory, for base images, and for CRDs. `up --app` needs only the last two. */
 export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
   const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
   if (run.lab.source === 'upstream') return steps
@@ -226,8 +226,8 @@ export const buildEnvironmentOf = ({
 
 const imageCacheOf = (source: LabHosts['source']): ImageCache => new ImageCache(join(cacheFolder(), 'images', source))
 
-/** Names of the steps that are not built yet, and `images` if only those are to come from the archive. */
-function builtMirror(
+/** The mirror as a resource. Its state lists the unbuilt steps, or `images` if only those need importing. */
+function mirrorResource(
   run: Run,
   steps: readonly MirrorStep[],
   archive: MirrorArchive | undefined,
@@ -237,13 +237,13 @@ function builtMirror(
   // Which parts the archive lacks is known only after its download.
   const origin = archive ? 'imported or built' : 'built'
   const originOf = (name: string) => (kept.some(step => step.name === name) ? 'restored' : origin)
-  let isOutOfReach = false
-  const isNeeded = async () => !isOutOfReach && (await findArchiveToImport(run)) !== undefined
+  let isUnreachable = false
+  const isNeeded = async () => !isUnreachable && (await findArchiveToImport(run)) !== undefined
   /** A complete mirror builds the images by itself, also offline. */
-  async function goOnWithout(error: unknown): Promise<void> {
+  async function continueWithoutArchive(error: unknown): Promise<void> {
     const isUnreadable = error instanceof AndamioError && error.failure.code === 'mirror-archive-unreadable'
     if (!isUnreadable || (await stepsToBuild(cacheFolder(), steps)).length > 0) throw error
-    isOutOfReach = true
+    isUnreachable = true
     const text = `${error.message}: ${error.failure.cause}. The images are built here instead.`
     run.emit({ type: 'notice', level: 'warning', text })
   }
@@ -264,7 +264,7 @@ function builtMirror(
       await restoreParts(cacheFolder(), run.stateFolder, kept)
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
-        await importPublished(archive, destination, options).catch(goOnWithout)
+        await importPublished(archive, destination, options).catch(continueWithoutArchive)
         await announceBuild(run, steps)
       }
       const compilesKubernetes = (await stepsToBuild(cacheFolder(), steps)).includes(kubernetesPrograms)

@@ -1,4 +1,4 @@
-// Flannel and kube-proxy write a node's routes and rules when they start, and do not notice all that is removed later.
+// Flannel and kube-proxy write a node's routes and rules at startup, and do not restore all that are deleted later.
 
 import { AndamioError } from '../../engine/errors.ts'
 import { playList } from '../../engine/play/play-roles.ts'
@@ -32,7 +32,7 @@ export async function readNetwork(run: Run, reader: ClusterReader): Promise<Netw
   return state
 }
 
-/** False also after a failure that let the run go on, such as a closed firewall: it has been named already. */
+/** Also false after a non-fatal failure, such as a closed firewall, which has already been reported. */
 export const canTestNetwork = (run: Run): boolean =>
   !run.options.onlyRoles && !hostLeftOut(run, cluster) && ![...run.counts.values()].some(({ failed }) => failed > 0)
 
@@ -63,7 +63,7 @@ export const repairNetwork = (): Step =>
     },
   })
 
-/** Seconds for agents that have just started to write their rules, before a failed request is a reason to restart them. */
+/** Grace period for newly started Flannel and kube-proxy to write their rules, before a failure restarts them. */
 const settleSeconds = 45
 const repairLimitSeconds = 180
 
@@ -124,7 +124,7 @@ const nodesOf = (faults: readonly NodeFault[]): ReadonlyMap<string, NodeFault> =
     ...faults.map(fault => [fault.node, fault] as const),
   ])
 
-/** Ends containers, which the kubelet starts again. A deleted pod might not come back, as behind a broken webhook. */
+/** Kills containers, which the kubelet restarts. A deleted pod might not be recreated if a webhook is broken. */
 async function restartAgents(run: Run, on: ClusterWriter, node: string, hasStaleBridge: boolean): Promise<void> {
   const podRange = hasStaleBridge ? await awaitPodRange(on, node) : undefined
   const containers = (await listAgents(on))
@@ -161,12 +161,12 @@ ip link delete cni0
 for pid in $(pidof pause); do [ "/proc/$pid/ns/net" -ef /proc/self/ns/net ] || kill -KILL "$pid" || :; done`
 
 async function awaitNetwork(run: Run, on: ClusterWriter, repaired: readonly string[]): Promise<void> {
-  const ask = async (): Promise<true | string> => {
+  const probeNetwork = async (): Promise<true | string> => {
     const { faults, unready } = await readNetwork(run, on)
     const starting = repaired.filter(node => unready.includes(node)).join(', ')
     return starting ? `Flannel or kube-proxy is starting on ${starting}` : describe(faults) || true
   }
-  await on.until('the network', repairLimitSeconds, ask).catch((error: unknown) => {
+  await on.until('the network', repairLimitSeconds, probeNetwork).catch((error: unknown) => {
     if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
     const next = `Check that no firewall between the nodes drops UDP port 8472. For other causes: ${commandOf(run, 'status')}`
     throw new AndamioError({ ...error.failure, next })

@@ -1,4 +1,4 @@
-/** Data that exists only in pods, for the commands that may end them. */
+/** Finds data that exists only in pods, for the commands that may delete them. */
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -18,7 +18,7 @@ async function listWorkloads(reader: ClusterReader): Promise<readonly AnyObject[
   return (await Promise.all(lists)).flat()
 }
 
-/** What a command risks that may replace any pod, or any of these folders of manifests. */
+/** Lists the data at risk if pods are replaced: all pods, or only those of these manifest folders. */
 export async function findPodData(
   run: Run,
   consent: HostLoss['consent'],
@@ -31,7 +31,7 @@ export async function findPodData(
     .map(loss => ({ ...loss, detail: 'if its pod is replaced', consent, risk: 'possible' }))
 }
 
-/** A lab in trouble must still be quick to stop. */
+/** A short timeout, so that a broken lab still stops quickly. */
 const lookupLimitSeconds = 15
 
 /** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */

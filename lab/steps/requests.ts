@@ -84,21 +84,21 @@ export const awaitRequests = (): Step =>
         const api = await run.apiWriter(cluster, cluster.name)
         const limit = hasChangedLab(run) ? limitSeconds.afterChange : limitSeconds.otherwise
         let failed: readonly FailedRequest[] = []
-        const ask = async (): Promise<true | string> => {
+        const tryRequests = async (): Promise<true | string> => {
           failed = await sendRequests(run, api)
-          if (failed.some(isHopeless)) throw notServing(run, failed)
+          if (failed.some(isPermanent)) throw notServing(run, failed)
           return failed[0]?.message ?? true
         }
-        await api.until('requests to pass', limit, ask).catch((error: unknown) => {
-          const isLate = error instanceof AndamioError && error.failure.code === 'wait-timeout'
-          throw isLate && failed.length > 0 ? notServing(run, failed) : error
+        await api.until('requests to pass', limit, tryRequests).catch((error: unknown) => {
+          const isTimeout = error instanceof AndamioError && error.failure.code === 'wait-timeout'
+          throw isTimeout && failed.length > 0 ? notServing(run, failed) : error
         })
       })
     },
   })
 
 /** Everything has been applied, so nothing will create a webhook's Service. */
-const isHopeless = ({ message }: FailedRequest): boolean => /service "[^"]+" not found/.test(message)
+const isPermanent = ({ message }: FailedRequest): boolean => /service "[^"]+" not found/.test(message)
 
 function notServing(run: Run, failed: readonly FailedRequest[]): AndamioError {
   const next = failed[0]?.next ?? ''

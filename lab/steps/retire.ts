@@ -29,7 +29,7 @@ export function askToRetire(): Step {
       await refuseLostExport(run)
       await refuseLostControlPlane(run)
       noteNewExport(run)
-      const leaving = [...new Set([...retiredHosts(run), ...(await earlyStrays(run))])]
+      const leaving = [...new Set([...retiredHosts(run), ...(await findUnlistedNodesEarly(run))])]
       if (leaving.length === 0) return
       run.setFact(leavingNodesFact, 'kept')
       if (run.isPartial) return
@@ -53,7 +53,7 @@ export function retire(after?: Step): Step {
       if (run.isPartial) return
       const { nodes, hosts } = await withPlay(run, title, [cluster.name], async () => {
         // In check mode, the resources around this play report an API that does not answer as unknown.
-        const nodes = await strays(run).catch(error =>
+        const nodes = await findUnlistedNodes(run).catch(error =>
           run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
         )
         const [addressChange] = await Promise.all([readAddressChange(run), refuseEmptyExport(run)])
@@ -67,7 +67,7 @@ export function retire(after?: Step): Step {
       })
       stopIfFailed(run)
       if (nodes.length + hosts.length > 0) await after?.perform(run)
-      if (run.provider.hostsStay) for (const node of nodes) run.remind(staysAsItIs(node, run.options.check))
+      if (run.provider.hostsStay) for (const node of nodes) run.remind(describeUnchangedHost(node, run.options.check))
       if (hosts.length > 0) await removeRetired(run, 'Remove hosts that have left the inventory')
     },
   }
@@ -83,8 +83,8 @@ async function readAddressChange(run: Run): Promise<AddressChange | undefined> {
   }
 }
 
-/** The host is no longer a node but does not know it: we cannot reach hosts that the inventory no longer lists. */
-const staysAsItIs = (node: string, check: boolean): string =>
+/** The Node is deleted but its host is not reset: we cannot reach hosts that the inventory no longer lists. */
+const describeUnchangedHost = (node: string, check: boolean): string =>
   `${node} ${check ? 'would be' : 'was'} removed from the cluster, and the host itself left unchanged: the inventory no longer ` +
   'says how to reach it. Its kubelet will register it as a node again at its next start: run kubeadm reset there to prevent that. ' +
   "If it was a control plane, it still has the cluster's keys: also delete /etc/kubernetes and /var/backups/andamio."
@@ -95,14 +95,14 @@ const removeNodes = (run: Run): Promise<void> =>
   ])
 
 /**
- * With other providers, hosts remain when they leave the cluster. An API that does not answer is not a failure here:
- * the steps that need it report it.
+ * Only for providers whose hosts outlive their Nodes. An unreachable API is not a failure here: the steps that need it
+ * report it.
  */
-async function earlyStrays(run: Run): Promise<readonly string[]> {
-  return run.provider.hostsStay ? strays(run).catch(() => []) : []
+async function findUnlistedNodesEarly(run: Run): Promise<readonly string[]> {
+  return run.provider.hostsStay ? findUnlistedNodes(run).catch(() => []) : []
 }
 
-async function strays(run: Run): Promise<readonly string[]> {
+async function findUnlistedNodes(run: Run): Promise<readonly string[]> {
   const session = await run.api(cluster)
   if (session.is !== 'present') return []
   return strayNodes(session.state.reader, run.lab.name, keptNodes(run))
@@ -117,7 +117,7 @@ const keptNodes = (run: Run): readonly string[] => [
 export async function confirmRetirement(run: Run, leaving: readonly string[]): Promise<void> {
   const hosts = retiredHosts(run)
   const nodes = leaving.filter(node => !hosts.includes(node))
-  // The drain itself asks for what an API that does not answer now leaves out.
+  // If the API does not respond now, the drain itself prompts for its losses later.
   const drains = run
     .api(cluster)
     .then(api => (api.is === 'present' ? findDrainLosses(api.state.reader, leaving, 'yes') : []))

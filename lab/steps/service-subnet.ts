@@ -44,12 +44,12 @@ export async function publishServiceSubnet(
   run.setFact(serviceSubnetFact, subnet)
 }
 
-/** The range of a cluster that the user initializes, who must then give it to kubeadm. Throws `network-overlap`. */
+/** Chooses the Service range of a manual cluster, which the user must pass to kubeadm. Throws `network-overlap`. */
 export const adviseServiceSubnet = (): Step =>
   defineStep({
     title: 'Choose the Service range',
     async perform(run: Run): Promise<void> {
-      const existing = await readFiltered(run, run.hostsIn('cluster'))
+      const existing = await readSubnetFromNodes(run, run.hostsIn('cluster'))
       const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listTaken(run))
       const blocker = findOverlaps(run, subnet, subnet === existing).find(isError)
       if (blocker) throw toError(blocker)
@@ -59,7 +59,7 @@ export const adviseServiceSubnet = (): Step =>
     },
   })
 
-/** The Services in a backup have their addresses. Throws `service-subnet-differs` or `network-overlap`. */
+/** Uses the backup's range, as its Services keep their IPs. Throws `service-subnet-differs` or `network-overlap`. */
 export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'serviceSubnet'>): void {
   const { file, serviceSubnet = defaultServiceSubnet } = backup
   const pinned = pinnedServiceSubnet(run.view(sharedTarget))
@@ -79,14 +79,14 @@ async function readExisting(
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.
   const nodes = run.lab.groups.get('cluster') ?? []
-  return readFiltered(
+  return readSubnetFromNodes(
     run,
     nodes.filter(host => controlPlanes.get(host)?.is !== 'unknown'),
   )
 }
 
 /** The range that an earlier run has given to one of these nodes. */
-async function readFiltered(run: Run, nodes: readonly string[]): Promise<Cidr | undefined> {
+async function readSubnetFromNodes(run: Run, nodes: readonly string[]): Promise<Cidr | undefined> {
   for (const host of nodes) {
     const answer = await run
       .reach()
@@ -97,7 +97,7 @@ async function readFiltered(run: Run, nodes: readonly string[]): Promise<Cidr | 
   return undefined
 }
 
-/** With the hosts' other network cards, and the addresses of hosts that do not exist yet as far as they are known. */
+/** Networks and addresses in use, including secondary interfaces and the known addresses of planned hosts. */
 const listTaken = (run: Run): readonly Cidr[] => [
   ...providerNetworks(run.lab).values(),
   ...run.lab.hosts.flatMap(({ name }) => [...addressOf(run, name), ...(ownAddressesOf(run.view(name)).value ?? [])]),
@@ -110,14 +110,20 @@ function addressOf(run: Run, host: string): readonly string[] {
 
 const toError = ({ severity: _, ...overlap }: Problem) => new AndamioError({ code: 'network-overlap', ...overlap })
 
-/** A cluster that exists cannot move, so it goes on if it can work. */
+/** An existing cluster cannot change its ranges, so an overlap is only a warning if the cluster can still work. */
 function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Problem[] {
   const view = run.view(sharedTarget)
-  const report = (whose: string, range: Cidr, isFatal: boolean, cause: string, next: string): readonly Problem[] => {
+  const report = (
+    rangeName: string,
+    range: Cidr,
+    isFatal: boolean,
+    cause: string,
+    next: string,
+  ): readonly Problem[] => {
     const inside = run.lab.hosts.flatMap(({ name }) =>
       addressOf(run, name).flatMap(address => (overlaps(address, range) ? `${name} (${address})` : [])),
     )
-    const message = `The ${whose} range ${range} contains ${shortened(inside, 3).join(', ')}`
+    const message = `The ${rangeName} range ${range} contains ${shortened(inside, 3).join(', ')}`
     return inside.length > 0 ? [{ message, cause, next, severity: errorIf(isFatal) }] : []
   }
   const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)

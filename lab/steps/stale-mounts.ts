@@ -17,7 +17,7 @@ import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { isRestore } from './export-move.ts'
 import { isOnHost, listVolumes } from './host-data.ts'
 
-/** Names the host, from before it is created until the pods are replaced, so that a later run completes the job. */
+/** Holds the host's name from before its creation until the pods are replaced, so that a later run can resume. */
 const markerOf = (run: Run): string => join(run.stateFolder, 'stale-mounts')
 
 const isMarked = (run: Run, host: string): boolean =>

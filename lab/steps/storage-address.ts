@@ -37,7 +37,7 @@ interface Move {
   readonly host: string
   readonly from: string
   readonly to: string
-  /** With those that an interrupted run has deleted or moved. */
+  /** Includes those that an interrupted run has deleted or moved. */
   readonly volumes: readonly PersistentVolume[]
 }
 
@@ -51,8 +51,8 @@ export interface AddressChange {
 }
 
 /**
- * Has the `former` addresses, and the `change` from before its first volume is deleted until the pods are replaced. In
- * etcd, so that a backup has it too.
+ * Stores the `former` addresses, and the pending `change` from before the first volume is deleted until the pods are
+ * replaced. It is a ConfigMap so that backups include it.
  */
 const journal = { apiVersion: 'v1', kind: 'ConfigMap', namespace: 'kube-system', name: 'andamio-storage-address' }
 
@@ -76,7 +76,7 @@ export async function findAddressChange(run: Run, reader: ClusterReader): Promis
   const move = unfinished
     ? { ...unfinished, from: unfinished.to === to ? unfinished.from : unfinished.to, to }
     : findMove(run, host, to, live, recorded)
-  const obstacle = move && (await findObstacle(run, host, move))
+  const obstacle = move && (await findMoveBlocker(run, host, move))
   const former = move && !obstacle ? [...new Set([...recorded, move.from])] : recorded
   const pinned = findPinned(run, former).map(object => ({
     message: `The manifest of ${object} names a former address of ${host}`,
@@ -119,8 +119,8 @@ function findMove(
   return from ? { host, from, to, volumes: free.filter(volume => serverOf(volume) === from) } : undefined
 }
 
-/** Tells a new address from a new storage host, whose predecessor still has the files. */
-async function findObstacle(run: Run, host: string, move: Move): Promise<Problem | undefined> {
+/** Blocks the move if the storage host may have been replaced, in which case the old host still has the files. */
+async function findMoveBlocker(run: Run, host: string, move: Move): Promise<Problem | undefined> {
   const { path, uid } = run.view(host).varsOf(nfsServer)
   const up = commandFor(run.lab, 'up')
   if (move.host !== host)
@@ -141,17 +141,18 @@ async function findObstacle(run: Run, host: string, move: Move): Promise<Problem
     tryRead(run, host, sh`for folder in ${[path, ...folders]}; do [ -d "$folder" ] || echo "$folder"; done`),
     ...others.map(name => tryRead(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
   ])
-  const silent = missing === undefined ? host : others[exports.indexOf(undefined)]
-  if (silent) return { message: `${silent} does not answer, and may have their files`, next: up }
-  const rival = others.find((_, index) => exports[index]?.split('\n').includes(path))
-  if (rival) return { message: `${rival} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
+  const unreachable = missing === undefined ? host : others[exports.indexOf(undefined)]
+  if (unreachable) return { message: `${unreachable} does not answer, and may have their files`, next: up }
+  const otherExporter = others.find((_, index) => exports[index]?.split('\n').includes(path))
+  if (otherExporter)
+    return { message: `${otherExporter} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
   const lacks = (what: string, script: string): Problem => ({
     message: `${host} lacks ${what}`,
     next: `Put the files there, or start without them: ${commandFor(run.lab, 'exec', host, '--', script)} && ${up}`,
   })
   const gone = missing?.split('\n').filter(Boolean) ?? []
   if (gone.length > 0) return lacks(gone.join(', '), sh`install -d -m 750 -o ${uid} ${gone}`)
-  // Among existing hosts, another address may be another machine.
+  // With static hosts, a new address may belong to a different machine.
   const isEmpty = run.provider.hostsStay && !(await hasFiles(run, host, path))
   return isEmpty ? lacks(`any file in ${path}`, sh`touch ${`${path}/.keep`}`) : undefined
 }
@@ -235,16 +236,16 @@ const claimRebound = (claim: ObjectRef): AnyResource =>
     ),
   )
 
-/** One resource for each workload. A pod that would not come back, or only with the old address, is named instead. */
+/** One resource per workload. Only warns of pods that would not be recreated, or would keep the old address. */
 async function podsReplaced(run: Run, { from, to, volumes }: Move): Promise<readonly AnyResource[]> {
   const reader = await clusterOf(run)
   const declared = manifestObjects(run.view(cluster.name)).map(object => showRef(refOf(object)))
   for (const workload of new Set((await listMountingPods(reader, [], from)).map(showWorkload)))
     if (!declared.includes(workload)) run.remind(`${workload} names the NFS server ${from}. Change it to ${to}.`)
   const pods = await listMountingPods(reader, volumes)
-  const comesBack = (pod: Pod) => controllerOf(pod) || declared.includes(showWorkload(pod))
-  for (const pod of pods.filter(pod => !comesBack(pod))) run.remind(describeBarePod(run, pod))
-  return [...new Set(pods.filter(comesBack).map(showWorkload))].map(workload => ({
+  const isRecreated = (pod: Pod) => controllerOf(pod) || declared.includes(showWorkload(pod))
+  for (const pod of pods.filter(pod => !isRecreated(pod))) run.remind(describeBarePod(run, pod))
+  return [...new Set(pods.filter(isRecreated).map(showWorkload))].map(workload => ({
     ...podsDeleted(workload, async reader =>
       (await listMountingPods(reader, volumes)).filter(pod => showWorkload(pod) === workload),
     ),

@@ -129,7 +129,7 @@ async function serve(run: Run): Promise<void> {
   })
 }
 
-/** The mirror's keys are unknown until it is built: check mode then shows what depends on them as late. */
+/** The mirror's keys are unknown until it is built: check mode shows dependent values as "known after create". */
 const unlessChecking =
   (run: Run) =>
   (error: Error): undefined => {
@@ -178,7 +178,7 @@ async function stateOf(run: Run) {
   return options ? present<ServerState>(await mirrorState(options)) : absent
 }
 
-/** Undefined if the lab has no network or authority yet: then nothing can have been served. */
+/** Undefined if the lab has no network or CA yet: then nothing can have been served. */
 async function serveOptions(run: Run): Promise<ServeOptions | undefined> {
   const address = run.provider.operatorAddress()
   const authority = await existingAuthority(run.stateFolder)

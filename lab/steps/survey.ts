@@ -73,9 +73,9 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
   await publishServiceSubnet(run, observed, survey)
   run.setFact(surveyFact, survey)
-  const isEarlier =
+  const isFromEarlierRelease =
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
-  if (!isEarlier) throwIf(repairBlocker)
+  if (!isFromEarlierRelease) throwIf(repairBlocker)
   else if (!(await agreesToRepair(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
   if (survey.isNew) await refuseSecondCluster(run, await findOwnNodes(run, workers))
 }
@@ -109,7 +109,7 @@ async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
   const onHosts = { lab, controlPlanes, etcdHosts, takeOver: run.options.takeOver ?? [], addressOf }
   const query = planEtcdQuery(onHosts)
   if (query.hosts.length === 0) return onHosts
-  const withEtcd = { ...onHosts, etcd: await askEtcd(run, query.hosts, query.needsQuorum && !run.options.check) }
+  const withEtcd = { ...onHosts, etcd: await queryEtcd(run, query.hosts, query.needsQuorum && !run.options.check) }
   return { ...withEtcd, rivalEtcd: await readMembers(readerOf(run.reach()), findUnlisted(withEtcd)) }
 }
 
@@ -121,7 +121,7 @@ export async function refuseForeignEtcd(run: Run): Promise<void> {
 const quorumLimitSeconds = 240
 
 /** Hosts that have just been started need a while to elect a leader. */
-function askEtcd(run: Run, hosts: readonly string[], waits: boolean): Promise<Answer<readonly EtcdMember[]>> {
+function queryEtcd(run: Run, hosts: readonly string[], waits: boolean): Promise<Answer<readonly EtcdMember[]>> {
   const onWait = (etcd: Answer<readonly EtcdMember[]>) => {
     const detail = etcd.is === 'present' ? describeHealth(etcd.state) : 'it does not answer'
     run.reach().waiting(hosts[0] ?? '', 'a quorum of etcd', quorumLimitSeconds, detail)
@@ -148,7 +148,7 @@ function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
   return {
     code: 'control-plane-left',
     message: `No host of the group control-plane has the lab's cluster, which may be on ${left.join(' or ')}`,
-    cause: 'Founding a second cluster would lose the first.',
+    cause: 'Creating a second cluster would lose the first.',
     next: 'Move a control plane in two runs: add two hosts to the group, then remove the others.',
   }
 }
@@ -165,7 +165,7 @@ function workersOf({ lab: { groups } }: Run): readonly string[] {
   return (groups.get('workers') ?? []).filter(host => !groups.get(controlPlaneGroup)?.includes(host))
 }
 
-/** Asks for the nodes that are taken over now, so that a refusal leaves no second cluster behind. */
+/** Prompts for `--take-over` nodes before kubeadm init, so that declining leaves no second cluster behind. */
 async function refuseSecondCluster(run: Run, nodes: readonly string[]): Promise<void> {
   if (nodes.length === 0) return
   const lab = { ...run.lab, backup: await run.gate.newestBackup() }

@@ -1,4 +1,4 @@
-// What a new lab will ask of upstream: keys, packages, images and the box.
+// Checks the upstream downloads that a new lab needs: signing keys, packages, images and the Vagrant box.
 import { fileURLToPath } from 'node:url'
 import { explainRequestError } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
@@ -52,17 +52,17 @@ import { buildEnvironmentOf } from './mirror.ts'
 export interface UpstreamCheck {
   readonly id: string
   readonly title: string
-  /** Whether this run needs the thing for certain. Only then does an `AndamioError` stop it; all else is a warning. */
+  /** Whether this run certainly needs the download. Only then is an `AndamioError` fatal; all else is a warning. */
   readonly isNeeded: boolean
-  /** Returns what it saw. */
+  /** Runs the check and returns a summary. */
   look(): Promise<string>
 }
 
-/** Reads the package lists first, because they decide the version of the images. `limit` starts the time limit of a check. */
+/** Reads the package lists first, because they decide the image versions. `startTimeout` is called per check. */
 export async function listUpstreamChecks(
   run: Run,
   keys: Promise<Source>,
-  limit: () => AbortSignal,
+  startTimeout: () => AbortSignal,
 ): Promise<readonly UpstreamCheck[]> {
   const { lab } = run
   const view = run.view(sharedTarget)
@@ -70,20 +70,20 @@ export async function listUpstreamChecks(
   const creates = (group: string): boolean => run.hostsIn(group).some(host => run.found.get(host)?.is === 'absent')
   const createsNode = creates('cluster') && run.options.onlyRoles === undefined
   const isNew = !hasHosts(run) && !run.isPartial
-  // A lab with its own copies of both repositories is in a closed network: public servers say nothing about it.
-  const isClosed = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
+  // A lab with its own copies of both repositories counts as air-gapped, so public servers are not checked.
+  const isAirGapped = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
   const architecture = platformOf(view).split('/')[1] ?? 'amd64'
   const arch = architecture === 'arm64' ? 'aarch64' : 'x86_64'
   const nodes = lab.hosts.filter(({ groups }) => groups.includes('cluster'))
   const platforms = nodes.flatMap(host => plannedOs(lab, host) ?? []).map(os => ({ os, arch }))
   const { registries } = readAccess(run.view(nodes[0]?.name ?? sharedTarget))
-  const offer = await upstreamOffer(origins, platforms, limit(), desiredVersion(view))
+  const offer = await upstreamOffer(origins, platforms, startTimeout(), desiredVersion(view))
   const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
   const pulled = [...listImages(view, version, !run.options.traits?.buildsLab)].filter(
-    ([name]) => !isClosed || registryOf(name) in registries,
+    ([name]) => !isAirGapped || registryOf(name) in registries,
   )
-  const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isClosed || lab.settings.boxSha256)
+  const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isAirGapped || lab.settings.boxSha256)
   return [
     ...vendors.map(vendor => ({
       id: `upstream-key-${vendor}`,
@@ -101,7 +101,7 @@ export async function listUpstreamChecks(
       id: `upstream-image-${name}`,
       title: name,
       isNeeded: isNew && isCertain,
-      look: () => checkImage(name, architecture, registries[registryOf(name)] ?? {}, limit()),
+      look: () => checkImage(name, architecture, registries[registryOf(name)] ?? {}, startTimeout()),
     })),
     {
       id: 'upstream-builds',
@@ -109,7 +109,7 @@ export async function listUpstreamChecks(
       isNeeded: isNew,
       look: () => checkBuilds(run, architecture),
     },
-    ...(hasBox ? [boxCheck(lab, creates('all'), limit())] : []),
+    ...(hasBox ? [boxCheck(lab, creates('all'), startTimeout())] : []),
   ]
 }
 
@@ -213,21 +213,21 @@ function listImages(view: RoleView, version: string, withApps: boolean): Readonl
       return [...buildsFor(image), ...(compilation ? [buildContext(compilation, image.platform)] : [])]
     })
     .flatMap(build => build.bases.map(({ reference }) => reference))
-  const ofApps = systems.flatMap(({ use: { documents = [], builds = {} } }) =>
+  const appImages = systems.flatMap(({ use: { documents = [], builds = {} } }) =>
     containersIn(documents.map(({ object }) => object))
       .filter(({ image }) => keyFor(image, Object.keys(builds)) === undefined)
       .flatMap(({ image }) => completeName(image) ?? []),
   )
   const certain = [...Object.values(cluster), ...official, ...(onHost ? bases : [])]
-  const names = [...certain, ...bases, ...(withApps ? ofApps : [])].filter(name => !onlyInLab.test(registryOf(name)))
+  const names = [...certain, ...bases, ...(withApps ? appImages : [])].filter(name => !onlyInLab.test(registryOf(name)))
   return new Map(names.map(name => [name, certain.includes(name)]))
 }
 
 /** Registry names that mean another server on this machine than on a node. */
 const onlyInLab = /^([^.]+|127\..*|.*\.(internal|local|localhost|svc))(:\d+)?$/
 
-/** A few images on each of a few nodes. */
-const fewPulls = 10
+/** Warn if the rate limit leaves fewer pulls than a small lab needs. */
+const minPullsLeft = 10
 
 export async function checkImage(
   name: string,
@@ -271,7 +271,7 @@ export async function checkImage(
       cause: `it has ${architectures.join(', ')}`,
       next: 'Use another image, or hosts of an architecture that it has.',
     })
-  expect(pullsLeft === undefined || pullsLeft >= fewPulls, limited, configure)
+  expect(pullsLeft === undefined || pullsLeft >= minPullsLeft, limited, configure)
   return pullsLeft === undefined ? architecture : `${architecture}, ${pullsLeft} pulls left`
 }
 

@@ -16,7 +16,7 @@ import { expiresWithin, renewalDays } from '../../kube/upstream-keys.ts'
 import { findPlatform } from '../inventory/platform.ts'
 import { listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
 
-/** For requests without which a run can go on. Those for the keys of a new lab have only the limits of `httpGet`. */
+/** Timeout for optional requests. Downloads of a new lab's signing keys use only the timeouts of `httpGet`. */
 const limitSeconds = 25
 
 interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
@@ -48,7 +48,7 @@ export function needUpstream(): Step {
   })
 }
 
-/** What this machine reaches through its proxy says nothing of hosts that share its network but not the setting. */
+/** Warns if this machine uses a proxy and its hosts do not: checks from here then prove nothing about the hosts. */
 async function warnOfUnsharedProxy(run: Run): Promise<void> {
   const registry = 'registry.k8s.io'
   if (['ec2', 'static'].includes(run.lab.provider) || !(await findProxy(new URL(`https://${registry}`)))) return
@@ -60,7 +60,7 @@ async function warnOfUnsharedProxy(run: Run): Promise<void> {
   run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
 }
 
-/** Static hosts exist before their lab does, whose first run creates its CA. */
+/** Static hosts exist before their lab does, so for them the lab's CA shows that it was built. */
 async function isBuilt(run: Run): Promise<boolean> {
   if (run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')) return false
   return !run.provider.hostsStay || run.options.check || (await existingAuthority(run.stateFolder)) !== undefined
@@ -78,7 +78,7 @@ export function readUpstream(run: Run, signal: AbortSignal = run.signal): Promis
   return source
 }
 
-/** The nodes' keys, or upstream's if one is about to expire. A built lab goes on without them. */
+/** Returns the nodes' signing keys, or upstream's if one is about to expire. A failed download only warns. */
 export async function renewKeys(run: Run, installed: Source): Promise<Source> {
   const expiring = vendors.filter(vendor => expiresWithin(installed[vendor].key, renewalDays))
   if (expiring.length === 0) return installed
@@ -111,12 +111,12 @@ async function runCheck(run: Run, { id, title, isNeeded, look }: UpstreamCheck):
     // Hosts get the keys from this machine. A run that only reads goes on until it needs them.
     if (failure?.code === 'upstream-key-unreadable') return { id, title, failures: run.options.check ? [] : failures }
     if (failure && isNeeded) return { id, title, failures }
-    const doubt =
+    const problem =
       failure ??
       (error instanceof CheckFailed
         ? { message: error.message, next: error.next }
         : { message: title, ...explainRequestError(error) })
-    return { id, title, warning: `${describe(doubt)}. ${doubt.next ?? ''}`.trim() }
+    return { id, title, warning: `${describe(problem)}. ${problem.next ?? ''}`.trim() }
   }
 }
 
@@ -140,9 +140,9 @@ function reportChecks(run: Run, results: readonly Result[]): void {
   for (const { id, title, saw, failures = [] } of results) {
     const failure = combine(failures)
     if (saw === undefined && !failure) continue
-    const seen = failure ? { saw: describe(failure), next: failure.next ?? '' } : { saw: saw ?? '' }
+    const outcome = failure ? { saw: describe(failure), next: failure.next ?? '' } : { saw: saw ?? '' }
     run.emit({ type: 'check.start', id, title })
-    run.emit({ type: 'check.end', id, title, passed: !failure, ...seen })
+    run.emit({ type: 'check.end', id, title, passed: !failure, ...outcome })
     if (failure) run.count(sharedTarget, 'failed')
   }
 }

@@ -4,7 +4,7 @@ import { dirname } from 'node:path'
 import { Encrypter } from 'age-encryption'
 import { createKey, defaultKeyFile, readKey } from '../../kube/backup/key.ts'
 
-/** Writes a file that begins as a backup does, and creates its key if need be. */
+/** Writes an age-encrypted file that passes for a backup, and creates its key if needed. */
 export async function writeEncryptedFile(file: string, key: string = defaultKeyFile()): Promise<void> {
   if (!existsSync(key)) await createKey(key)
   const encrypter = new Encrypter()

@@ -13,38 +13,38 @@ export interface Ended {
   readonly stderr: string
 }
 
-type Written = readonly [name: string, about: About, steps: Steps]
+type PlaybookDefinition = readonly [name: string, about: About, steps: Steps]
 
 /**
- * Runs a playbook in this process, with pipes: starting a process takes longer than most tests. `env` is set during the
- * run; `instead` replaces the playbook's steps, or has those of a user's playbook. programs.test.ts tests what only a process has; login.test.ts and
- * others start one to test a run that waits.
+ * Runs a playbook in this process and captures its output, because starting a process takes longer than most tests.
+ * `env` is set during the run. `customSteps` replaces the playbook's steps, or defines a user's playbook.
+ * programs.test.ts, login.test.ts and others cover what needs a real process.
  */
 export async function inProcess(
   playbook: string,
   args: readonly string[],
   env: Readonly<Record<string, string>>,
-  instead?: Steps,
+  customSteps?: Steps,
 ): Promise<Ended> {
   const [name, about, steps] =
-    instead && !commandsByName.has(playbook) ? [playbook, { summary: '' }, instead] : await written(playbook)
+    customSteps && !commandsByName.has(playbook) ? [playbook, { summary: '' }, customSteps] : await written(playbook)
   const [stdout, stderr] = [new Sink(), new Sink()]
   for (const [variable, value] of Object.entries({ SSH_AUTH_SOCK: undefined, GITHUB_ACTIONS: undefined, ...env }))
     vi.stubEnv(variable, value)
   try {
     const argv = ['node', 'zx', `playbooks/${name}.mjs`, ...args]
     const read = readOptions(name, args, about)
-    const exit = await statusOf(name, about, read, instead ?? steps, { argv, env: process.env, stdout, stderr })
+    const exit = await statusOf(name, about, read, customSteps ?? steps, { argv, env: process.env, stdout, stderr })
     return { exit, stdout: stdout.text, stderr: stderr.text }
   } finally {
     vi.unstubAllEnvs()
   }
 }
 
-const known = new Map<string, Written>()
+const known = new Map<string, PlaybookDefinition>()
 
 /** Imports a playbook's file and returns its arguments for `command`. playbook.mjs, which would run it, is mocked. */
-export async function written(playbook: string): Promise<Written> {
+export async function written(playbook: string): Promise<PlaybookDefinition> {
   const before = known.get(playbook)
   if (before) return before
   const command = vi.fn<(name: string, definition: Omit<About, 'summary'> & { steps: Steps }) => void>()
@@ -56,7 +56,7 @@ export async function written(playbook: string): Promise<Written> {
     vi.doUnmock('../../playbooks/lib/playbook.mjs')
   }
   const [name, { steps, ...about }] = command.mock.lastCall ?? expect.unreachable(`${playbook}.mjs calls no command()`)
-  const call: Written = [name, { ...about, summary: '' }, steps]
+  const call: PlaybookDefinition = [name, { ...about, summary: '' }, steps]
   known.set(playbook, call)
   return call
 }

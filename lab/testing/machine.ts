@@ -46,15 +46,15 @@ export const readTree = (folder: string): Record<string, string> =>
       .map(path => [path, readFileSync(join(folder, path), 'latin1')]),
   )
 
-interface More extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check' | 'yes' | 'pruneData'>> {
+interface Overrides extends Partial<PlaybookContext>, Partial<Pick<RunOptions, 'check' | 'yes' | 'pruneData'>> {
   readonly ignored?: readonly string[]
   readonly recover?: Recover
   onEvent?(): void
 }
 
 /**
- * An operator's machine for one test, with the real providers. Their programs are stand-ins, EC2 is where the
- * environment says, and local hosts have keys and disks but do not boot.
+ * An operator's machine for one test, with the real providers. Their CLIs are fakes, EC2 is the simulator at
+ * `AWS_ENDPOINT_URL_EC2`, and local hosts have keys and disks but do not boot.
  */
 export class TestMachine {
   readonly folder: string = realpathSync(writeFolder({ image: 'a disk image' }))
@@ -80,17 +80,17 @@ export class TestMachine {
     return { ...labHere(provider, { cp: size }, settings, '').lab, file: join(this.folder, file) }
   }
 
-  up(lab: LabHosts, more?: More) {
+  up(lab: LabHosts, overrides?: Overrides) {
     const writeCa = stepOf(run => writeFileAtomically(join(run.stateFolder, 'pki', 'ca.crt'), lab.file))
-    return this.run('up', lab, [hosts(), writeCa], more)
+    return this.run('up', lab, [hosts(), writeCa], overrides)
   }
 
-  down(lab: LabHosts, more?: More) {
-    return this.run('down', lab, [noHosts(), forgetLab({ hostsStay: lab.provider === 'static' })], more)
+  down(lab: LabHosts, overrides?: Overrides) {
+    return this.run('down', lab, [noHosts(), forgetLab({ hostsStay: lab.provider === 'static' })], overrides)
   }
 
-  async run(name: string, lab: LabHosts, steps: readonly Step[], more: More = {}) {
-    const { check = false, yes = true, pruneData = false, onEvent, ignored, recover, ...context } = more
+  async run(name: string, lab: LabHosts, steps: readonly Step[], overrides: Overrides = {}) {
+    const { check = false, yes = true, pruneData = false, onEvent, ignored, recover, ...context } = overrides
     const traits = { buildsLab: createsHosts(steps), ...commandsByName.get(name)?.traits }
     let folder = ''
     const noteFolder = stepOf(run => {
@@ -98,7 +98,14 @@ export class TestMachine {
     })
     const { exit, events } = await performSteps([noteFolder, ...steps], {
       exclusive: true,
-      build: buildOf({ ...traits, playbook: name, steps, command: more.command ?? name, asked: {}, skipsRoles: false }),
+      build: buildOf({
+        ...traits,
+        playbook: name,
+        steps,
+        command: overrides.command ?? name,
+        asked: {},
+        skipsRoles: false,
+      }),
       locate: search => locateLab(search, { ...traits, yes, ignored, recover }),
       lab,
       options: { playbook: name, check, yes, pruneData },

@@ -101,9 +101,9 @@ export interface ComposeProject {
   readonly configs?: ByName<{ readonly file?: string }>
   /** Services that only a profile starts. */
   readonly inactive: readonly string[]
-  /** Unset variables of containers, whose defaults have taken their place. */
+  /** Unset container variables that were replaced by their defaults. */
   readonly defaulted: readonly string[]
-  /** Variables of the user's shell whose values are written out. */
+  /** Shell variables whose values are written into the manifests or the inventory. */
   readonly fromShell: readonly string[]
 }
 
@@ -137,7 +137,7 @@ export const placeholders = /«(\w+)»/g
 
 /** The fields that get placeholders. Compose must know the values in all others, such as ports and paths. */
 const deferredField = /^services\/[^/]+\/(environment|command|entrypoint|healthcheck\/test|build\/args)\b/
-/** These also steer Compose itself. */
+/** Variables that also configure Compose itself. */
 const ownVariable = /^(PATH|HOME|PWD|DOCKER_(HOST|CONFIG|CONTEXT)|COMPOSE_\w+)$/
 
 interface Model extends Pick<ComposeProject, 'services'> {
@@ -157,10 +157,10 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
       env: { ...env, PWD: cwd },
     })
   const first = await config(files, ['--no-interpolate', '--no-path-resolution', '--no-env-resolution'])
-  if (first.code !== 0) throw refused(file, first.stderr)
+  if (first.code !== 0) throw composeError(file, first.stderr)
   const written: Model = JSON.parse(first.stdout)
   const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
-  const { standIns, needed, defaulted, withheld, revealed } = sortVariables(
+  const { standIns, needed, defaulted, withheld, revealed } = classifyVariables(
     written,
     listPassedOn(written, files),
     values,
@@ -176,7 +176,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
       place: showPath(file),
       next: `Add ${unset[0][0]}=VALUE to ${showPath(envFile)}${mentionExample(envFile)}, and run the command again.`,
     })
-  if (code !== 0) throw refused(file, stderr)
+  if (code !== 0) throw composeError(file, stderr)
   const model: Model = JSON.parse(stdout, (key, value) => (value === '' && withheld.has(key) ? null : value))
   const services = Object.entries(model.services ?? {}).map(([key, service]) => {
     const env_file = (model['x-env-files']?.[key] ?? []).map(({ path, ...options }) => ({
@@ -245,17 +245,17 @@ function listPassedOn(written: Model, files: readonly string[]): readonly string
 interface Variables {
   /** The values that Compose gets in place of the real ones. */
   readonly standIns: ByName<string>
-  /** Those whose values Compose must know, each with a field that uses it. */
+  /** Variables whose real values Compose needs, each with a field that uses it. */
   readonly needed: ReadonlyMap<string, string>
   readonly defaulted: readonly string[]
-  /** Unset ones that a container is to inherit. */
+  /** Unset variables that a container would inherit. */
   readonly withheld: ReadonlySet<string>
-  /** Those that get no stand-in. */
+  /** Variables that get no placeholder. */
   readonly revealed: readonly string[]
 }
 
 /** A variable is deferred to the cluster if only containers read it, unless a default takes its place. */
-function sortVariables(model: object, passedOn: readonly string[], values: ByName<string | undefined>): Variables {
+function classifyVariables(model: object, passedOn: readonly string[], values: ByName<string | undefined>): Variables {
   const deferred = new Set(passedOn.filter(name => values[name]))
   const withheld = new Set(passedOn.filter(name => values[name] === undefined))
   const [needed, defaulted] = [new Map<string, string>(), new Map<string, string>()]
@@ -300,7 +300,7 @@ async function findCompose(file: string): Promise<readonly string[]> {
   })
 }
 
-function refused(file: string, stderr: string): AndamioError {
+function composeError(file: string, stderr: string): AndamioError {
   const [, volume] = /invalid spec: (.*\$\{\w+:[-+?].*): too many colons/.exec(stderr) ?? []
   if (volume)
     return usageError({
@@ -321,7 +321,7 @@ function refused(file: string, stderr: string): AndamioError {
 
 function noService(file: string, { services = {} }: Model, envFile: string): AndamioError {
   const profiles = [...new Set(Object.values(services).flatMap(({ profiles = [] }) => profiles))]
-  if (!profiles[0]) return refused(file, 'the file has no service')
+  if (!profiles[0]) return composeError(file, 'the file has no service')
   const example = existsSync(envFile) ? undefined : findExample(envFile)
   return usageError({
     code: 'compose-invalid',

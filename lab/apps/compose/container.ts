@@ -114,7 +114,7 @@ function convertHealthCheck(scope: Scope, holderOf: (key: string) => string): Pr
   })
 }
 
-/** Only for the one port of an own image: further ones may be a debugger's, and a wrong port of a database goes unnoticed. */
+/** Only for a built image with one port: a second may be a debugger's, and a database's may be declared wrongly. */
 function probePort({ build, healthcheck, ports: [port, another] = [] }: Service): Probe | undefined {
   if (!build || healthcheck || another || port?.protocol !== 'tcp') return undefined
   return { tcpSocket: { port: port.target }, periodSeconds: 2 }

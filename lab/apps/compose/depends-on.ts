@@ -8,8 +8,8 @@ import { isHeadless, isJob, listAliases, listConditions, listPorts, mentions } f
 import type { Scope } from './scope.ts'
 
 /**
- * Compose leaves a service alone when it ends, and a Deployment restarts it. Whether it ends is only in its code, so
- * this is true of every own program that shows no sign of a server.
+ * Compose does not restart a service that exits, but a Deployment does. Only its code shows whether it exits, so this
+ * assumes that any program of the project may, unless it looks like a server.
  */
 function mayEnd(scope: Scope, key: string): boolean {
   const { project } = scope
@@ -54,7 +54,7 @@ function listWaits(scope: Scope): readonly string[] {
   })
 }
 
-/** The lab builds the image of the waits, from a base that the mirror makes, so that it needs no registry. */
+/** The init container's image is built from a base image in the mirror, so it needs no registry. */
 export function convertDependencies(
   scope: Scope,
   { files, images }: { files: Map<string, string>; images: Map<string, ImageEntry> },

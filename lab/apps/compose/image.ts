@@ -16,7 +16,7 @@ function findBuild({ project, service }: Scope): Service['build'] {
   return service.build ?? Object.values(project.services).find(isBuilder)?.build
 }
 
-/** The text of the service's Dockerfile, and its target's base image and copied absolute paths. Undefined without a valid one. */
+/** Returns the Dockerfile's text, base image and absolute COPY sources; undefined without a valid Dockerfile. */
 export function readRecipe(
   scope: Scope,
 ): { text: string; base: string | undefined; copied: readonly string[] } | undefined {
@@ -90,7 +90,7 @@ export function extendImage(
       return []
     }
     warn(
-      `${showPath(dockerfile)} copies ${showPath(source)} into the image${sqliteFile.test(source) ? '' : `; what is written to ${target} goes with the pod`}`,
+      `${showPath(dockerfile)} copies ${showPath(source)} into the image${sqliteFile.test(source) ? '' : `; what is written to ${target} is lost with the pod`}`,
     )
     return `COPY ${JSON.stringify([relative(context, source) || '.', target])}`
   })

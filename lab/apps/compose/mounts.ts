@@ -16,7 +16,7 @@ import { Names, type Scope } from './scope.ts'
 /** A volume, or why there is none. */
 type Outcome = (Omit<Volume, 'name'> & { readonly subPath?: string | undefined }) | string | undefined
 
-/** For files that a ConfigMap cannot stand for: it is flat, small and read-only. */
+/** Marks files to copy into the image because a ConfigMap, which is flat, small and read-only, cannot hold them. */
 const intoImage = Symbol('into the image')
 
 export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: VolumeMount[]; copied: Mount[] } {
@@ -85,7 +85,7 @@ function convertMount(mount: Mount, scope: Scope): Outcome | typeof intoImage {
   if (type !== 'volume') return `mounts of the type ${type} are not carried over`
   if (!source && dataFolder.test(target))
     return { persistentVolumeClaim: { claimName: scope.claim(`${scope.name}${target}`) } }
-  if (!source) return 'the volume has no name, so what is written there goes with the pod'
+  if (!source) return 'the volume has no name, so what is written there is lost with the pod'
   const { external, driver_opts } = scope.project.volumes?.[source] ?? {}
   if (external || driver_opts) scope.warn(`the volume ${source} becomes a new, empty claim`)
   return { persistentVolumeClaim: { claimName: scope.claim(source) }, subPath: volume?.subpath }
@@ -138,7 +138,7 @@ function convertBind(mount: Mount, scope: Scope): Outcome | typeof intoImage {
     return { persistentVolumeClaim: { claimName: scope.claim(source) } }
   }
   if (isSourceMount(mount, scope))
-    return `the image has its own copy of ${showPath(source)}, and what is written there goes with the pod`
+    return `the image has its own copy of ${showPath(source)}, and what is written there is lost with the pod`
   const paths = readdirSync(source).map(name => join(source, name))
   const isFlat = paths.every(path => !isFolder(path) && keyOf(path) === basename(path))
   const isOnlyRead = read_only || /^\/(etc|docker-entrypoint)/.test(target) || /cert|ssl|tls|secret/.test(target)
@@ -159,7 +159,7 @@ function mountFile(file: string, scope: Scope, isSecret = false): Outcome {
   }
 }
 
-/** `files` is what the entry gets for the files at `paths`, which are `source` or in it. */
+/** `paths` are `source` itself or the files in it. `files` is the value to write into the app's entry. */
 function mountFiles(
   source: string,
   paths: readonly string[],

@@ -17,11 +17,11 @@ export function listAliases({ services }: ComposeProject, key: string): readonly
   return [...new Set(aliases.flatMap(alias => (alias && !services[alias] ? alias : [])))]
 }
 
-/** Under which other services depend on this one. */
+/** The `depends_on` conditions with which other services wait for this one. */
 export const listConditions = ({ services }: ComposeProject, key: string): readonly string[] =>
   Object.values(services).flatMap(({ depends_on }) => depends_on?.[key]?.condition ?? [])
 
-/** A service that is meant to end. */
+/** Whether the service runs to completion. */
 export function isJob(project: ComposeProject, key: string): boolean {
   const { restart, ports, expose, healthcheck, command, entrypoint } = project.services[key] ?? {}
   const conditions = listConditions(project, key)

@@ -1,4 +1,4 @@
-/** What the parts of a conversion share. */
+/** State shared by the modules that convert a Compose project. */
 import type { DataEntry } from '../../../engine/inventory/app-entry.ts'
 import type { ComposeProject, Service } from './config.ts'
 
@@ -33,7 +33,7 @@ export interface Scope {
   readonly key: string
   /** Its name in Kubernetes. */
   readonly name: string
-  /** Of Services. */
+  /** Assigns the names of Kubernetes Services. */
   readonly hosts: Names
   /** Each host name that Kubernetes forbids, with the name of its Service. */
   readonly renamed: ReadonlyMap<string, string>
@@ -41,6 +41,6 @@ export interface Scope {
   supply(field: 'secrets' | 'configMaps', path: string, entry: DataEntry): string
   /** Adds a PersistentVolumeClaim for a volume or a folder, and returns its name. */
   claim(source: string): string
-  /** Names something that is not carried over, or that works differently. */
+  /** Warns of a setting that is not converted, or that works differently. */
   warn(text: string): void
 }

@@ -14,7 +14,7 @@ import type { Deployment } from '../project.ts'
 
 export interface Candidate {
   readonly deployment: Deployment
-  /** Of its entry, and so of a chart's release. */
+  /** The name of the app's entry, which is also the Helm release name. */
   readonly name: string
   readonly objects: readonly AnyObject[]
   readonly mistakes: readonly Failure[]
@@ -34,11 +34,11 @@ export interface Project {
 export interface Choice {
   /** Together they run most of the project's own images. */
   readonly parts: readonly Candidate[]
-  /** Alternatives with mistakes, which might have been chosen without them. */
+  /** Alternatives that have errors, and might otherwise have been chosen. */
   readonly unread: readonly Candidate[]
 }
 
-/** Among equals, the order of `choices` decides. */
+/** Ties are decided by the order of `choices`. */
 export async function chooseParts(project: Project, choices: readonly Deployment[]): Promise<Choice> {
   const subcharts = choices.flatMap(choice => ('chart' in choice ? findSubcharts(choice.chart) : []))
   const ownImages = new Set(project.dockerfiles.map(({ name }) => name)).size
@@ -48,7 +48,7 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     if (chart && subcharts.includes(chart)) continue
     const candidate = await read(project, choice, chart ? project.nameApp(basename(chart)) : project.name)
     // Nothing can be better, and the others may need downloads.
-    if (!chart && isSound(candidate) && candidate.builds.length === ownImages && hasPods(candidate))
+    if (!chart && isValid(candidate) && candidate.builds.length === ownImages && hasPods(candidate))
       return { parts: [candidate], unread: listUnread(candidates, [candidate]) }
     candidates.push(candidate)
   }
@@ -65,7 +65,7 @@ export async function chooseParts(project: Project, choices: readonly Deployment
 function listUnread(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
   // A chart that is not rendered shows none of its images.
   const mayWin = (other: Candidate) => 'chart' in other.deployment || countBuilds([other]) >= countBuilds(chosen)
-  return candidates.filter(other => !isSound(other) && !chosen.includes(other) && mayWin(other))
+  return candidates.filter(other => !isValid(other) && !chosen.includes(other) && mayWin(other))
 }
 
 async function read({ dockerfiles, progress }: Project, deployment: Deployment, name: string): Promise<Candidate> {
@@ -99,23 +99,23 @@ export function findDoubtfulJoin(root: string, deployment: Deployment): readonly
 }
 
 const countBuilds = (parts: readonly Candidate[]): number => parts.flatMap(({ builds }) => builds).length
-const isSound = ({ mistakes }: Candidate): boolean => mistakes.length === 0
+const isValid = ({ mistakes }: Candidate): boolean => mistakes.length === 0
 const hasPods = ({ objects }: Candidate): boolean => containersIn(objects).length > 0
 const needsDownload = ({ mistakes }: Candidate): boolean => mistakes.some(isDownloadFailure)
 
-/** Own images count most, then files that have or may have pods, then files without mistakes. */
+/** Scores by the number of project images, then by (possibly) having pods, then by having no errors. */
 function rate(parts: readonly Candidate[]): number {
-  const areSound = parts.every(isSound)
-  return countBuilds(parts) * 4 + Number(parts.some(hasPods) || !areSound) * 2 + Number(areSound)
+  const areValid = parts.every(isValid)
+  return countBuilds(parts) * 4 + Number(parts.some(hasPods) || !areValid) * 2 + Number(areValid)
 }
 
-/** Adds what has nothing in common with the parts so far: charts beside a chosen one, and whatever runs own images. */
+/** Adds candidates that overlap no chosen part: sibling charts, and those that run the project's images. */
 function addParts(first: Candidate, candidates: readonly Candidate[]): readonly Candidate[] {
   const parts = [first]
   const parentOf = ({ deployment }: Candidate) => ('chart' in deployment ? dirname(deployment.chart) : undefined)
   for (const next of candidates.filter(other => other !== first)) {
     const isSibling = parentOf(next) !== undefined && parts.some(part => parentOf(part) === parentOf(next))
-    const belongs = isSibling ? isSound(next) || needsDownload(next) : first.builds.length > 0 && next.builds.length > 0
+    const belongs = isSibling ? isValid(next) || needsDownload(next) : first.builds.length > 0 && next.builds.length > 0
     if (belongs && !parts.some(part => overlap(part, next))) parts.push(next)
   }
   return parts

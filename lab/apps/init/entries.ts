@@ -94,7 +94,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     const own = new Map([...proposals].filter(([image]) => uses.some(use => use.image === image)))
     const pulled = new Set(uses.flatMap(({ image }) => (own.has(image) ? [] : image.replace(/\s/g, ''))))
     return section(part.name, [
-      // With `folder`, one part would take the Dockerfiles of the others for its own.
+      // With `folder`, each part would also match the Dockerfiles of the other parts.
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${writePath(root, base)}`] : []),
       writeDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
@@ -112,7 +112,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   }
 }
 
-/** Whether a file or a folder has a Service for pods among `objects` that none of theirs selects. */
+/** Whether `path` has a Service for a workload that no Service in `objects` selects. */
 function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {
   const files = isFolder(path) ? manifestFilesIn(path, foreignFolders) : [path]
   const others = files.flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
@@ -135,7 +135,7 @@ function describeMistakes({ deployment, mistakes }: Candidate, base: string): re
     : []
 }
 
-/** ` (k8s/web.yaml:3: what is wrong)`. A renderer's own words end with the cause. */
+/** ` (k8s/web.yaml:3: what is wrong)`. Helm and kustomize print the cause last on stderr. */
 function describeFirst([first]: readonly Failure[]): string {
   const cause = first?.stderr?.at(-1)?.split(': ').slice(-2).join(': ') ?? first?.message
   return first ? ` (${first.place}: ${cause})` : ''

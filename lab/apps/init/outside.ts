@@ -1,4 +1,4 @@
-/** Finds what a project would bring into the lab from elsewhere on this machine. It may be someone else's project. */
+/** Finds files outside a project that it would copy into the lab. The project may be untrusted. */
 import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { AppEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
@@ -16,12 +16,12 @@ interface Sources {
   readonly images: readonly ImageEntry[]
 }
 
-const mostNamed = 5
+const maxListed = 5
 
 /** One warning for all sources whose real path is outside of `root`. */
 export function warnOfOutsideSources(root: string, { deployments = [], supplies, images }: Sources): readonly string[] {
   const paths = [
-    ...deployments.flatMap(listRead),
+    ...deployments.flatMap(listRenderInputs),
     ...supplies.flatMap(entry => listSuppliedFiles(entry, path => path)),
     // A build copies the links in its context as links.
     ...images.flatMap(({ context, dockerfile = 'Dockerfile' }) => [context, resolve(context, dockerfile)]),
@@ -32,14 +32,14 @@ export function warnOfOutsideSources(root: string, { deployments = [], supplies,
   )
   const topmost = outside.filter(path => !outside.some(other => other !== path && isInside(path, other)))
   if (topmost.length === 0) return []
-  const more = topmost.length > mostNamed ? ` and ${topmost.length - mostNamed} more` : ''
+  const more = topmost.length > maxListed ? ` and ${topmost.length - maxListed} more` : ''
   return [
-    `the app reads ${topmost.slice(0, mostNamed).map(showPath).join(', ')}${more}, outside of the project. \`up\` puts the contents into the lab, where its pods can read them: run it only if you trust the project`,
+    `the app reads ${topmost.slice(0, maxListed).map(showPath).join(', ')}${more}, outside of the project. \`up\` puts the contents into the lab, where its pods can read them: run it only if you trust the project`,
   ]
 }
 
 /** The files and folders that rendering reads. Helm follows every link in a chart; kustomize refuses those to files. */
-function listRead(deployment: Deployment): readonly string[] {
+function listRenderInputs(deployment: Deployment): readonly string[] {
   if ('chart' in deployment)
     return [deployment.chart, ...findSubcharts(deployment.chart)].flatMap(chart => [chart, ...listProject(chart)])
   return deployment.manifests.flatMap(path => {

@@ -63,7 +63,11 @@ export const backup = (options: BackupOptions = {}): Step =>
 
 async function backUp(run: Run, options: BackupOptions): Promise<void> {
   if (run.lab.manualCluster)
-    throw impossible('The cluster is built by hand', 'restore could not rebuild it', 'Take a snapshot with etcdctl.')
+    throw backupImpossible(
+      'The cluster is built by hand',
+      'restore could not rebuild it',
+      'Take a snapshot with etcdctl.',
+    )
   refuseDuringRestore(run)
   refuseDuringDrill(run, 'A backup would keep its fault.')
   const time = new Date().toISOString()
@@ -93,7 +97,7 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
     const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
-    const [secondsBehind, builds] = await Promise.all([readLateClocks(run, hosts), listUsedBuilds(run)])
+    const [secondsBehind, builds] = await Promise.all([readClockLags(run, hosts), listUsedBuilds(run)])
     function pack(volume: Contents['volumes'][number]) {
       const bytesLeft = volumes.slice(volumes.indexOf(volume)).reduce((sum, { diskBytes }) => sum + diskBytes, 0)
       return packVolume(run, volume, bytesLeft, () => inconsistent.push({ host: volume.host, path: volume.path }))
@@ -134,9 +138,9 @@ async function createDefaultKey(run: Run): Promise<void> {
 }
 
 interface Sources {
-  /** Has the cluster's keys. */
+  /** The host that has the cluster's keys. */
   readonly controlPlane: string
-  /** Its etcd has a quorum. */
+  /** The host of an etcd member that has a quorum. */
   readonly member: string
 }
 
@@ -183,7 +187,7 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
     if (answer.is === 'present') return { host, output: answer.state }
     reasons.push(answer.is === 'unknown' ? answer.why : `${host} does not exist`)
   }
-  throw impossible(`No host ${what}`, reasons.join('; '), `Find the cause: ${commandFor(run.lab, 'status')}`)
+  throw backupImpossible(`No host ${what}`, reasons.join('; '), `Find the cause: ${commandFor(run.lab, 'status')}`)
 }
 
 /** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
@@ -197,7 +201,8 @@ async function findVolumes(
     run.found.get(host)?.is === 'absent' && (skipsAbsentHosts || !hasVanished(run, host))
   const folders = all.filter(({ host }) => !isSkipped(host))
   const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
-  if (down) throw impossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
+  if (down)
+    throw backupImpossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
     const { diskBytes } = await measure(run, volume)
     return diskBytes === undefined ? [] : [{ ...volume, diskBytes }]
@@ -205,14 +210,14 @@ async function findVolumes(
   return (await Promise.all(measured)).flat()
 }
 
-const impossible = (message: string, cause: string, next: string): AndamioError =>
+const backupImpossible = (message: string, cause: string, next: string): AndamioError =>
   new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
 
-/** Clocks stand still while a laptop sleeps. A restore needs their lag to tell what is newer than this backup. */
-async function readLateClocks(run: Run, hosts: readonly string[]): Promise<Record<string, number>> {
+/** Host clocks stop while a laptop sleeps. A restore needs their lag to find files newer than this backup. */
+async function readClockLags(run: Run, hosts: readonly string[]): Promise<Record<string, number>> {
   const lags = hosts.map(async host => {
-    const asked = Math.floor(Date.now() / 1000)
-    const behind = asked - Number(await tryRead(run, host, 'date +%s'))
+    const requestedAt = Math.floor(Date.now() / 1000)
+    const behind = requestedAt - Number(await tryRead(run, host, 'date +%s'))
     return behind >= leastLagSeconds ? [[host, behind + 1] as const] : []
   })
   return Object.fromEntries((await Promise.all(lags)).flat())

@@ -1,4 +1,4 @@
-// The lab's backups are recorded in its state folder: a file may have any name, and another lab may have this lab's.
+// Backups are recorded in the lab's state folder, because neither file names nor lab names identify a lab.
 
 import { existsSync } from 'node:fs'
 import { readdir, rename, stat } from 'node:fs/promises'
@@ -36,7 +36,7 @@ const historyFile = ({ stateFolder }: Lab): string => join(stateFolder, 'backups
 const parseHistory = async (lab: Lab): Promise<readonly Entry[]> =>
   (await readPrivateJson(historyFile(lab), z.array(entry))) ?? []
 
-/** A damaged record counts as empty, which promises no backup. */
+/** A damaged history counts as empty, so no backup is assumed to exist. */
 const readHistory = (lab: Lab): Promise<readonly Entry[]> => parseHistory(lab).catch(() => [])
 
 export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
@@ -57,7 +57,7 @@ export const isEmptyBackup = async (lab: Lab, time: string): Promise<boolean> =>
 export const findInconsistent = async (lab: Lab, time: string): Promise<readonly string[]> =>
   (await readHistory(lab)).find(backup => backup.time === time)?.inconsistent ?? []
 
-/** Those that a recorded backup may need, even if its file has been moved away. All, if the record is damaged. */
+/** Builds that a recorded backup may need, even if its file was moved. All builds if the history is damaged. */
 export async function findBackedUpBuilds(lab: Lab, builds: readonly Build[]): Promise<readonly Build[]> {
   try {
     const { backups } = await readBuildLog(lab.stateFolder)
@@ -75,12 +75,12 @@ const defaultFolder = (): string =>
 export const defaultFile = (key: string, time: string): string =>
   join(defaultFolder(), `${key}-${time.replace(/[-:]|\.\d+/g, '')}.tar.age`)
 
-/** Earlier releases kept no record. A file from before the lab's CA is of a former lab of this name. */
+/** Earlier releases kept no history. A file older than the lab's CA belongs to a previous lab with this name. */
 async function findUnrecorded(
   { stateFolder }: Lab,
   history: readonly Entry[],
 ): Promise<Omit<Entry, 'hasVolumes'> | undefined> {
-  const { mtimeMs: founded } = await stat(join(stateFolder, 'pki/ca.crt'))
+  const { mtimeMs: caCreatedAt } = await stat(join(stateFolder, 'pki/ca.crt'))
   return (await readdir(defaultFolder()))
     .sort()
     .map(name => ({
@@ -88,13 +88,13 @@ async function findUnrecorded(
       time: name.replace(/.*-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d)Z.*/, '$1-$2-$3:$4:$5.000Z'),
     }))
     .filter(({ file }) => !history.some(recorded => recorded.file === file))
-    .findLast(({ file, time }) => file === defaultFile(basename(stateFolder), time) && Date.parse(time) > founded)
+    .findLast(({ file, time }) => file === defaultFile(basename(stateFolder), time) && Date.parse(time) > caCreatedAt)
 }
 
 const noBackup: NewestBackup = { summary: 'none known' }
 
 /** Undefined if the backup can be opened, as far as its size and its first chunk show. */
-async function findObstacle({
+async function whyUnreadable({
   file,
   bytes,
   key = defaultKeyFile(),
@@ -106,27 +106,30 @@ async function findObstacle({
   return (await opensWith(file, found)) ? undefined : `it is damaged, or its key is not ${key}`
 }
 
-async function findLastOpening(backups: readonly Entry[]): Promise<Entry | undefined> {
-  for (const backup of backups.toReversed()) if ((await findObstacle(backup)) === undefined) return backup
+async function findNewestReadable(backups: readonly Entry[]): Promise<Entry | undefined> {
+  for (const backup of backups.toReversed()) if ((await whyUnreadable(backup)) === undefined) return backup
   return undefined
 }
 
-interface Question {
+interface BackupQuery {
   /** Hosts whose data is at stake. */
   readonly hosts?: readonly string[] | undefined
   readonly now?: number
 }
 
-/** Of the backups that can be opened. Never throws. */
-export async function newestBackup(lab: Lab, { hosts = [], now = Date.now() }: Question = {}): Promise<NewestBackup> {
+/** Describes the newest backup that can be decrypted. Never throws. */
+export async function newestBackup(
+  lab: Lab,
+  { hosts = [], now = Date.now() }: BackupQuery = {},
+): Promise<NewestBackup> {
   const history = await readHistory(lab)
   const backups = history.filter(({ file, isEmpty }) => !isEmpty && existsSync(file))
   const age = ({ time }: Pick<Entry, 'time'>): string => describeAge(now - Date.parse(time))
-  const newest = await findLastOpening(backups)
+  const newest = await findNewestReadable(backups)
   if (!newest) {
     const found = backups.at(-1) ?? (await findUnrecorded(lab, history).catch(() => undefined))
     if (!found) return noBackup
-    const obstacle = await findObstacle(found)
+    const obstacle = await whyUnreadable(found)
     if (obstacle) return { summary: `none that can be opened (one is from ${age(found)}, but ${obstacle})` }
     return { file: found.file, time: found.time, summary: `${age(found)}, contents not checked` }
   }
@@ -148,7 +151,7 @@ export async function newestBackup(lab: Lab, { hosts = [], now = Date.now() }: Q
     return { summary, time, file, ...(key && key !== defaultKeyFile() && { key }) }
   }
   if (newest.hasVolumes) return describe(newest)
-  const full = await findLastOpening(backups.filter(({ hasVolumes }) => hasVolumes))
+  const full = await findNewestReadable(backups.filter(({ hasVolumes }) => hasVolumes))
   const withVolumes = full ? describe(full) : noBackup
   return {
     ...describe(newest),

@@ -7,7 +7,7 @@ import { restoreMarker } from '../../steps/restore-marker.ts'
 import { backup } from './backup.ts'
 import { newestBackup } from './history.ts'
 
-/** What a question about a loss says of backups, and the backup that it offers. */
+/** Gives the data-loss prompt the newest backup, and a function that takes a new one. */
 export function backupsOf(run: Run): Backups {
   const isRunning = run.lab.groups.get(controlPlaneGroup)?.some(host => run.found.get(host)?.is === 'running')
   const isHost = (name: string): boolean => run.found.has(name) || retiredHosts(run).includes(name)

@@ -75,7 +75,7 @@ export interface Task {
   perform(): Promise<void>
 }
 
-/** Plays tasks as resources, so that they are reported, and left out in check mode. Targets work in parallel. */
+/** Runs tasks as resources, so that they are reported, and skipped in check mode. Targets run in parallel. */
 export async function playTasks(run: Run, title: string, tasks: readonly Task[]): Promise<void> {
   if (tasks.length === 0) return
   const targets = [...new Set(tasks.map(({ target }) => target))]

@@ -1,4 +1,4 @@
-// What a restore finds out before it changes anything.
+// Checks that run before a restore changes anything.
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -49,7 +49,7 @@ export interface Restore {
   /** Each with the host that gets it, and its section of the backup. */
   readonly volumes: readonly (Backup['volumes'][number] & { readonly section: string })[]
   readonly snapshot: StoredSnapshot | undefined
-  /** The cluster gets an etcd that had started empty, which is only of use for the backup's volumes. */
+  /** The backup's etcd had started empty, so only its volumes are useful. */
   readonly isEmpty: boolean
 }
 
@@ -91,7 +91,7 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
   return { backup, snapshot, isEmpty, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
 }
 
-/** The export follows a renamed storage host. A node's folder for which the lab has no place stays in the backup. */
+/** Maps volumes to hosts. The NFS export follows a renamed storage host; unmapped node folders are skipped. */
 function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
   const folders = volumeFolders(run)
   const hasPlace = (volume: Volume): boolean =>
@@ -119,7 +119,7 @@ function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
 
 const isRunning = (run: Run, host: string): boolean => run.found.get(host)?.is === 'running'
 
-/** Of the hosts that run: throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
+/** Checks the running hosts. Throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
 export async function checkHosts(run: Run, { backup, volumes, snapshot, kubernetesVersion }: Restore): Promise<void> {
   const running = (group: string) => run.hostsIn(group).filter(host => isRunning(run, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
@@ -144,7 +144,7 @@ export async function checkHosts(run: Run, { backup, volumes, snapshot, kubernet
   }
 }
 
-/** Whether a control plane has another CA than the backup: the lab was founded again, or is another one of this name. */
+/** Whether a control plane's CA differs from the backup's: the cluster was recreated, or only shares the name. */
 export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boolean> {
   const answers = run.hostsIn(controlPlaneGroup).map(host => run.reach().readOn(host, sh`cat ${nodePaths().ca}`))
   return (await Promise.all(answers)).some(answer => answer.is === 'present' && answer.state.trim() !== ca.trim())
@@ -154,7 +154,7 @@ export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boole
 export async function findLosses(run: Run, plan: Restore): Promise<readonly HostLoss[]> {
   const { backup, time, volumes, snapshot, isEmpty } = plan
   if (!hasHosts(run)) return []
-  // Of another cluster, the backup lacks the older data too.
+  // If the backup is from another cluster, data older than the backup is lost too.
   const isAnother = await hasAnotherCluster(run, backup)
   const since = isAnother ? new Date(0) : time
   // The time of a snapshot is that of its host's clock.

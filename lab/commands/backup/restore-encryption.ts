@@ -90,7 +90,7 @@ async function findCandidates(
   const beside = ['/encryption.yaml', path.replace(/^\/etc/, '')]
   // Earlier releases saved only our file, even if the API server used another.
   const saved = isOwn && backup.encryptionFile === undefined ? undefined : backup.encryption
-  // Every cluster of ours has a key1.
+  // Every andamio cluster names its first key key1, so another cluster's key would match by mistake.
   const holders = !isOwn && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
   const plain = new Secret(encryptionConfig([{ name: identity }]), { mixed: true })
   const found = await Promise.all([

@@ -1,4 +1,4 @@
-// A restore without volumes brings back the PersistentVolumes of one moment, and leaves the folders of another.
+// A restore without volumes rolls back PersistentVolumes but not their folders, so the two may no longer match.
 import { dirname, join } from 'node:path/posix'
 import type { Run } from '../../../engine/play/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
@@ -15,7 +15,7 @@ import { exportOf, type Volume } from './parts.ts'
 const isProvisioned = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.['pv.kubernetes.io/provisioned-by']?.startsWith('andamio.dev/') ?? false
 
-/** A claim that is made again gets another folder. */
+/** Lists volumes created after the backup as losses: a recreated claim gets a new folder. */
 export async function findNewerVolumes(reader: ClusterReader, since: Date): Promise<readonly HostLoss[]> {
   const volumes = await reader.list<PersistentVolume>(volumeKind)
   const isNewer = (volume: PersistentVolume): boolean =>

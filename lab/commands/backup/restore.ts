@@ -1,4 +1,4 @@
-// The steps that a restore adds to the plays of `up`. It has no progress to resume: a second run does all of them again.
+// The steps that a restore adds to the plays of `up`. An interrupted restore repeats all of them.
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -113,16 +113,16 @@ async function confirm(run: Run, plan: Restore): Promise<void> {
   const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
   const inconsistent = plan.backup.inconsistent?.map(showFolder) ?? (await findInconsistent(run, time))
   run.emit({ type: 'notice', level: 'info', text: intact, data: { inconsistent } })
-  const doubts =
+  const warnings =
     plan.volumes.length > 0 && inconsistent.length > 0
       ? [
           `The backup may be inconsistent in ${inconsistent.join(', ')}, which was in use while it was read. A database there may not start.`,
         ]
       : []
-  for (const doubt of doubts) run.remind(doubt)
+  for (const warning of warnings) run.remind(warning)
   const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
   const keep = plan.volumes.length > 0 ? '\nTo keep the files of the volumes as they are now, give --no-volumes.' : ''
-  await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...doubts].join('\n'), byName: true })
+  await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...warnings].join('\n'), byName: true })
 }
 
 function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true }: RestoreOptions): Promise<void> {

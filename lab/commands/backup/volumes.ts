@@ -1,4 +1,4 @@
-// Which folders a backup has, and how each gets into it.
+// Selects the volume folders of a backup and packs them.
 import { AndamioError } from '../../../engine/errors.ts'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -23,7 +23,7 @@ import { expectPresent } from '../../../kube/nodes/target.ts'
 import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
 import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
 
-/** The inventory no longer says what these hosts store, and theirs is the data that the next `up` deletes. */
+/** Finds data folders on hosts that have left the inventory. The next `up` deletes them. */
 export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
   const retired = retiredHosts(run).filter(host => run.found.get(host)?.is !== 'absent')
   const volumes = retired.length > 0 ? await listVolumes(run) : []
@@ -40,7 +40,7 @@ export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
   return (await Promise.all(folders)).flat()
 }
 
-/** The volumes outside these folders, of which it also warns. */
+/** Returns the volumes outside these folders, and warns about them. */
 export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): Promise<string[]> {
   const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
   const places = folders.flatMap(folder => [
@@ -63,7 +63,7 @@ export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): 
 export async function* packVolume(
   run: Run,
   volume: Volume & { readonly diskBytes: number },
-  /** Of this section and those after it. */
+  /** Total size of this section and the following ones. */
   archiveBytes: number,
   onInconsistent: () => void,
 ): AsyncGenerator<Buffer> {
@@ -83,7 +83,7 @@ export async function* packVolume(
   const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined
   if (writers.length > 0 && !full) {
     try {
-      // Only an export has delegations, for which a container must open every file.
+      // Only an NFS export has delegations; recalling them needs a container that opens every file.
       const paths = isExported(run, volume) ? copyPaths : { ...copyPaths, container: '' }
       const { pauseSeconds, changed } = await copyVolume(on, path, writers, paths)
       const text = `The pods that write to ${path} on ${host} were paused for ${pauseSeconds.toFixed(1)} s.`
@@ -106,13 +106,13 @@ export async function* packVolume(
   warnOfChanges(changed)
 }
 
-/** These hosts write to this machine's disk, and may see room that it does not have. */
+/** These hosts' disks are on this machine, and may report more free space than it has. */
 const hasDisksHere = ({ lab }: Run): boolean => ['local', 'docker', 'vagrant', 'multipass'].includes(lab.provider)
 
-/** What the hosts may write during a backup. */
+/** Space reserved for the hosts' writes during a backup. */
 const spareBytes = 5e8
 
-/** Who has no room for a copy of this size. This machine may have to hold both the copy and the archive. */
+/** Names the machine that lacks space for the copy. This machine may have to hold both copy and archive. */
 async function findFullDisk(run: Run, on: HostShell, bytes: number, archiveBytes: number): Promise<string | undefined> {
   if (!(await hasRoomForCopy(on, bytes))) return on.host
   const isFullHere = hasDisksHere(run) && (await freeBytesAt(run.stateFolder)) < bytes + archiveBytes + spareBytes
@@ -124,7 +124,7 @@ function isExported(run: Run, { host, path }: Volume): boolean {
   return host === exportOf(run)?.host && path === exportOf(run)?.path
 }
 
-/** Any node may write to the NFS export. If one does not answer, its writes show as changes of the last pass. */
+/** Any node may write to the NFS export. Writes of an unreachable node show up as changes in the last copy pass. */
 async function findWriters(run: Run, { host, path }: Volume): Promise<readonly Writers[]> {
   const nfs = isExported(run, { host, path })
   const nodes = new Set([host, ...(nfs ? [...run.reach().hostsOf('cluster'), ...retiredHosts(run)] : [])])

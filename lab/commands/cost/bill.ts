@@ -28,7 +28,7 @@ export interface BilledLab {
 }
 
 const hour = 3_600_000
-const minus = (text: string | null): string => (text === null ? '-' : text.slice(0, 16).replace('T', ' '))
+const formatTime = (text: string | null): string => (text === null ? '-' : text.slice(0, 16).replace('T', ' '))
 
 type Billed = BilledHost | BilledDisk
 
@@ -66,10 +66,10 @@ const hostsOf = (members: readonly Billed[]): readonly BilledHost[] =>
 const nameOf = ({ host }: BilledHost): string => host
 const isStopped = ({ state }: BilledHost): boolean => /^stop/.test(state)
 
-/** No host runs, so no timer will remove the rest, which costs money until someone removes it. */
-const isAtRest = ({ hosts, stopped }: BilledLab): boolean => hosts.length === stopped.length
+/** With no running host, no expiry timer fires, and the disks cost money until someone removes them. */
+const isFullyStopped = ({ hosts, stopped }: BilledLab): boolean => hosts.length === stopped.length
 
-/** Expired and still there: the timer was removed, or what it stopped was never deleted. */
+/** The lab exists past its expiry: the timer was removed, or it stopped hosts that were never deleted. */
 export const isExpired = ({ expires }: BilledLab, now: number): boolean => expires !== null && Date.parse(expires) < now
 
 /** Shows what the inventory's lab would cost; needs no account. */
@@ -85,49 +85,51 @@ export const estimate = (): Step =>
 /** Shows the cost of each lab in the account, per hour and so far. */
 export function cost(): Step {
   return step('Show the cost of labs', async (run, labs) => {
-    for (const lab of labs) run.emit({ type: 'notice', level: 'info', text: words(lab), data: { ...lab } })
-    if (labs.length === 0) none(run)
+    for (const lab of labs) run.emit({ type: 'notice', level: 'info', text: describeCost(lab), data: { ...lab } })
+    if (labs.length === 0) reportNoLabs(run)
   })
 }
 
 /** Lists expired labs. Throws `labs-expired` if there are any. */
 export function expired(): Step {
   return step('Look for expired labs', async (run, labs) => {
-    const over = labs.filter(lab => isExpired(lab, Date.now()))
-    for (const lab of labs.filter(lab => isAtRest(lab) && !over.includes(lab)))
-      run.emit({ type: 'notice', level: 'warning', text: words(lab), data: { ...lab } })
-    if (over.length === 0) {
+    const expiredLabs = labs.filter(lab => isExpired(lab, Date.now()))
+    for (const lab of labs.filter(lab => isFullyStopped(lab) && !expiredLabs.includes(lab)))
+      run.emit({ type: 'notice', level: 'warning', text: describeCost(lab), data: { ...lab } })
+    if (expiredLabs.length === 0) {
       run.emit({ type: 'notice', level: 'info', text: `No lab at ${run.provider.name} has expired.` })
       return
     }
     throw new AndamioError({
       code: 'labs-expired',
       message:
-        over.length === 1 ? 'A lab has expired and still exists' : `${over.length} labs have expired and still exist`,
+        expiredLabs.length === 1
+          ? 'A lab has expired and still exists'
+          : `${expiredLabs.length} labs have expired and still exist`,
       place: run.provider.name,
-      cause: over.map(words).join('; '),
+      cause: expiredLabs.map(describeCost).join('; '),
       next: `Remove each with its own inventory: ${calledAs('down')} --inventory ITS_INVENTORY`,
     })
   })
 }
 
-function step(title: string, tell: (run: Run, labs: readonly BilledLab[]) => Promise<void>): Step {
+function step(title: string, report: (run: Run, labs: readonly BilledLab[]) => Promise<void>): Step {
   return defineStep({
     title,
     anyLab: true,
     async perform(run: Run): Promise<void> {
       const bill = await run.provider.bill?.()
-      if (bill !== undefined) return tell(run, billByLab(bill, Date.now()))
+      if (bill !== undefined) return report(run, billByLab(bill, Date.now()))
       const text = `Provider \`${run.provider.name}\` has no running costs.`
       run.emit({ type: 'notice', level: 'info', text })
     },
   })
 }
 
-const none = (run: Run): void =>
+const reportNoLabs = (run: Run): void =>
   run.emit({ type: 'notice', level: 'info', text: `There is no lab at ${run.provider.name}.` })
 
-function words(billed: BilledLab): string {
+function describeCost(billed: BilledLab): string {
   const { lab, id, hosts, leftDisks, since, usdPerHour, usdSoFar, usdPerHourKnown, unpriced } = billed
   const price =
     usdPerHour === null || usdSoFar === null
@@ -135,7 +137,7 @@ function words(billed: BilledLab): string {
       : `about ${usdPerHour.toFixed(2)} USD an hour, ${usdSoFar.toFixed(2)} USD so far`
   const disks = leftDisks.map(({ disk, gibibytes }) => `${disk} of ${gibibytes} GiB`).join(' and ')
   const left = disks === '' ? '' : `, ${disks} not attached to a host,`
-  return `${lab} (${id}): ${counted(hosts.length, 'host')}${left} since ${minus(since)} UTC, ${price}, ${describeExpiry(billed)}`
+  return `${lab} (${id}): ${counted(hosts.length, 'host')}${left} since ${formatTime(since)} UTC, ${price}, ${describeExpiry(billed)}`
 }
 
 /** Describes when the lab ends by itself, if it does. */
@@ -143,8 +145,8 @@ function describeExpiry(lab: BilledLab): string {
   const { expires, stopped } = lab
   const kept =
     stopped.length === 0 ? '' : `; ${stopped.join(', ')} ${stopped.length === 1 ? 'is' : 'are'} stopped but not deleted`
-  const time = expires === null ? '' : `expires at ${minus(expires)} UTC`
-  if (isAtRest(lab)) return `${time === '' ? '' : `${time}, and `}never ends by itself${kept}`
+  const time = expires === null ? '' : `expires at ${formatTime(expires)} UTC`
+  if (isFullyStopped(lab)) return `${time === '' ? '' : `${time}, and `}never ends by itself${kept}`
   if (time === '') return `never ends by itself${kept}`
   return `${time}, then ends by itself${kept}`
 }

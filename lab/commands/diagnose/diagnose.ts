@@ -14,7 +14,7 @@ import type { Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 
 /** Commands run on every host, by the file that gets their output. They only read. */
-const questions: Readonly<Record<string, string>> = {
+const hostCommands: Readonly<Record<string, string>> = {
   'units-failed.txt': 'systemctl list-units --failed --no-pager --no-legend',
   'kubelet.log': 'journalctl -u kubelet --no-pager -n 400',
   'containerd.log': 'journalctl -u containerd --no-pager -n 400',
@@ -54,7 +54,9 @@ export function diagnose(file: string | undefined): Step {
       if (gathered.every(({ why }) => why !== undefined)) throw nothingToGather(run, missing)
       const entries = gathered
         .flatMap(({ parts }) => parts)
-        .map(({ path, content }): TarEntry => ({ path: `${folder}${path}`, mode: 0o600, content: clean(content) }))
+        .map(
+          ({ path, content }): TarEntry => ({ path: `${folder}${path}`, mode: 0o600, content: maskSecrets(content) }),
+        )
       await writeReport(path, gzipSync(tar(entries)))
       if (missing !== '') run.emit({ type: 'notice', level: 'warning', text: `Nothing was gathered from ${missing}` })
       const text = `Wrote ${path}: ${counted(entries.length, 'file')}. Review it before sharing.`
@@ -100,22 +102,23 @@ interface Part {
 /** Collects the files of a host; the reason if it does not answer. */
 async function gatherHost(run: Run, host: string): Promise<Gathered> {
   const found = run.found.get(host) ?? { is: 'absent' }
-  if (found.is !== 'running') return none(`hosts/${host}`, host, found.is === 'unknown' ? found.why : found.is, found)
+  if (found.is !== 'running')
+    return nothingGathered(`hosts/${host}`, host, found.is === 'unknown' ? found.why : found.is, found)
   try {
     const reach = run.reach()
-    const answers = Object.entries(questions).map(async ([name, script]): Promise<Part> => {
-      const answer = await reach.readOn(host, script)
+    const outputs = Object.entries(hostCommands).map(async ([name, script]): Promise<Part> => {
+      const result = await reach.readOn(host, script)
       const content =
-        answer.is === 'present' ? answer.state : `${answer.is} ${answer.is === 'unknown' ? answer.why : ''}`
+        result.is === 'present' ? result.state : `${result.is} ${result.is === 'unknown' ? result.why : ''}`
       return { path: `hosts/${host}/${name}`, content }
     })
-    return { from: host, parts: await Promise.all(answers) }
+    return { from: host, parts: await Promise.all(outputs) }
   } catch (error) {
     return notReached(`hosts/${host}`, host, error)
   }
 }
 
-const none = (folder: string, from: string, why: string, state: unknown): Gathered => ({
+const nothingGathered = (folder: string, from: string, why: string, state: unknown): Gathered => ({
   from,
   why,
   parts: [{ path: `${folder}/none.txt`, content: JSON.stringify(state) }],
@@ -139,7 +142,7 @@ async function gatherCluster(run: Run): Promise<Gathered> {
   try {
     const session = await run.api(cluster)
     if (session.is !== 'present')
-      return none('cluster', 'cluster', session.is === 'unknown' ? session.why : 'there is none', session)
+      return nothingGathered('cluster', 'cluster', session.is === 'unknown' ? session.why : 'there is none', session)
     const reader = session.state.reader
     const lists = await Promise.all(kinds.map(kind => reader.list(kind)))
     const pods = lists[1] as unknown as readonly Pod[]
@@ -173,7 +176,7 @@ function logsOf(reader: ClusterReader, { metadata, status }: Pod): Promise<Part>
 }
 
 /** Masks secrets unknown to this run by pattern: private keys, bootstrap tokens and bearer tokens. */
-function clean(text: string): string {
+function maskSecrets(text: string): string {
   return forLog(text)
     .replace(/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g, '***')
     .replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, '***')

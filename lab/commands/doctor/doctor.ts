@@ -31,14 +31,14 @@ export function doctor(plays: readonly Step[]): Step {
       for (const step of plays)
         failed += await runChecks(
           run,
-          (await stops(run, step)).map(error => asCheck(step, error)),
+          (await collectErrors(run, step)).map(error => asCheck(step, error)),
         )
       await connectHosts(run)
-      if (failed === 0 && !hasFailed(run)) await runChecks(run, [nothingRefused])
+      if (failed === 0 && !hasFailed(run)) await runChecks(run, [playsPassed])
       if (reachableHosts(run).length > 0)
         failed += await runChecks(run, [...hostChecks, portsCheck, ...networkChecks, ...proxyChecks(run)])
-      const left = notAsked(run)
-      if (left) run.emit({ type: 'notice', level: 'info', ...left })
+      const skipped = notAsked(run)
+      if (skipped) run.emit({ type: 'notice', level: 'info', ...skipped })
       // A problem that a play found on a host was reported as that host's failure.
       if (failed > 0 || hasFailed(run)) throw new RunStopped(exitCode.failed)
     },
@@ -55,8 +55,8 @@ async function findLockout(run: Run): Promise<Failure | undefined> {
 const hasFailed = ({ failures, counts }: Run): boolean =>
   failures.size > 0 || [...counts.values()].some(({ failed }) => failed > 0)
 
-/** Reports an error that ends a step in check mode; failures of hosts are reported separately. */
-async function stops(run: Run, step: Step): Promise<readonly AndamioError[]> {
+/** Runs a step in check mode and returns its error, if any. Host failures are reported separately. */
+async function collectErrors(run: Run, step: Step): Promise<readonly AndamioError[]> {
   try {
     await step.perform(run)
     return []
@@ -76,11 +76,11 @@ async function isHostFailure(run: Run, { exit }: AndamioError): Promise<boolean>
   return [...run.failures.values()].some(isUnreachable)
 }
 
-const nothingRefused: Check = {
+const playsPassed: Check = {
   id: 'plays',
   title: 'The plays of up find no problem',
   look: async run =>
-    `${[...run.counts.values()].reduce((sum, { ok, changed }) => sum + ok + changed, 0)} things checked`,
+    `${[...run.counts.values()].reduce((sum, { ok, changed }) => sum + ok + changed, 0)} resources checked`,
 }
 
 const asCheck = ({ title }: Step, error: AndamioError): Check => ({

@@ -32,7 +32,7 @@ async function factsOf(run: Run): Promise<readonly (readonly [string, HostFacts]
   return Promise.all(reachableHosts(run).map(async host => [host, await factsOfHost(run, host)] as const))
 }
 
-/** Checks of the hosts that answer, beyond what roles refuse by themselves (clocks, disks, systems). */
+/** Checks of the reachable hosts, beyond those that roles make (clocks, disks, operating systems). */
 export const hostChecks: readonly Check[] = [
   {
     id: 'distinct',
@@ -45,7 +45,7 @@ export const hostChecks: readonly Check[] = [
       expect(ids.length === 0, `copies of one machine, by /etc/machine-id: ${ids.join(', ')}`, next)
       const addresses = twins(
         facts.flatMap(([host, { addresses }]) =>
-          addresses.filter(isOutside).map(({ address }) => [host, address] as const),
+          addresses.filter(isHostInterface).map(({ address }) => [host, address] as const),
         ),
       )
       expect(addresses.length === 0, `duplicate address: ${addresses.join(', ')}`, 'Give each host its own address.')
@@ -78,12 +78,12 @@ export const hostChecks: readonly Check[] = [
       const found = (await Promise.all(hosts.map(host => readExpiries(run, host)))).flat()
       const [soonest] = [...found].sort((one, other) => one.days - other.days)
       if (soonest === undefined) return 'there are none yet'
-      const said = `${soonest.path} on ${soonest.host} ${soonest.days < 0 ? 'has expired' : `expires in ${Math.floor(soonest.days)} days`}`
+      const summary = `${soonest.path} on ${soonest.host} ${soonest.days < 0 ? 'has expired' : `expires in ${Math.floor(soonest.days)} days`}`
       const next = soonest.path.endsWith('.crt')
         ? `Renew it on ${soonest.host}: kubeadm certs renew all, then restart the control plane's pods.`
         : 'up fetches the key again if its publisher has extended it; the variables of `upstream` set another key.'
-      expect(soonest.days > (soonest.path.endsWith('.crt') ? warnDays : 0), said, next)
-      return said
+      expect(soonest.days > (soonest.path.endsWith('.crt') ? warnDays : 0), summary, next)
+      return summary
     },
   },
   {
@@ -93,7 +93,7 @@ export const hostChecks: readonly Check[] = [
       if (run.lab.source === 'mirror') return 'none: the mirror has one version of each package'
       const hosts = reachableHosts(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
       if (hosts.length === 0) return 'no node is running'
-      const newer = (await Promise.all(hosts.map(host => newerFor(run, host)))).flat()
+      const newer = (await Promise.all(hosts.map(host => findNewerPatches(run, host)))).flat()
       // A newer patch does not stop `up`, which leaves installed packages as they are.
       return newer.join(', ') || 'none'
     },
@@ -102,16 +102,16 @@ export const hostChecks: readonly Check[] = [
 
 const noneRunning = 'no host is running'
 
-/** Names of the networks of pods and bridges, which are the same on every host. */
-const isOutside = ({ interface: name }: { interface: string }): boolean =>
+/** False for pod and bridge interfaces, whose addresses may be the same on every host. */
+const isHostInterface = ({ interface: name }: { interface: string }): boolean =>
   !/^(cni|flannel|docker|virbr|br-|veth|lo)/.test(name)
 
-const readKeys = `
+const keysScript = `
 for file in /etc/kubernetes/pki/*.crt /etc/kubernetes/pki/etcd/*.crt /etc/apt/keyrings/*; do
   if [ -r "$file" ]; then echo "file $file"; base64 -w0 "$file"; echo; fi
 done`
 
-async function newerFor(run: Run, host: string): Promise<readonly string[]> {
+async function findNewerPatches(run: Run, host: string): Promise<readonly string[]> {
   const offer = run.view(host).lab.fact(offerFact).value
   if (!offer) return []
   const { script, parse } = dpkgProbe(['containerd.io', 'kubelet'])
@@ -138,15 +138,15 @@ export function newerPatches(
   })
 }
 
-interface End {
+interface Expiry {
   readonly host: string
   readonly path: string
   readonly days: number
 }
 
 /** Expiry dates of the keys and certificates on a host; files without one, or that cannot be parsed, are left out. */
-async function readExpiries(run: Run, host: string): Promise<readonly End[]> {
-  const answer = await run.reach().readOn(host, readKeys)
+async function readExpiries(run: Run, host: string): Promise<readonly Expiry[]> {
+  const answer = await run.reach().readOn(host, keysScript)
   if (answer.is !== 'present') return []
   const lines = answer.state.split('\n')
   return lines.flatMap((line, i) => {
@@ -178,18 +178,21 @@ interface NotAsked {
  * not answer is reported as a failure of its own.
  */
 export function notAsked(run: Pick<Run, 'lab' | 'found' | 'failures'>): NotAsked | undefined {
-  const stand = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
-  const left = stand.filter(({ found }) => found.is !== 'running')
-  const data = { notAsked: (reachableHosts(run).length === 0 ? stand : left).map(({ name }) => name) }
+  const states = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
+  const notRunning = states.filter(({ found }) => found.is !== 'running')
+  const data = { notAsked: (reachableHosts(run).length === 0 ? states : notRunning).map(({ name }) => name) }
   if (reachableHosts(run).length === 0) {
-    const none = left.length < stand.length ? 'Cannot log in to any running host' : 'No host is running'
+    const none = notRunning.length < states.length ? 'Cannot log in to any running host' : 'No host is running'
     return { text: `${none}: nothing was checked on the hosts or between them.`, data }
   }
-  if (left.length === 0) return undefined
-  return { text: `Not checked: ${left.map(({ name, found }) => `${name} ${words(found)}`).join('; ')}.`, data }
+  if (notRunning.length === 0) return undefined
+  return {
+    text: `Not checked: ${notRunning.map(({ name, found }) => `${name} ${describeState(found)}`).join('; ')}.`,
+    data,
+  }
 }
 
-function words(found: Found): string {
+function describeState(found: Found): string {
   if (found.is === 'unknown') return `is not known: ${found.why}`
   const why = ('why' in found && found.why) || undefined
   return found.is === 'stopped'

@@ -41,9 +41,9 @@ export const machineChecks: readonly Check[] = [
     id: 'provider',
     title: 'This machine can create the hosts',
     async look(run) {
-      const against = (await run.provider.findBlockers?.()) ?? []
-      const fixes = new Set(against.flatMap(({ next }) => next ?? []))
-      expect(against.length === 0, against.map(words).join('; '), [...fixes].join(' ') || undefined)
+      const blockers = (await run.provider.findBlockers?.()) ?? []
+      const fixes = new Set(blockers.flatMap(({ next }) => next ?? []))
+      expect(blockers.length === 0, blockers.map(describeFailure).join('; '), [...fixes].join(' ') || undefined)
       return `provider ${run.provider.name} reports no problem`
     },
   },
@@ -97,13 +97,13 @@ export const machineChecks: readonly Check[] = [
     id: 'state',
     title: 'The state folder is writable',
     async look({ stateFolder }) {
-      const folder = await nearest(stateFolder)
-      const may = await access(folder, constants.W_OK | constants.X_OK).then(
+      const folder = await findExistingAncestor(stateFolder)
+      const isWritable = await access(folder, constants.W_OK | constants.X_OK).then(
         () => true,
         () => false,
       )
       expect(
-        may,
+        isWritable,
         `${folder} is not writable`,
         'Run as a user who may write there, or set XDG_STATE_HOME to another folder.',
       )
@@ -114,8 +114,8 @@ export const machineChecks: readonly Check[] = [
     id: 'held',
     title: 'No other run holds the lab',
     async look({ heldBy }) {
-      const who = heldBy && `${heldBy.playbook}, by ${heldBy.who} since ${heldBy.since}`
-      expect(who === undefined, `locked by ${who}`, 'Wait until it ends; its process runs on this machine.')
+      const holder = heldBy && `${heldBy.playbook}, by ${heldBy.who} since ${heldBy.since}`
+      expect(holder === undefined, `locked by ${holder}`, 'Wait until it ends; its process runs on this machine.')
       return 'not locked'
     },
   },
@@ -139,17 +139,17 @@ export const machineChecks: readonly Check[] = [
   },
 ]
 
-const words = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
+const describeFailure = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
 
-async function nearest(path: string): Promise<string> {
-  const there = await access(path).then(
+async function findExistingAncestor(path: string): Promise<string> {
+  const exists = await access(path).then(
     () => true,
     () => false,
   )
-  return there || path === dirname(path) ? path : nearest(dirname(path))
+  return exists || path === dirname(path) ? path : findExistingAncestor(dirname(path))
 }
 
-/** Soonest end first. */
+/** Sorted by expiry, soonest first. */
 async function certificatesIn(folder: string): Promise<readonly { path: string; days: number }[]> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => [])
   const files = entries.filter(entry => entry.isFile() && /\.(crt|pem)$/.test(entry.name))

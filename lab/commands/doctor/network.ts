@@ -7,7 +7,7 @@ import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { labPorts } from '../../inventory/lab-ports.ts'
 import { reachableHosts } from './machine.ts'
 
-const seconds = 5
+const probeTimeoutSeconds = 5
 
 interface Link {
   readonly from: string
@@ -29,22 +29,22 @@ export function requiredLinks(
     return inGroup(to).flatMap(target => {
       const found = run.found.get(target)
       const address = found?.is === 'running' ? found.address : undefined
-      const starts = inGroup(from.group).filter(start => start !== target)
-      return address === undefined ? [] : starts.map(start => ({ from: start, to: target, address, port, what }))
+      const sources = inGroup(from.group).filter(source => source !== target)
+      return address === undefined ? [] : sources.map(source => ({ from: source, to: target, address, port, what }))
     })
   })
 }
 
-type Seen = 'open' | 'closed' | 'unknown'
+type PortState = 'open' | 'closed' | 'unknown'
 
 /** OpenSSH's reason when sshd is configured not to forward. */
 const prohibited = 1
 
 /** Tests a TCP port through sshd on the host. `refused` counts as open: before an `up`, no program listens there. */
-async function tcp(run: Run, { from, address, port }: Link): Promise<Seen> {
+async function probeTcp(run: Run, { from, address, port }: Link): Promise<PortState> {
   const { connection } = await run.session(from)
   try {
-    const stream = await within(seconds, connection.forward(address, port))
+    const stream = await within(probeTimeoutSeconds, connection.forward(address, port))
     stream.destroy()
     return 'open'
   } catch (error) {
@@ -55,47 +55,47 @@ async function tcp(run: Run, { from, address, port }: Link): Promise<Seen> {
 }
 
 /** Tests a UDP port. A program that listens already may not answer, so /proc/net/udp of the target is read first. */
-async function udp(run: Run, { from, to, address, port }: Link): Promise<Seen> {
+async function probeUdp(run: Run, { from, to, address, port }: Link): Promise<PortState> {
   const listening = await run.reach().readOn(to, 'cat /proc/net/udp')
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   if (listening.is === 'present' && new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} `, 'm').test(listening.state)) return 'open'
   const { connection } = await run.session(from)
   const command = `bash -c ${quote(udpKnock)} knock ${quote(address)} ${quote(String(port))}`
-  const { code } = await connection.exec(command, { reads: true, timeoutSeconds: seconds })
+  const { code } = await connection.exec(command, { reads: true, timeoutSeconds: probeTimeoutSeconds })
   return code === 0 || code === 1 ? 'open' : 'closed'
 }
 
-const check = (protocol: 'tcp' | 'udp', title: string, probe: (run: Run, way: Link) => Promise<Seen>): Check => ({
+const check = (protocol: 'tcp' | 'udp', title: string, probe: (run: Run, link: Link) => Promise<PortState>): Check => ({
   id: protocol,
   title,
   async look(run) {
-    const ways = requiredLinks(run, reachableHosts(run), protocol)
-    if (ways.length === 0) return 'no connections to check'
-    const seen = await Promise.all(ways.map(async way => ({ way, is: await probe(run, way) })))
-    const closed = seen.filter(({ is }) => is === 'closed')
-    const said = closed.map(
-      ({ way: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,
+    const links = requiredLinks(run, reachableHosts(run), protocol)
+    if (links.length === 0) return 'no connections to check'
+    const results = await Promise.all(links.map(async link => ({ link, is: await probe(run, link) })))
+    const closed = results.filter(({ is }) => is === 'closed')
+    const descriptions = closed.map(
+      ({ link: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,
     )
-    const shown = shortened(said.sort(), 6)
+    const shown = shortened(descriptions.sort(), 6)
     expect(
       closed.length === 0,
       `blocked: ${shown.join('; ')}`,
       'Open the port in the firewalls of both hosts, or of the network between them.',
     )
-    const undecided = new Set(seen.flatMap(({ way, is }) => (is === 'unknown' ? [way.from] : [])))
-    const open = seen.filter(({ is }) => is === 'open').length
+    const undecided = new Set(results.flatMap(({ link, is }) => (is === 'unknown' ? [link.from] : [])))
+    const open = results.filter(({ is }) => is === 'open').length
     const rest =
       undecided.size === 0
         ? ''
         : `; not checked from ${[...undecided].join(', ')}, whose sshd does not allow forwarding`
-    return `${open} of ${ways.length} connections are open${rest}`
+    return `${open} of ${links.length} connections are open${rest}`
   },
 })
 
 /** Checks that the hosts reach each other: pod network, NFS, API, registry. */
 export const networkChecks: readonly Check[] = [
-  check('tcp', 'The hosts reach each other: API, NFS, registry', tcp),
-  check('udp', 'The hosts reach each other: pod network', udp),
+  check('tcp', 'The hosts reach each other: API, NFS, registry', probeTcp),
+  check('udp', 'The hosts reach each other: pod network', probeUdp),
 ]
 
 /**
@@ -104,8 +104,8 @@ export const networkChecks: readonly Check[] = [
  */
 export const udpKnock = 'exec 3<>"/dev/udp/$1/$2" || exit 9; printf x >&3 || exit 9; read -r -t 1 -u 3 2>/dev/null'
 
-const ofNode = [10250]
-const ofControlPlane = [...ofNode, 6443, 2379, 2380, 10257, 10259]
+const kubeletPorts = [10250]
+const controlPlanePorts = [...kubeletPorts, 6443, 2379, 2380, 10257, 10259]
 
 /** Listening local ports, in hexadecimal: state 0A in /proc/net/tcp and tcp6. */
 export const listening = (table: string): ReadonlySet<number> =>
@@ -118,11 +118,11 @@ export const listening = (table: string): ReadonlySet<number> =>
 const script = 'if [ -e /etc/kubernetes/kubelet.conf ]; then echo joined; fi; cat /proc/net/tcp /proc/net/tcp6'
 
 /** Checks the ports that kubeadm needs; on a node it is the cluster itself that listens. */
-async function taken(run: Run, host: string): Promise<readonly string[]> {
+async function findUsedPorts(run: Run, host: string): Promise<readonly string[]> {
   const answer = await run.reach().readOn(host, script)
   if (answer.is !== 'present' || answer.state.startsWith('joined')) return []
   const open = listening(answer.state)
-  const wanted = run.lab.groups.get(controlPlaneGroup)?.includes(host) ? ofControlPlane : ofNode
+  const wanted = run.lab.groups.get(controlPlaneGroup)?.includes(host) ? controlPlanePorts : kubeletPorts
   return wanted.filter(port => open.has(port)).map(port => `${port} on ${host}`)
 }
 
@@ -132,7 +132,7 @@ export const portsCheck: Check = {
   async look(run) {
     const nodes = reachableHosts(run).filter(host => run.lab.groups.get('cluster')?.includes(host))
     if (nodes.length === 0) return 'no node is running'
-    const found = (await Promise.all(nodes.map(host => taken(run, host)))).flat()
+    const found = (await Promise.all(nodes.map(host => findUsedPorts(run, host)))).flat()
     const next = 'Find the program that listens there (ss -lntp) and stop it; kubeadm refuses ports in use.'
     expect(found.length === 0, `in use: ${found.join(', ')}`, next)
     return 'or used by the cluster itself'

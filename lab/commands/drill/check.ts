@@ -6,7 +6,7 @@ import { begin, needHealthyLab, undo } from './lifecycle.ts'
 /** One for each runbook that needs no restart of the control plane. */
 const quick = ['cordon', 'kubelet', 'service-selector', 'dns-service']
 
-/** Injects each of these drills that the lab has the hosts for, waits until `status` names its cause, and undoes it. */
+/** Runs each possible drill: injects its fault, waits until `status` reports the cause, and undoes it. */
 export function drillCheck(lab: Run, names: readonly string[] = quick): Check {
   const chosen = drills.filter(({ name, lacks }) => names.includes(name) && lacks?.(lab) === undefined)
   return skipUnless(chosen.length > 0, 'the lab has too few hosts for these drills', {

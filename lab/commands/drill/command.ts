@@ -30,7 +30,7 @@ const actions: Readonly<Record<string, (run: Run) => Promise<void> | void>> = {
   list,
   random: run => start(run, undefined),
   hint,
-  judge,
+  judge: checkRepair,
   undo: giveUp,
 }
 
@@ -46,10 +46,10 @@ export function drill(what: string): Step {
   })
 }
 
-const say = (run: Run, text: string, data?: Notice['data']): void =>
+const print = (run: Run, text: string, data?: Notice['data']): void =>
   run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
 
-function lackOf(run: Run, { lacks }: Drill): string | undefined {
+function findUnmetRequirement(run: Run, { lacks }: Drill): string | undefined {
   if (run.lab.manualCluster) return 'a cluster that up has built'
   return hasCluster(run.lab) ? lacks?.(run) : 'a cluster'
 }
@@ -57,25 +57,25 @@ function lackOf(run: Run, { lacks }: Drill): string | undefined {
 function list(run: Run): void {
   const width = Math.max(...drills.map(({ name }) => name.length))
   for (const each of drills) {
-    const [{ name, summary }, needs] = [each, lackOf(run, each)]
-    say(run, `${name.padEnd(width)}  ${summary}${needs ? ` (needs ${needs})` : ''}`, {
+    const [{ name, summary }, needs] = [each, findUnmetRequirement(run, each)]
+    print(run, `${name.padEnd(width)}  ${summary}${needs ? ` (needs ${needs})` : ''}`, {
       drill: name,
       summary,
       needs: needs ?? null,
     })
   }
   const next = `Start one by its name, or without knowing which: ${commandFor(run.lab, 'drill', 'random')}`
-  say(run, `\n${isDrillActive(run) ? `A drill is active.\n${howToEnd(run)}` : next}`)
+  print(run, `\n${isDrillActive(run) ? `A drill is active.\n${howToEnd(run)}` : next}`)
 }
 
 /** Throws `drill-impossible`. */
 function choose(run: Run, named: Drill | undefined): Drill {
   const wanted = named ? [named] : drills
-  const possible = wanted.filter(each => lackOf(run, each) === undefined)
+  const possible = wanted.filter(each => findUnmetRequirement(run, each) === undefined)
   if (possible.length > 0) return possible[randomInt(possible.length)] as Drill
   throw usageError({
     code: 'drill-impossible',
-    message: `${named ? `The drill ${named.name}` : 'A drill'} needs ${lackOf(run, wanted.at(-1) as Drill)}; nothing was changed`,
+    message: `${named ? `The drill ${named.name}` : 'A drill'} needs ${findUnmetRequirement(run, wanted.at(-1) as Drill)}; nothing was changed`,
     place: run.lab.file,
     next: `Choose another: ${commandFor(run.lab, 'drill')}\nThe lab of --inventory ha has the hosts for all.`,
   })
@@ -99,11 +99,11 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
   await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => begin(run, chosen, faults))
   if (run.options.check) return
-  say(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
-  say(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`)
+  print(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
+  print(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`)
 }
 
-/** As a resource, so that it is reported, and left out in check mode. */
+/** Runs `work` as a resource, so that it is reported, and skipped in check mode. */
 async function playTask(run: Run, play: string, id: string, changes: readonly Change[], work: () => Promise<unknown>) {
   const resource = task({ kind: 'drill', id }, operator, changes, () => work().catch(error => explainWait(run, error)))
   await playResources(run, play, cluster.name, [{ role: '', resource }])
@@ -120,7 +120,7 @@ function explainWait(run: Run, error: unknown): never {
 }
 
 /** Throws `no-drill`. */
-async function needRecord(run: Run): Promise<DrillRecord> {
+async function requireRecord(run: Run): Promise<DrillRecord> {
   const record = await readRecord(run)
   if (record) return record
   throw usageError({
@@ -132,22 +132,22 @@ async function needRecord(run: Run): Promise<DrillRecord> {
 
 /** Repeats the symptom and the earlier hints, and adds one. */
 async function hint(run: Run): Promise<void> {
-  const record = await needRecord(run)
+  const record = await requireRecord(run)
   const { symptom = '', hints = [] } = drills.find(({ name }) => name === record.name) ?? {}
   const hintsShown = Math.min(record.hintsShown + 1, hints.length)
   if (!run.options.check) await writeRecord(run, { ...record, hintsShown })
-  say(run, symptom, { symptom })
+  print(run, symptom, { symptom })
   for (const [index, text] of hints.slice(0, hintsShown).entries())
-    say(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
-  if (hintsShown === hints.length - 1) say(run, 'The next hint is the repair.')
-  if (hintsShown === hints.length) say(run, `For the exact place: ${commandFor(run.lab, 'status')}`)
+    print(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
+  if (hintsShown === hints.length - 1) print(run, 'The next hint is the repair.')
+  if (hintsShown === hints.length) print(run, `For the exact place: ${commandFor(run.lab, 'status')}`)
 }
 
-const judgeLimitSeconds = 180
+const repairTimeoutSeconds = 180
 
-/** Repairs nothing. Throws `drill-not-repaired`. */
-async function judge(run: Run): Promise<void> {
-  const record = await needRecord(run)
+/** Checks the user's repair. Throws `drill-not-repaired`. */
+async function checkRepair(run: Run): Promise<void> {
+  const record = await requireRecord(run)
   const { name, faults, hintsShown, startedAt } = record
   const seconds = Math.round((Date.now() - Date.parse(startedAt)) / 1000)
   const notRepaired = (cause: string): AndamioError =>
@@ -159,8 +159,8 @@ async function judge(run: Run): Promise<void> {
     })
   if (await anyRemains(run, faults)) throw notRepaired('The fault is still there, or a part of it.')
   try {
-    await untilRecovered(run, faults, judgeLimitSeconds)
-    await untilLabHealthy(run, faults, judgeLimitSeconds)
+    await untilRecovered(run, faults, repairTimeoutSeconds)
+    await untilLabHealthy(run, faults, repairTimeoutSeconds)
   } catch (error) {
     throw error instanceof CheckFailed ? notRepaired(`The fault is gone, but: ${error.message}`) : error
   }
@@ -173,7 +173,7 @@ async function judge(run: Run): Promise<void> {
     await removeRecord(run)
   }
   const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
-  say(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
+  print(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
 }
 
 function reveal({ name, faults }: DrillRecord): string {
@@ -183,11 +183,11 @@ function reveal({ name, faults }: DrillRecord): string {
 
 async function giveUp(run: Run): Promise<void> {
   const record = await readRecord(run)
-  if (!record) return say(run, `No drill is active on the lab ${run.lab.name}.`)
+  if (!record) return print(run, `No drill is active on the lab ${run.lab.name}.`)
   const changes = record.faults
     .map(changeOf)
     .map(({ attribute, before, after }) => ({ attribute, before: after, after: before }))
   await playTask(run, 'Undo the fault', record.name, changes, () => undo(run, record))
   if (!run.options.check)
-    say(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
+    print(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
 }

@@ -12,7 +12,7 @@ import type { Cause } from '../status/causes.ts'
 import { type LabState, readState, type Seen, troublesOf } from '../status/state.ts'
 import type { Drill } from './catalog.ts'
 
-/** Returns the lab's objects. Throws `lab-not-ready`: a second fault could cost a quorum, and would confuse the judge. */
+/** Returns the lab's objects. Throws `lab-not-ready`: a second fault could break quorum or confuse `drill judge`. */
 export async function needHealthyLab(run: Run): Promise<Seen> {
   refuseDuringDrill(run, 'One drill runs at a time.')
   refuseDuringRestore(run)
@@ -36,7 +36,7 @@ const causesOf = ({ causes }: LabState, faults: readonly Fault[]): readonly Caus
 
 const effectLimitSeconds = 180
 
-/** Injects the faults, and returns the causes that `status` reports once it names one. Its output hides the cause. */
+/** Injects the faults, waits until `status` finds a cause, and returns the causes without printing them. */
 export async function begin(run: Run, { name }: Drill, faults: readonly Fault[]): Promise<readonly Cause[]> {
   await writeRecord(run, { name, startedAt: new Date().toISOString(), hintsShown: 0, faults })
   await injectFaults(run, faults)

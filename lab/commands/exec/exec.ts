@@ -39,7 +39,7 @@ export function exec(
           runOn(run, host, script, Number(timeout)),
         )
       ).filter(result => result !== undefined)
-      for (const { hosts, status, code, output } of fold(results)) {
+      for (const { hosts, status, code, output } of groupByResult(results)) {
         const text = `--- ${hosts.join(', ')} (${status})\n${output}`.trimEnd()
         run.emit({ type: 'notice', level: 'info', shown: true, text, data: { hosts, code, output } })
       }
@@ -90,7 +90,9 @@ async function runOn(run: Run, host: string, script: string, timeoutSeconds: num
 }
 
 /** The most common result comes first, so that the exceptions stay on the screen. */
-function fold(results: readonly Result[]): readonly (Omit<Result, 'host'> & { readonly hosts: readonly string[] })[] {
+function groupByResult(
+  results: readonly Result[],
+): readonly (Omit<Result, 'host'> & { readonly hosts: readonly string[] })[] {
   const groups = new Map<string, Omit<Result, 'host'> & { hosts: string[] }>()
   for (const { host, ...result } of results) {
     const key = `${result.status}\n${result.output}`

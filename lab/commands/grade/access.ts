@@ -1,4 +1,4 @@
-// The form `as` of a check: it asks the API what a subject may do, as `kubectl auth can-i` does.
+// Rubric checks with `as`: they query a subject's RBAC permissions, as `kubectl auth can-i` does.
 import { expect } from '../../../engine/play/checks.ts'
 import { shortened } from '../../../engine/report/text.ts'
 import { groupOf } from '../../../kube/api/objects.ts'
@@ -12,7 +12,7 @@ const subresources = new Set(
   ),
 )
 
-/** Returns what it saw; throws `CheckFailed`. */
+/** Returns a summary of the permissions. Throws `CheckFailed`. */
 export async function checkAccess(check: CheckOf<'as'>, cluster: ClusterObjects): Promise<string> {
   const namespace = check.namespace ?? cluster.namespace
   const [reader, subject] = await Promise.all([cluster.reader(), findSubject(check.as, namespace, cluster)])
@@ -38,7 +38,7 @@ export async function checkAccess(check: CheckOf<'as'>, cluster: ClusterObjects)
   return `${check.as} ${[...can.map(one => `can ${one}`), ...cannot.map(one => `cannot ${one}`)].join('; ')}`
 }
 
-/** With the groups that the API gives the subject when it logs in. */
+/** Returns the subject with the groups that the API server adds on authentication. */
 async function findSubject(written: string, within: string, cluster: ClusterObjects) {
   const [, namespace = within, account, type, name = ''] = subjectPattern.exec(written) ?? []
   const everyone = 'system:authenticated'

@@ -10,7 +10,7 @@ export interface CollectOptions {
   readonly roster?: Roster | undefined
   /** The heading of the only column to write into the roster. */
   readonly column?: string | undefined
-  /** The teacher's, which are no submissions. */
+  /** The teacher's own files, which are skipped. */
   readonly ownFiles?: readonly string[]
 }
 
@@ -20,7 +20,7 @@ export interface Collection {
   readonly count: number
   /** `FILE: reason`, for each file that has got no points. */
   readonly leftOut: readonly string[]
-  /** `STUDENT: reason`, for each student of the roster who has got none. */
+  /** `STUDENT: reason`, for each student of the roster without points. */
   readonly unmarked: readonly string[]
   readonly warnings: readonly string[]
 }
@@ -28,7 +28,7 @@ export interface Collection {
 type Cell = string | number
 
 /** What must be equal for two results to be compared. */
-interface Edition {
+interface RubricVersion {
   readonly rubric: SubmittedResult['rubric'] & Pick<Rubric, 'replaces'>
   readonly checks: readonly { readonly id: string; readonly points: number }[]
 }
@@ -39,12 +39,12 @@ interface Row {
   readonly student: string
   readonly file: string
   readonly result?: SubmittedResult
-  /** Whether it is a result of the rubric. */
+  /** Whether the result matches the rubric, and so gets points. */
   readonly counts: boolean
   readonly notes: readonly string[]
 }
 
-/** Without `rubric`, the one that most results have counts. Throws `no-results`. */
+/** Without `rubric`, the most frequently used rubric is assumed. Throws `no-results`. */
 export async function collectResults(
   folder: string,
   rubric?: Rubric,
@@ -52,15 +52,15 @@ export async function collectResults(
 ): Promise<Collection> {
   const submissions = await readSubmissions(folder, options.ownFiles ?? [])
   const results = submissions.flatMap(submission => submission.results)
-  const edition = rubric ? { rubric, checks: rubric.checks } : await findMostCommon(results)
-  if (edition === undefined || results.length === 0)
+  const version = rubric ? { rubric, checks: rubric.checks } : await findMostCommon(results)
+  if (version === undefined || results.length === 0)
     throw usageError({
       code: 'no-results',
       message: `${folder} has no result of grade`,
       cause: shortened(listProblems(submissions), 10).map(cleanText).join('\n'),
       next: 'Name the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
     })
-  return tabulateResults(submissions, edition, { ...options, rubric, total: 'self-reported points' })
+  return tabulateResults(submissions, version, { ...options, rubric, total: 'self-reported points' })
 }
 
 const listProblems = (submissions: readonly Submission[]): readonly string[] =>
@@ -69,11 +69,11 @@ const listProblems = (submissions: readonly Submission[]): readonly string[] =>
 /** `total` is the heading of the points, and `rubric` the one that the teacher has named. */
 export function tabulateResults(
   submissions: readonly Submission[],
-  edition: Edition,
+  version: RubricVersion,
   { roster, column, rubric, total }: CollectOptions & { readonly rubric: Rubric | undefined; readonly total: string },
 ): Collection {
   const results = submissions.flatMap(submission => submission.results)
-  const rows = listRows(submissions, edition)
+  const rows = listRows(submissions, version)
   const others = rows.filter(({ result, counts }) => result && !counts)
   const head = [
     'student',
@@ -84,11 +84,11 @@ export function tabulateResults(
     total,
     'possible',
     'not graded',
-    ...edition.checks.map(({ id }) => id),
+    ...version.checks.map(({ id }) => id),
   ]
   const table = roster ? joinRoster(roster, rows, head, column) : undefined
   const otherVersions = others.flatMap(({ result }) =>
-    result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(edition)
+    result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(version)
       ? `If ${result.rubric.sha256} is your own earlier version, add it to the rubric's list replaces.`
       : [],
   )
@@ -109,25 +109,25 @@ export function tabulateResults(
   }
 }
 
-const keyOf = ({ checks }: Edition): string => JSON.stringify(checks.map(({ id, points }) => [id, points]))
+const keyOf = ({ checks }: RubricVersion): string => JSON.stringify(checks.map(({ id, points }) => [id, points]))
 
-const isReplaced = (result: Edition, { rubric }: Edition): boolean =>
+const isReplaced = (result: RubricVersion, { rubric }: RubricVersion): boolean =>
   rubric.replaces?.includes(result.rubric.sha256) === true
 
-function belongsTo(result: Edition, edition: Edition): boolean {
-  const [{ sha256, scoring }, wanted] = [result.rubric, edition.rubric]
+function belongsTo(result: RubricVersion, version: RubricVersion): boolean {
+  const [{ sha256, scoring }, wanted] = [result.rubric, version.rubric]
   const isSame = sha256 === wanted.sha256 || (scoring !== undefined && scoring === wanted.scoring)
-  return (isSame || isReplaced(result, edition)) && keyOf(result) === keyOf(edition)
+  return (isSame || isReplaced(result, version)) && keyOf(result) === keyOf(version)
 }
 
-/** A shipped rubric also stands for its earlier versions. */
-async function findMostCommon(results: readonly SubmittedResult[]): Promise<Edition | undefined> {
+/** Results of a shipped rubric's earlier versions count towards that rubric. */
+async function findMostCommon(results: readonly SubmittedResult[]): Promise<RubricVersion | undefined> {
   const names = listShippedRubrics().filter(name => results.some(({ rubric }) => rubric.name === name))
   const shipped = (await Promise.all(names.map(loadRubric))).map(rubric => ({ rubric, checks: rubric.checks }))
   const distinct = new Map(results.map(result => [JSON.stringify(result.rubric) + keyOf(result), result]))
   return [...distinct.values(), ...shipped]
-    .map(edition => ({ edition, count: results.filter(result => belongsTo(result, edition)).length }))
-    .sort((a, b) => b.count - a.count)[0]?.edition
+    .map(version => ({ version, count: results.filter(result => belongsTo(result, version)).length }))
+    .sort((a, b) => b.count - a.count)[0]?.version
 }
 
 function describeEdit({ total, checks }: SubmittedResult): string {
@@ -136,12 +136,12 @@ function describeEdit({ total, checks }: SubmittedResult): string {
 }
 
 /** The results by student, then the submissions without one. */
-function listRows(submissions: readonly Submission[], edition: Edition): readonly Row[] {
+function listRows(submissions: readonly Submission[], version: RubricVersion): readonly Row[] {
   const names = submissions.flatMap(({ results }) => results.map(({ student }) => student.toLowerCase()))
   function describeVersion(result: SubmittedResult): string {
     const { name } = result.rubric
-    if (belongsTo(result, edition)) return isReplaced(result, edition) ? 'an earlier version of the rubric' : ''
-    return name === edition.rubric.name ? `another version of the rubric ${name}` : `another rubric: ${name}`
+    if (belongsTo(result, version)) return isReplaced(result, version) ? 'an earlier version of the rubric' : ''
+    return name === version.rubric.name ? `another version of the rubric ${name}` : `another rubric: ${name}`
   }
   const graded = submissions.flatMap(submission =>
     submission.results.map(result => {
@@ -153,7 +153,7 @@ function listRows(submissions: readonly Submission[], edition: Edition): readonl
         length > 1 ? `${length} results of this student` : '',
       ]
       const student = result.student || submission.sender?.name || ''
-      return { submission, student, file: result.file, result, counts: belongsTo(result, edition), notes }
+      return { submission, student, file: result.file, result, counts: belongsTo(result, version), notes }
     }),
   )
   graded.sort(
@@ -178,14 +178,14 @@ function cellsOf({ student, file, result, counts, notes }: Omit<Row, 'submission
   return [...about.map(cleanText), notGraded === possible ? '' : earned, possible, notGraded, ...each]
 }
 
-/** The roster's rows in their order. Without `column`, submissions that are nobody's for sure follow them. */
+/** Keeps the roster's order. Without `column`, appends the submissions that match no student with certainty. */
 function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[], column: string | undefined) {
   const submissions = new Set(rows.map(({ submission }) => submission))
   const matches = new Map([...submissions].map(submission => [submission, findStudent(roster, submission)]))
   const matchOf = ({ submission }: Row) => matches.get(submission) ?? { candidates: [] }
-  const strays = rows
+  const unmatched = rows
     .filter(row => !matchOf(row).student)
-    .map(row => ({ ...row, notes: [describeDoubt(matchOf(row).candidates), ...row.notes] }))
+    .map(row => ({ ...row, notes: [describeCandidates(matchOf(row).candidates), ...row.notes] }))
   const at = column === undefined ? undefined : findColumn(roster, column)
   const unmarked: string[] = []
   const warnings = at === roster.head.length ? [`The roster has no column ${column}, so it was added.`] : []
@@ -195,9 +195,9 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
     const own = rows.filter(row => matchOf(row).student === student)
     const row = chooseRow(
       own,
-      strays.filter(stray => matchOf(stray).candidates.includes(student)),
+      unmatched.filter(other => matchOf(other).candidates.includes(student)),
     )
-    const obstacle = findObstacle(row, at !== undefined)
+    const obstacle = whyUnmarked(row, at !== undefined)
     if (obstacle) unmarked.push(`${student.label}: ${obstacle}`)
     else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
     if (at === undefined) return [...cells, ...cellsOf(row)]
@@ -206,17 +206,17 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
   })
   const table =
     at === undefined
-      ? [[...roster.head, ...head], ...lines, ...strays.map(row => [...roster.head.map(() => ''), ...cellsOf(row)])]
+      ? [[...roster.head, ...head], ...lines, ...unmatched.map(row => [...roster.head.map(() => ''), ...cellsOf(row)])]
       : [at < roster.head.length ? roster.head : [...roster.head, `${column}`], ...lines]
   return {
     csv: formatCsv(table, roster.delimiter, findDecimalMark(roster)),
-    unmatched: strays.map(({ file, notes }) => `${file}: ${notes[0]}`),
+    unmatched: unmatched.map(({ file, notes }) => `${file}: ${notes[0]}`),
     unmarked,
     warnings,
   }
 }
 
-function describeDoubt(candidates: readonly Student[]): string {
+function describeCandidates(candidates: readonly Student[]): string {
   const labels = shortened(
     candidates.map(({ label }) => label),
     3,
@@ -224,7 +224,7 @@ function describeDoubt(candidates: readonly Student[]): string {
   return labels.length === 0 ? 'not in the roster' : `not sure whose it is: ${labels.join(' or ')}`
 }
 
-/** One row for all that a student has handed in. Of results that differ, none is chosen. */
+/** Merges a student's submissions into one row. If their results differ, none is chosen. */
 function chooseRow(own: readonly Row[], doubtful: readonly Row[]): Omit<Row, 'submission'> {
   const counting = own.filter(({ counts }) => counts)
   const row = counting.at(-1) ?? own[0]
@@ -246,8 +246,8 @@ function chooseRow(own: readonly Row[], doubtful: readonly Row[]): Omit<Row, 'su
   return { ...row, notes: rest.length > 0 ? [...notes, `also handed in ${listFiles(rest)}`] : notes }
 }
 
-/** A gradebook has no room for a note, so it gets only a total that needs none. */
-function findObstacle({ result, counts, notes }: Omit<Row, 'submission'>, isGradebook: boolean): string {
+/** Returns why a row gets no mark, or ''. A gradebook cannot show notes, so it gets only complete, unedited totals. */
+function whyUnmarked({ result, counts, notes }: Omit<Row, 'submission'>, isGradebook: boolean): string {
   if (!result || !counts) return notes.filter(Boolean).join('; ')
   const { earned, possible, notGraded } = addUp(result.checks)
   if (notGraded === possible && notGraded > 0) return 'nothing was graded'
@@ -255,7 +255,7 @@ function findObstacle({ result, counts, notes }: Omit<Row, 'submission'>, isGrad
   return describeEdit(result) || (notGraded > 0 ? `${earned} points, but ${notGraded} more were not graded` : '')
 }
 
-/** One past the last for a new column. Canvas adds an id to the name of an assignment. */
+/** Returns the column's index, or `head.length` for a new one. Canvas appends an id to an assignment's name. */
 function findColumn({ head, identifying }: Roster, column: string): number {
   const wanted = column.trim().toLowerCase()
   const at = head.findIndex(name => [name, name.replace(/ \(\d+\)$/, '')].some(one => one.toLowerCase() === wanted))
@@ -267,7 +267,7 @@ function findColumn({ head, identifying }: Roster, column: string): number {
   return at < 0 ? head.length : at
 }
 
-/** That of the roster's own numbers. Spreadsheets save semicolons where the comma is the decimal mark. */
+/** Follows the roster's own numbers. Otherwise, a semicolon as delimiter implies a decimal comma. */
 function findDecimalMark({ rows, delimiter }: Roster): string {
   const number = rows.flatMap(({ cells }) => cells).find(cell => /^\d+[.,]\d\d?$/.test(cell))
   return number?.replace(/\d/g, '') ?? (delimiter === ';' ? ',' : '.')

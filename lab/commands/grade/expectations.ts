@@ -101,7 +101,7 @@ export function listPaths(wanted: Expected | undefined): readonly string[] {
   ]
 }
 
-/** What a path of the rubric has led to. */
+/** The fields found at a path of the rubric. */
 interface Found {
   readonly path: string
   readonly fields: readonly Field[]
@@ -123,7 +123,7 @@ const pass = (...warnings: readonly string[]): Verdict => ({ mismatches: [], war
 const fail = (text: string, fields: readonly Field[]): Verdict => ({ mismatches: [{ text, fields }], warnings: [] })
 const hasPassed = ({ mismatches }: Verdict): boolean => mismatches.length === 0
 const showMismatches = ({ mismatches }: Verdict): string => mismatches.map(({ text }) => text).join('; ')
-const alone = (field: Field): Found => ({ path: field.path, fields: [field] })
+const toFound = (field: Field): Found => ({ path: field.path, fields: [field] })
 
 const combine = (verdicts: readonly Verdict[]): Verdict => ({
   mismatches: verdicts.flatMap(({ mismatches }) => mismatches),
@@ -135,21 +135,21 @@ const descend = ({ path, fields }: Found, below: string): Found => ({
   fields: fields.flatMap(field => readFields(field, below)),
 })
 
-function judge(found: Found, wanted: Expected): Verdict {
-  if (!isMap(wanted)) return judgeValues(found, wanted)
+function evaluate(found: Found, wanted: Expected): Verdict {
+  if (!isMap(wanted)) return evaluateValues(found, wanted)
   const { anyOf, some, every, ...others } = wanted
   const conditions = Object.fromEntries(Object.entries(others).filter(([name]) => conditionNames.has(name)))
   return combine([
-    ...fieldsIn(wanted).map(([path, inner]) => judge(descend(found, path), inner)),
-    hasKeys(conditions) ? judgeValues(found, conditions) : pass(),
-    anyOf === undefined ? pass() : judgeAnyOf(found, anyOf),
-    some === undefined ? pass() : judgeSome(found, some),
-    every === undefined ? pass() : judgeEvery(found, every),
+    ...fieldsIn(wanted).map(([path, inner]) => evaluate(descend(found, path), inner)),
+    hasKeys(conditions) ? evaluateValues(found, conditions) : pass(),
+    anyOf === undefined ? pass() : evaluateAnyOf(found, anyOf),
+    some === undefined ? pass() : evaluateSome(found, some),
+    every === undefined ? pass() : evaluateEvery(found, every),
   ])
 }
 
-function judgeAnyOf(found: Found, anyOf: readonly Expected[]): Verdict {
-  const verdicts = anyOf.map(alternative => judge(found, alternative))
+function evaluateAnyOf(found: Found, anyOf: readonly Expected[]): Verdict {
+  const verdicts = anyOf.map(alternative => evaluate(found, alternative))
   const fields = combine(verdicts).mismatches.flatMap(mismatch => mismatch.fields)
   return verdicts.find(hasPassed) ?? fail([...new Set(verdicts.map(showMismatches))].join('; or '), fields)
 }
@@ -159,29 +159,29 @@ const itemsOf = ({ fields }: Found, wanted: Expected): readonly Field[] =>
   listPaths(wanted).length > 0 ? fields.filter(isPresent) : fields
 
 /** Reports the nearest item: it has the fewest mismatches, and if possible the first field, such as the name. */
-function judgeSome(found: Found, wanted: Expected): Verdict {
+function evaluateSome(found: Found, wanted: Expected): Verdict {
   const first = isMap(wanted) ? Object.fromEntries(fieldsIn(wanted).slice(0, 1)) : {}
   const ranked = itemsOf(found, wanted).map(field => {
-    const verdict = judge(alone(field), wanted)
-    return { verdict, distance: verdict.mismatches.length + (hasPassed(judge(alone(field), first)) ? 0 : 1.5) }
+    const verdict = evaluate(toFound(field), wanted)
+    return { verdict, distance: verdict.mismatches.length + (hasPassed(evaluate(toFound(field), first)) ? 0 : 1.5) }
   })
   return ranked.sort((a, b) => a.distance - b.distance)[0]?.verdict ?? fail(`${found.path} is missing`, [])
 }
 
-function judgeEvery(found: Found, wanted: Expected): Verdict {
+function evaluateEvery(found: Found, wanted: Expected): Verdict {
   const items = itemsOf(found, wanted)
   if (items.length === 0) return fail(`${found.path} is missing`, [])
   const skipped = found.fields.find(field => !items.includes(field))
   const warnings = skipped
     ? [`${skipped.path} is missing, so every skips it; to fail, put every at the outer list`]
     : []
-  return combine([...items.map(field => judge(alone(field), wanted)), pass(...warnings)])
+  return combine([...items.map(field => evaluate(toFound(field), wanted)), pass(...warnings)])
 }
 
-function judgeValues(found: Found, wanted: Expected): Verdict {
+function evaluateValues(found: Found, wanted: Expected): Verdict {
   if (!matchesValues(found, wanted)) return fail(describeMismatch(found, wanted), found.fields)
-  const trap = findTrap(found, wanted)
-  return trap ? pass(trap) : pass()
+  const pitfall = findPitfall(found, wanted)
+  return pitfall ? pass(pitfall) : pass()
 }
 
 /** One matching value is enough, except for a list, which must be equal, and for `allOf` and `not`. */
@@ -193,7 +193,7 @@ function matchesValues(found: Found, wanted: Expected): boolean {
   const { allOf, exists, not, ...ofOneValue } = wanted as Conditions
   if (allOf?.some(one => !matchesValues(found, one))) return false
   if (exists !== undefined && exists !== found.fields.some(isSet)) return false
-  if (not !== undefined && hasPassed(judge(found, not))) return false
+  if (not !== undefined && hasPassed(evaluate(found, not))) return false
   return !hasKeys(ofOneValue) || values.some(value => meets(value, ofOneValue))
 }
 
@@ -203,8 +203,8 @@ const meets = (field: Field, { atLeast, atMost, contains, oneOf }: Conditions): 
   (contains === undefined || (typeof field.value === 'string' && field.value.includes(contains))) &&
   (oneOf === undefined || oneOf.some(one => equals(field, one)))
 
-/** Spellings that read like a demand on all values, or on a value that is not empty, and are none. */
-function findTrap(found: Found, wanted: Expected): string | undefined {
+/** Warns of conditions that seem to require all values to match, or a non-empty value, but do not. */
+function findPitfall(found: Found, wanted: Expected): string | undefined {
   const { path } = found
   // A volume has one of many sources, so most volumes lack any given field.
   const fields = found.fields.filter(field => isPresent(field) || !field.key.includes('.volumes.'))
@@ -218,7 +218,7 @@ function findTrap(found: Found, wanted: Expected): string | undefined {
   if (exists && fields.some(({ key, value }) => key.startsWith('Secret.data.') && value === ''))
     return `${path} is empty, which counts as set; to demand a value, write { exists: true, not: '' }`
   const isLimit = typeof wanted === 'boolean' || (atLeast ?? atMost ?? oneOf) !== undefined
-  const matching = fields.filter(field => matchesValues(alone(field), wanted))
+  const matching = fields.filter(field => matchesValues(toFound(field), wanted))
   if (!isLimit || matching.length === fields.length) return undefined
   const shown = isHidden(found, wanted) ? '…' : showExpected(wanted)
   return `${path} matches for only ${matching.length} of ${fields.length} items; write { every: ${shown} } for all, or { some: ${shown} } for one`
@@ -239,8 +239,8 @@ function describeMismatch(found: Found, wanted: Expected): string {
   const { not, exists }: Conditions = isMap(wanted) ? wanted : {}
   const isMissing = valuesOf(fields).length === 0
   // The fields below `not` may be confidential.
-  if (not !== undefined && listPaths(not).length > 0 && hasPassed(judge(found, not))) {
-    const culprit = fields.find(field => hasPassed(judge(alone(field), not)))
+  if (not !== undefined && listPaths(not).length > 0 && hasPassed(evaluate(found, not))) {
+    const culprit = fields.find(field => hasPassed(evaluate(toFound(field), not)))
     return `${culprit?.path ?? path} is not allowed`
   }
   if (isHidden(found, wanted) || listPaths(wanted).length > 0)
@@ -251,7 +251,7 @@ function describeMismatch(found: Found, wanted: Expected): string {
 }
 
 function describeMatch(root: Found, wanted: Conditions): readonly string[] {
-  const alternative = wanted.anyOf?.find(one => hasPassed(judge(root, one)))
+  const alternative = wanted.anyOf?.find(one => hasPassed(evaluate(root, one)))
   const own = fieldsIn(wanted).map(([path, inner]) => {
     const found = descend(root, path)
     return `${path} is ${isHidden(found, inner) || found.fields.some(isObject) ? 'as expected' : showValues(found)}`
@@ -270,8 +270,8 @@ export interface Comparison {
 
 /** `kind` is that of an object of Kubernetes. */
 export function compare(value: unknown, wanted: Fields, kind?: string): Comparison {
-  const root = alone(rootField(value, kind))
-  const verdict = judge(root, wanted)
+  const root = toFound(rootField(value, kind))
+  const verdict = evaluate(root, wanted)
   const passed = hasPassed(verdict)
   return {
     passed,

@@ -18,7 +18,7 @@ export interface OpenApi {
   readonly components?: { readonly schemas?: Readonly<Record<string, Schema>> }
 }
 
-/** A sentence for each unknown field. The paths select no items. */
+/** Returns a message for each unknown field. The paths must have no item selectors such as `[0]`. */
 export function findUnknownFields(
   { components: { schemas = {} } = {} }: OpenApi,
   { apiVersion, kind }: KindRef,

@@ -13,7 +13,7 @@ export interface Field {
   /** With the kind, and without items: `Pod.spec.containers.image`. */
   readonly key: string
   readonly value: unknown
-  /** Of a missing field: the zero value that the API has left out. */
+  /** For a missing field: the zero value that the API omits. */
   readonly omitted?: Scalar | undefined
 }
 

@@ -1,4 +1,4 @@
-// Grades a lab: asks what may be done on it, then makes the checks of all forms.
+// Grades a lab: asks for permission to run commands and disruptive checks, then runs all checks.
 import { basename } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import { limitTo } from '../../../engine/inventory/groups.ts'
@@ -47,7 +47,7 @@ export function gradeLab(rubric: Rubric, disturb: boolean, report: (graded: Grad
       title: 'Grade the lab',
       async perform(run: Run): Promise<void> {
         const lab = new GradedLab(run, rubric, { disturb, commands })
-        const marks = await (ids.length > 0 && (await lab.answers())
+        const marks = await (ids.length > 0 && (await lab.isReachable())
           ? withChecks(run, { disturb: true, ids }, checks => lab.markWith(checks))
           : lab.markWith({ harmless: [], disruptive: [] }))
         if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
@@ -85,30 +85,30 @@ const exportKubeconfig = `[ ! -e ${adminConfPath} ] || export KUBECONFIG=${admin
 class GradedLab implements Target {
   readonly #run: Run
   readonly #rubric: Rubric
-  readonly #may: Permissions
+  readonly #permissions: Permissions
   readonly #objects: ClusterObjects
   /** Hosts, and the cluster, that did not answer; they are not waited for again. */
-  readonly #silent = new Map<string, unknown>()
+  readonly #unreachable = new Map<string, unknown>()
   /** A check of `verify` runs once, however many checks of the rubric name it. */
   readonly #verified = new Map<string, ReturnType<typeof runCheck>>()
   #checks: LabChecks = { harmless: [], disruptive: [] }
 
-  constructor(run: Run, rubric: Rubric, may: Permissions) {
+  constructor(run: Run, rubric: Rubric, permissions: Permissions) {
     this.#run = run
     this.#rubric = rubric
-    this.#may = may
+    this.#permissions = permissions
     this.#objects = new ClusterObjects(() => this.#openCluster(), rubric.namespace)
   }
 
   async markWith(checks: LabChecks): Promise<readonly Mark[]> {
     this.#checks = checks
     // Disruptive checks stop whole workers.
-    if (this.#may.disturb && this.#rubric.checks.some(check => 'verify' in check && this.disturbs(check)))
+    if (this.#permissions.disturb && this.#rubric.checks.some(check => 'verify' in check && this.disturbs(check)))
       await this.#run.consent(await findPodData(this.#run, 'none'))
     return markChecks(this.#rubric, this)
   }
 
-  answers(): Promise<boolean> {
+  isReachable(): Promise<boolean> {
     return this.#requireLab().then(
       () => true,
       () => false,
@@ -123,7 +123,7 @@ class GradedLab implements Target {
 
   async look(check: RubricCheck, warn: Warn): Promise<string> {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
-    if (this.disturbs(check) && !this.#may.disturb) throw new NotGraded(needsDisturb)
+    if (this.disturbs(check) && !this.#permissions.disturb) throw new NotGraded(needsDisturb)
     if ('get' in check) return this.#objects.judge(check, warn)
     if ('as' in check) return checkAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)
@@ -158,7 +158,7 @@ class GradedLab implements Target {
   }
 
   async #runCommand(check: CheckOf<'run'>): Promise<string> {
-    if (!this.#may.commands) throw new NotGraded('runs a command: needs your consent, or --yes')
+    if (!this.#permissions.commands) throw new NotGraded('runs a command: needs your consent, or --yes')
     const hosts = this.#selectHosts(check.on)
     await Promise.all(hosts.map(host => this.#requireHost(host)))
     const results = await Promise.all(hosts.map(async host => ({ host, ...(await this.#runOn(host, check)) })))
@@ -192,7 +192,7 @@ class GradedLab implements Target {
   }
 
   async #openCluster(): Promise<ClusterReader> {
-    const session = await this.#unlessSilent(cluster.name, () => this.#run.api(cluster))
+    const session = await this.#unlessUnreachable(cluster.name, () => this.#run.api(cluster))
     if (session.is === 'present') return session.state.reader
     expect(session.is !== 'absent' || !isUsersTurn(this.#run), 'there is no cluster yet')
     throw noCluster(this.#run.lab.name, byUp(this.#run, 'Start it'), session.is === 'unknown' ? session.why : undefined)
@@ -201,20 +201,20 @@ class GradedLab implements Target {
   async #requireLab(): Promise<void> {
     await Promise.all(this.#run.lab.hosts.map(({ name }) => this.#requireHost(name)))
     const reader = await this.#openCluster()
-    await this.#unlessSilent(cluster.name, () => requireReady(reader))
+    await this.#unlessUnreachable(cluster.name, () => requireReady(reader))
   }
 
   async #requireHost(host: string): Promise<void> {
-    await this.#unlessSilent(host, async () => {
+    await this.#unlessUnreachable(host, async () => {
       const { connection } = await this.#run.session(host)
       await connection.exec('true', { reads: true, timeoutSeconds: 20, signal: this.#run.signal })
     })
   }
 
-  async #unlessSilent<T>(name: string, work: () => Promise<T>): Promise<T> {
-    if (this.#silent.has(name)) throw this.#silent.get(name)
+  async #unlessUnreachable<T>(name: string, work: () => Promise<T>): Promise<T> {
+    if (this.#unreachable.has(name)) throw this.#unreachable.get(name)
     return work().catch(error => {
-      this.#silent.set(name, error)
+      this.#unreachable.set(name, error)
       throw error
     })
   }

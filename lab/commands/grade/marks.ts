@@ -14,7 +14,7 @@ export interface Mark {
   /** What the check is worth. */
   readonly points: number
   readonly outcome: (typeof outcomes)[number]
-  /** What the check saw, or why it was not graded. */
+  /** What the check observed, or why it was not graded. */
   readonly saw: string
   /** What to do if it did not pass. */
   readonly hint?: string | undefined
@@ -30,22 +30,22 @@ export interface Graded {
   readonly marks: readonly Mark[]
 }
 
-/** The check could not be made, which says nothing about the work. */
+/** The check could not run, which says nothing about the student's work. */
 export class NotGraded extends Error {}
 
 export const needsDisturb = 'needs --disturb'
 
 /** A lab, or the cluster of a kubeconfig. */
 export interface Target {
-  /** Returns what it saw. Only `CheckFailed` fails the check; any other error leaves it not graded. */
+  /** Runs a check and returns a summary. Only `CheckFailed` fails it; any other error leaves it not graded. */
   look(check: RubricCheck, warn: Warn): Promise<string>
   disturbs(check: RubricCheck): boolean
 }
 
 const concurrentReads = 8
-const longestSaw = 500
+const maxSummaryLength = 500
 
-/** Objects are read first and together. Disturbing checks come last, because the lab may not recover from them. */
+/** Read-only checks run first, in parallel. Disruptive ones run last, because the lab may not recover. */
 export async function markChecks({ checks }: Rubric, target: Target): Promise<readonly Mark[]> {
   const reads = checks.filter(check => 'get' in check || 'as' in check)
   const others = checks.filter(check => !reads.some(read => read === check))
@@ -58,7 +58,7 @@ export async function markChecks({ checks }: Rubric, target: Target): Promise<re
 async function markCheck(check: RubricCheck, target: Target): Promise<Mark> {
   const { id, title, points, hint } = check
   const warnings = new Set<string>()
-  const clean = (text: string): string => clip(oneLine(forLog(text)), longestSaw)
+  const clean = (text: string): string => clip(oneLine(forLog(text)), maxSummaryLength)
   const mark = (outcome: Mark['outcome'], saw: string): Mark => {
     return { id, title, points, outcome, saw: clean(saw), ...(warnings.size > 0 && { warnings: [...warnings] }) }
   }

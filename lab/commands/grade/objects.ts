@@ -1,4 +1,4 @@
-// The form `get` of a check: it selects objects of the cluster and compares their fields.
+// Rubric checks with `get`: they select objects of the cluster and compare their fields.
 import { unlessAborted } from '../../../engine/connection/failures.ts'
 import { CheckFailed, expect } from '../../../engine/play/checks.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
@@ -16,7 +16,7 @@ import { NotGraded, type Warn } from './marks.ts'
 import type { CheckOf } from './rubric.ts'
 import { checkMount, checkRollout } from './workloads.ts'
 
-/** Shorter than the retries of a request, so that a silent API is reported soon. */
+/** Shorter than the retries of a request, so that an unresponsive API is reported soon. */
 const readySeconds = 20
 
 export async function requireReady(reader: ClusterReader): Promise<void> {
@@ -27,9 +27,9 @@ export async function requireReady(reader: ClusterReader): Promise<void> {
   if (!ready) throw new NotGraded(`The cluster's API is not ready: ${failing.join(', ')}`)
 }
 
-/** The objects of a cluster. It is opened once, so that many checks wait only once for one that does not answer. */
+/** Reads a cluster's objects. Connects once, so that an unreachable cluster causes only one timeout. */
 export class ClusterObjects {
-  /** Of the checks that name none. */
+  /** The default for checks without a namespace. */
   readonly namespace: string
   readonly #open: () => Promise<ClusterReader>
   readonly #schemas = new Map<string, Promise<OpenApi>>()
@@ -46,25 +46,25 @@ export class ClusterObjects {
     return this.#reader
   }
 
-  /** Returns what it saw; throws `CheckFailed`. */
+  /** Runs the check and returns a summary. Throws `CheckFailed`. */
   async judge(check: CheckOf<'get'>, warn: Warn): Promise<string> {
-    const [word = ''] = check.get.split('/')
+    const [kindName = ''] = check.get.split('/')
     // Only a name with its group can be that of a CRD which is not installed; any other is probably a typo.
-    if (permitsNone(check.count) && word.includes('.') && !(await this.#findKind(word))) {
-      warn(await this.#describeUnknownKind(word))
-      return `${word}: 0 found`
+    if (permitsNone(check.count) && kindName.includes('.') && !(await this.#findKind(kindName))) {
+      warn(await this.#describeUnknownKind(kindName))
+      return `${kindName}: 0 found`
     }
     const selection = await this.select(check)
-    for (const warning of await this.#checkFieldNames(check, await this.requireKind(word), selection)) warn(warning)
+    for (const warning of await this.#checkFieldNames(check, await this.requireKind(kindName), selection)) warn(warning)
     const claims = check.mounts && (await this.select({ get: 'persistentvolumeclaims', namespace: check.namespace }))
     return checkObjects(check, { ...selection, claims: claims?.objects.map(({ metadata }) => metadata.name) }, warn)
   }
 
-  /** Returns the objects that are not being deleted, and words for what was asked. */
+  /** Returns the objects that are not being deleted, and a description of the query. */
   async select({ get, namespace = this.namespace, selector }: Query): Promise<Selection> {
     const reader = await this.reader()
-    const [word = '', name] = get.split('/')
-    const kind = await this.requireKind(word)
+    const [kindName = '', name] = get.split('/')
+    const kind = await this.requireKind(kindName)
     const scope = kind.namespaced ? { namespace } : {}
     const found =
       name === undefined
@@ -80,22 +80,22 @@ export class ClusterObjects {
     }
   }
 
-  /** By any name that kubectl takes. Throws `CheckFailed`. */
-  async requireKind(word: string): Promise<ServedKind> {
-    const kind = await this.#findKind(word)
+  /** Finds a kind by any name that kubectl accepts. Throws `CheckFailed`. */
+  async requireKind(kindName: string): Promise<ServedKind> {
+    const kind = await this.#findKind(kindName)
     if (kind) return kind
-    throw new CheckFailed(await this.#describeUnknownKind(word))
+    throw new CheckFailed(await this.#describeUnknownKind(kindName))
   }
 
-  async #findKind(word: string): Promise<ServedKind | undefined> {
-    const name = word.toLowerCase()
+  async #findKind(kindName: string): Promise<ServedKind | undefined> {
+    const name = kindName.toLowerCase()
     const known = builtIn.find(({ kind, resource }) => name === resource || name === kind.toLowerCase())
     return known ?? (await this.#discover()).get(name)
   }
 
-  async #describeUnknownKind(word: string): Promise<string> {
-    const meant = closest(word.toLowerCase(), (await this.#discover()).keys())
-    return `the cluster has no kind ${word}${meant ? `; did you mean ${meant}?` : ''}`
+  async #describeUnknownKind(kindName: string): Promise<string> {
+    const suggestion = closest(kindName.toLowerCase(), (await this.#discover()).keys())
+    return `the cluster has no kind ${kindName}${suggestion ? `; did you mean ${suggestion}?` : ''}`
   }
 
   #discover(): Promise<ReadonlyMap<string, ServedKind>> {
@@ -142,7 +142,7 @@ export interface Selection {
 const permitsNone = (count: Expected | undefined): boolean =>
   count === 0 || (Object(count).anyOf as readonly Expected[] | undefined)?.includes(0) === true
 
-/** Returns what it saw; throws `CheckFailed`. */
+/** Returns a summary of the matching objects. Throws `CheckFailed`. */
 export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: Warn): string {
   const { kind, objects: all, asked } = selection
   const { where = {}, count, distinct = {} } = check
@@ -159,20 +159,20 @@ export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: 
   }
   if (count !== undefined) expect(isCount(objects.length, count), `${found}, expected ${showExpected(count)}`)
 
-  const seen = objects.map(object => {
+  const summaries = objects.map(object => {
     try {
-      return judgeObject(check, object, selection, warn)
+      return checkObject(check, object, selection, warn)
     } catch (error) {
       if (!(error instanceof CheckFailed)) throw error
       throw new CheckFailed(`${showRef({ kind, ...object.metadata })}: ${error.message}`)
     }
   })
-  return [found, new Set(seen).size === 1 ? seen[0] : '', ...judgeDistinct(objects, distinct)]
+  return [found, new Set(summaries).size === 1 ? summaries[0] : '', ...checkDistinct(objects, distinct)]
     .filter(Boolean)
     .join('; ')
 }
 
-function judgeObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = [] }: Selection, warn: Warn): string {
+function checkObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = [] }: Selection, warn: Warn): string {
   const { passed, saw, wrong, warnings } = compare(object, check.expect ?? {}, kind)
   const rewrites = object.metadata.labels?.[ownerLabel] ? wrong.flatMap(describeRewrite) : []
   for (const warning of passed ? warnings : rewrites) warn(warning)
@@ -197,7 +197,7 @@ function describeRewrite({ key, value }: Field): readonly string[] {
   return [`up may have replaced the submitted ${name} by ${value}; ${remedy}`]
 }
 
-function judgeDistinct(objects: readonly AnyObject[], distinct: Readonly<Record<string, Expected>>): readonly string[] {
+function checkDistinct(objects: readonly AnyObject[], distinct: Readonly<Record<string, Expected>>): readonly string[] {
   return Object.entries(distinct).map(([path, wanted]) => {
     const values = objects.flatMap(object => readFields(rootField(object), path)).filter(isPresent)
     const { size } = new Set(values.map(({ value }) => JSON.stringify(value)))

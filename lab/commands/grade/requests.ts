@@ -1,4 +1,4 @@
-// The form `http` of a check: a GET to the NodePort of a Service, or to the host of an Ingress.
+// Rubric checks with `http`: a GET to the NodePort of a Service, or to the host of an Ingress.
 import type { IncomingMessage } from 'node:http'
 import { CheckFailed, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'

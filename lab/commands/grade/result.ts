@@ -23,16 +23,16 @@ export interface Result {
   readonly target: string
   /** ISO 8601. */
   readonly time: string
-  /** Of andamio. */
+  /** The version of andamio. */
   readonly version: string
   readonly total: Total
   readonly checks: readonly Mark[]
   /** From `--submissions`. */
   readonly submission?: {
-    /** Of its files, the rubric's checks and the inventory. */
+    /** Hash of the submission's files, the rubric's checks and the inventory. */
     readonly hash: string | undefined
     readonly note: string
-    /** Of each command, and of `all`. */
+    /** The duration of each command, and the total as `all`. */
     readonly seconds: Readonly<Record<string, number>>
   }
 }
@@ -77,7 +77,7 @@ export function formatResult({ rubric, target, checks, total }: Result, stream: 
     const lines = wrap(text, Math.max(40, (stream.columns || 120) - indent)).join(`\n${' '.repeat(indent)}`)
     return `  ${paint[mark.outcome](showPoints(mark).padStart(pointsWidth))}  ${mark.id.padEnd(idWidth)}  ${lines}`
   })
-  // One cause usually leaves many checks out.
+  // Many ungraded checks usually share one cause, so each hint is printed once.
   const next = new Set(checks.flatMap(({ outcome, hint }) => (outcome === 'not-graded' && hint ? `next: ${hint}` : [])))
   const heading = `${rubric.title ?? rubric.name}, ${target}`
   const warnings = [...new Set(checks.flatMap(mark => mark.warnings ?? []))].map(warning => {

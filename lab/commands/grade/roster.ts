@@ -39,7 +39,7 @@ const splitWords = (text: string): readonly string[] =>
     .match(/[\p{L}\p{N}]+/gu)
     ?.map(word => word.replace(/^0+(?=\d+$)/, '')) ?? []
 
-/** Equal for `Muñoz, Ana` and `ana munoz`. The order of an address or an id counts. */
+/** Equal for `Muñoz, Ana` and `ana munoz`. Word order matters only in an email address or an id. */
 const keyOf = (text: string): string => (/[@\d]/.test(text) ? splitWords(text) : splitWords(text).toSorted()).join(' ')
 
 /** By words of a column's heading, in English, Spanish, Portuguese, French and German; the first match counts. */
@@ -76,7 +76,7 @@ function decode(bytes: Uint8Array): string {
 
 function parseRoster(bytes: Uint8Array): Roster {
   const text = decode(bytes)
-  // The right delimiter gives the most headings. A comma is the likeliest to be a part of one.
+  // The right delimiter gives the most headings. The comma loses ties, because headings often contain one.
   const [best] = ['\t', ';', '|', ',']
     .map(delimiter => parseTable(text, delimiter))
     .sort((a, b) => b.head.length - a.head.length)
@@ -134,13 +134,13 @@ function readStudent(head: readonly string[], cells: readonly string[]): Student
 }
 
 export interface Match {
-  /** Undefined unless all that the submission says of its author fits one student, and no other. */
+  /** Set only if all names and ids in the submission match exactly one student. */
   readonly student?: Student
-  /** Otherwise: whose it may be. */
+  /** Otherwise, the possible authors. */
   readonly candidates: readonly Student[]
 }
 
-/** By the platform's id, the name of the file or folder, and what the student has typed. */
+/** Matches by the platform's id, the file or folder name, and the name that the student typed. */
 export function findStudent({ rows }: Roster, { name, sender, results }: Submission): Match {
   const students = rows.flatMap(({ student }) => student ?? [])
   const names = [name, ...results.map(({ student }) => student)]
@@ -151,7 +151,7 @@ export function findStudent({ rows }: Roster, { name, sender, results }: Submiss
   const [student] = fitting
   if (clues.length === 0) return { candidates: students.filter(one => names.some(text => resembles(text, one))) }
   if (student === undefined) return { candidates: [...new Set(clues.flat())] }
-  if (fitting.length > 1 || (sender && !canBe(sender, student))) return { candidates: fitting }
+  if (fitting.length > 1 || (sender && !matchesSender(sender, student))) return { candidates: fitting }
   return { student, candidates: [] }
 }
 
@@ -161,8 +161,8 @@ function splitName(text: string): readonly string[] {
   return [text, text.replace(ids, ' '), ...(text.match(ids) ?? [])]
 }
 
-/** The platform knows who has logged in. A result may be a copy of somebody else's. */
-function canBe({ platform, name, id }: Sender, student: Student): boolean {
+/** Checks a match against the platform's authenticated sender, because a result file may be copied. */
+function matchesSender({ platform, name, id }: Sender, student: Student): boolean {
   if (student.ids[platform] !== undefined) return student.ids[platform] === id
   return student.words.length === 0 || student.keys.has(keyOf(name)) || resembles(name, student)
 }

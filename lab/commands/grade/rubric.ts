@@ -105,7 +105,7 @@ type Form = keyof typeof forms
 export type CheckOf<F extends Form> = z.infer<(typeof forms)[F]>
 export type RubricCheck = CheckOf<Form>
 export type Rubric = z.infer<typeof rubricShape> & {
-  /** Of its values: comments, layout and line ends do not change it. */
+  /** Hash of the rubric's values: comments, layout and line endings do not change it. */
   readonly sha256: string
   /** Likewise, but without titles and hints: only what affects points changes it. */
   readonly scoring: string
@@ -199,7 +199,7 @@ function findUnknownVerb(action: string): { readonly verb: string; readonly hint
   return verb === undefined ? undefined : { verb, hint: didYouMean(verb, known, 'the verbs') }
 }
 
-/** Of a union, reports the alternative that has the type of the value. */
+/** For a union, reports the issues of the alternative whose type matches the value. */
 function reportIssues(
   document: InventoryDocument,
   issues: readonly z.core.$ZodIssue[] | undefined,

@@ -37,7 +37,7 @@ export interface Sender {
 export interface Submission {
   /** Its folder, or its first file. */
   readonly path: string
-  /** The sender's, or else that of the folder or file. */
+  /** The sender's name, or else the name of the folder or file. */
   readonly name: string
   readonly sender: Sender | undefined
   readonly results: readonly SubmittedResult[]
@@ -63,14 +63,14 @@ export async function readSubmissions(folder: string, ownFiles: readonly string[
       const limit = limitFor(file)
       return limit
         ? parseFile(path, file, await readBytes(file, limit), { bytes: maxZipBytes, depth: 0 })
-        : unread(path)
+        : unreadEntry(path)
     }
     const children: Entry[] = []
     for (const entry of await readdir(file, { withFileTypes: true })) {
       const child = join(path, entry.name)
       if (clutter.test(entry.name) || own.has(resolve(file, entry.name))) continue
       const explain = ({ message }: Error) =>
-        entry.isFile() ? unread(child, message) : { path: child, problem: message }
+        entry.isFile() ? unreadEntry(child, message) : { path: child, problem: message }
       children.push(await read(child, entry).catch(explain))
     }
     return { path, children }
@@ -80,13 +80,13 @@ export async function readSubmissions(folder: string, ownFiles: readonly string[
     .catch((error: Error): Entry => ({ path: '', problem: error.message }))
   const entries = root.children ? unwrap(root.children) : [{ ...root, path: folder }]
   const groups = new Map<string, Entry[]>()
-  for (const entry of entries.filter(entry => !root.children || !isTeachers(entry)))
+  for (const entry of entries.filter(entry => !root.children || !isTeacherFile(entry)))
     groups.set(ownerOf(entry), [...(groups.get(ownerOf(entry)) ?? []), entry])
   return [...groups.values()].map(toSubmission)
 }
 
 /** A README, or the CSV of an earlier collection. */
-const isTeachers = (entry: Entry): boolean =>
+const isTeacherFile = (entry: Entry): boolean =>
   !entry.children &&
   !senderOf(entry) &&
   /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods|md|ya?ml|log))$/i.test(basename(entry.path))
@@ -94,7 +94,7 @@ const isTeachers = (entry: Entry): boolean =>
 export const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
 export const zipName = /\.zip$/i
 const jsonName = /\.json(\.txt)?$/i
-/** Of a ZIP file, and of all that is unpacked from it. */
+/** Limits both a ZIP file's size and the total size of what is unpacked from it. */
 const maxZipBytes = 200e6
 /** The platform's export, a student's ZIP in it, and one more. */
 export const maxZipDepth = 3
@@ -105,12 +105,12 @@ function limitFor(file: string): number | undefined {
   return /\.json|\.txt$|^[^.]+$/i.test(basename(file)) ? maxTextBytes : undefined
 }
 
-const isArchive = 'it is an archive; unpack it'
+const archiveProblem = 'it is an archive; unpack it'
 const otherFormat = `it does not have the format ${resultFormat}`
 
-/** A file that was not read is a problem only if its name promises a result. */
-function unread(path: string, why?: string): Entry {
-  if (/\.(tar|t?gz|rar|7z)$/i.test(path)) return { path, problem: isArchive }
+/** An unread file is a problem only if its extension suggests that it contains a result. */
+function unreadEntry(path: string, why?: string): Entry {
+  if (/\.(tar|t?gz|rar|7z)$/i.test(path)) return { path, problem: archiveProblem }
   return why && (jsonName.test(path) || zipName.test(path)) ? { path, problem: why } : { path }
 }
 
@@ -133,9 +133,9 @@ function parseFile(path: string, name: string, bytes: Uint8Array, allowance: All
   }
 }
 
-/** Unpacks into memory, and only what may be a result. So a name with `../` or a link leads nowhere. */
+/** Unpacks only possible results, and into memory, so `../` paths and symlinks are harmless. */
 function parseZip(path: string, bytes: Uint8Array, allowance: Allowance): Entry {
-  if (allowance.depth >= maxZipDepth) return { path, problem: isArchive }
+  if (allowance.depth >= maxZipDepth) return { path, problem: archiveProblem }
   const skipped = new Map<string, string | undefined>()
   function filter({ name, size, originalSize }: { name: string; size: number; originalSize: number }): boolean {
     if (splitZipPath(name).some(part => clutter.test(part))) return false
@@ -150,13 +150,13 @@ function parseZip(path: string, bytes: Uint8Array, allowance: Allowance): Entry 
   try {
     files = unzipSync(bytes, { filter })
   } catch {
-    return { path, problem: isArchive }
+    return { path, problem: archiveProblem }
   }
   const below = (name: string): string => [path, ...splitZipPath(name)].filter(Boolean).join('/')
   allowance.depth += 1
   const entries = [
     ...Object.entries(files).map(([name, content]) => parseFile(below(name), name, content, allowance)),
-    ...[...skipped].map(([name, why]) => unread(below(name), why)),
+    ...[...skipped].map(([name, why]) => unreadEntry(below(name), why)),
   ]
   allowance.depth -= 1
   return nest(path, entries)

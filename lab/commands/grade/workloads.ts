@@ -1,4 +1,4 @@
-// What `rollout` and `mounts` of a check ask of a workload: things that no single field tells.
+// The `rollout` and `mounts` conditions of a rubric check, which depend on several fields of a workload.
 import { expect } from '../../../engine/play/checks.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
@@ -9,7 +9,7 @@ import { compare, type Fields, listPaths } from './expectations.ts'
 import { normalizePath } from './fields.ts'
 import { NotGraded } from './marks.ts'
 
-/** As `kubectl rollout status`, but a workload without pods has shown nothing. Returns what it saw. */
+/** Like `kubectl rollout status`, but fails for a workload without pods. Returns a summary. */
 export function checkRollout(object: AnyObject): string {
   if (!['Deployment', 'StatefulSet', 'DaemonSet'].includes(object.kind))
     throw new NotGraded(`a ${object.kind} has no rollout; name a Deployment, StatefulSet or DaemonSet`)
@@ -21,7 +21,7 @@ export function checkRollout(object: AnyObject): string {
   return `the rollout of ${counted(pods, 'pod')} is complete`
 }
 
-/** `claims` are the names of those that exist in the workload's namespace. Returns what it saw. */
+/** `claims` names the PersistentVolumeClaims in the workload's namespace. Returns a summary. */
 export function checkMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
   const all = listMounts(object, listPaths(wanted).includes('container'))
   const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))

@@ -28,12 +28,12 @@ export function logs(name: string, options: LogOptions): Step {
       chosenSystems(run, name)
       await needCluster().perform(run)
       const owners = objectsOf(run, name)
-      const unread = new AbortController()
-      process.stdout.once('error', () => unread.abort())
+      const stdoutClosed = new AbortController()
+      process.stdout.once('error', () => stdoutClosed.abort())
       await printLogs(await clusterOf(run), owners, options, {
         line: text => process.stdout.write(`${redactKeepingControls(text)}\n`),
         status: text => process.stderr.write(`${text}\n`),
-        signal: AbortSignal.any([run.signal, unread.signal]),
+        signal: AbortSignal.any([run.signal, stdoutClosed.signal]),
       })
     },
   })
@@ -63,20 +63,20 @@ export async function printLogs(
 ): Promise<void> {
   const { signal } = output
   const cursors = new Map<string, Cursor>()
-  const said = new Set<string>()
-  const sayOnce = (text: string) => {
-    if (!said.has(text) && !signal.aborted) output.status(text)
-    said.add(text)
+  const reported = new Set<string>()
+  const reportOnce = (text: string) => {
+    if (!reported.has(text) && !signal.aborted) output.status(text)
+    reported.add(text)
   }
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     const pods = (await findPods(reader, owners)).filter(({ metadata }) => metadata.name.startsWith(prefix))
-    if (isFirst && pods.length === 0) sayOnce(follow ? 'Waiting for pods.' : 'There are no pods.')
+    if (isFirst && pods.length === 0) reportOnce(follow ? 'Waiting for pods.' : 'There are no pods.')
     for (const pod of pods) {
       const containers = [...(pod.status.initContainerStatuses ?? []), ...(pod.status.containerStatuses ?? [])]
-      if (containers.length === 0) sayOnce(`${pod.metadata.name} is ${pod.status.phase}`)
+      if (containers.length === 0) reportOnce(`${pod.metadata.name} is ${pod.status.phase}`)
       for (const { name, containerID, state } of containers) {
         const label = containers.length > 1 ? `${pod.metadata.name}/${name}` : pod.metadata.name
-        if (state?.waiting) sayOnce(`${label} is waiting: ${state.waiting.reason}`)
+        if (state?.waiting) reportOnce(`${label} is waiting: ${state.waiting.reason}`)
         const cursor = cursors.get(containerID ?? '') ?? {}
         if (!containerID || cursor.reading || cursor.done) continue
         const isNew = !isFirst && !cursors.has(containerID)
@@ -85,7 +85,7 @@ export async function printLogs(
         cursor.done = !state?.running
         const query = { container: name, follow: `${follow}`, ...start }
         cursor.reading = readLog(reader, pod, query, cursor, text => output.line(`[${label}] ${text}`))
-          .catch((error: Error) => sayOnce(`${label}: ${error.message}`))
+          .catch((error: Error) => reportOnce(`${label}: ${error.message}`))
           .finally(() => {
             cursor.reading = undefined
           })
@@ -117,7 +117,7 @@ async function readLog(
   }
 }
 
-/** Between a Deployment or a CronJob and its pods. */
+/** The kinds that link a Deployment or a CronJob to its pods. */
 const intermediates = { Deployment: ['apps/v1', 'ReplicaSet'], CronJob: ['batch/v1', 'Job'] } as const
 
 /** The pods that are among these objects, or are controlled by them. */

@@ -30,10 +30,10 @@ const onHost = (lab: Lab, host: string, command: string): string => `${commandFo
 const tailLog = (lab: Lab, host: string, name: Component): string =>
   onHost(lab, host, `'tail -n 20 /var/log/pods/kube-system_${name}-*/${name}/*.log'`)
 
-/** The names that the API accepts need no quotes. */
-export const kubectl = (lab: Lab, words: string): string => `${commandFor(lab, 'kubectl')} ${words}`
+/** Does not quote the arguments: valid Kubernetes names need no quotes. */
+export const kubectl = (lab: Lab, args: string): string => `${commandFor(lab, 'kubectl')} ${args}`
 
-/** Causes that need no API. */
+/** Finds the causes that are visible on the hosts, without the API. */
 export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): readonly Cause[] {
   const up = commandFor(lab, 'up')
   const hostsThatAre = (state: string) =>
@@ -43,7 +43,7 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
   if ([stopped.length, gone.length].includes(lab.hosts.length)) return []
   const { alarm } = evidence
   const expired = expiryFindings(evidence).flatMap(({ trouble }) => trouble ?? [])
-  const ofData = dataCauses(lab, evidence, gone)
+  const dataProblems = dataCauses(lab, evidence, gone)
   const others = [
     ...gone.map(host => ({ part: `host ${host}`, message: `Host ${host} does not exist`, next: up })),
     ...stopped.map(host => ({ part: `host ${host}`, message: `Host ${host} is powered off`, next: up })),
@@ -60,10 +60,10 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
     ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
   ]
   // Any other repair must wait until the user has decided about the data.
-  if (ofData.some(cause => cause.next !== up && isError(cause))) return ofData
+  if (dataProblems.some(cause => cause.next !== up && isError(cause))) return dataProblems
   const causes = [
-    ...ofData,
-    ...others.filter(({ part }) => !ofData.some(cause => cause.part === part && isError(cause))),
+    ...dataProblems,
+    ...others.filter(({ part }) => !dataProblems.some(cause => cause.part === part && isError(cause))),
   ]
   return [...causes, ...memberCauses(lab, evidence.members ?? [], causes)]
 }
@@ -92,7 +92,7 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
   if (moved.length > 0 || !hasCluster) return moved
   const lost = hosts.filter(({ etcd }) => etcd && (!etcd.hasData || etcd.isEmpty))
   const missing = etcdHosts.filter(host => gone.includes(host))
-  const left = etcdHosts.filter(host => !missing.includes(host) && !lost.some(seen => seen.host === host))
+  const left = etcdHosts.filter(host => !missing.includes(host) && !lost.some(observed => observed.host === host))
   // Hosts that were only just added to the inventory are missing too, but etcd does not list them.
   const isLost =
     left.length === 0 ||
@@ -106,7 +106,7 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
     ...lost.map(({ host, etcd }) =>
       cause(
         host,
-        `has lost ${etcdMember}${etcd?.isEmpty ? ', and has started empty' : '. Do not start it by hand: it may found an empty cluster'}`,
+        `has lost ${etcdMember}${etcd?.isEmpty ? ', and has started empty' : '. Do not start it by hand: it may create an empty cluster'}`,
         next,
       ),
     ),
@@ -114,21 +114,21 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
   ]
 }
 
-const withoutUnit: Readonly<Record<string, string>> = {
+const effectOfStoppedUnit: Readonly<Record<string, string>> = {
   containerd: 'the kubelet can neither start nor watch containers',
   kubelet: 'no pod starts or ends there',
   'api-proxy': 'the node cannot reach the API',
 }
 
-function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonly Cause[] {
-  const { host, inactive, stopped, forwards, refusesProbes } = seen
+function causesOn(lab: Lab, observed: HostEvidence, { whyNoApi }: Evidence): readonly Cause[] {
+  const { host, inactive, stopped, forwards, refusesProbes } = observed
   const hasRuntime = !inactive.some(({ unit }) => unit === 'containerd')
-  const ofUnits = inactive
+  const unitCauses = inactive
     // A kubelet that starts without its runtime exits.
     .filter(({ unit, state }) => hasRuntime || unit !== 'kubelet' || state === 'inactive')
     .map(({ unit, state }) => ({
       part: `${unit} on ${host}`,
-      message: `${unit} on ${host} ${state === 'inactive' ? 'is stopped' : `does not start (${state})`}: ${withoutUnit[unit]}`,
+      message: `${unit} on ${host} ${state === 'inactive' ? 'is stopped' : `does not start (${state})`}: ${effectOfStoppedUnit[unit]}`,
       next:
         state === 'inactive'
           ? onHost(lab, host, `systemctl start ${unit}`)
@@ -153,7 +153,7 @@ function causesOn(lab: Lab, seen: HostEvidence, { whyNoApi }: Evidence): readonl
     next: `Leave anonymous-auth out of apiServerFlags, then: ${commandFor(lab, 'up')}`,
   }
   return [
-    ...ofUnits,
+    ...unitCauses,
     ...(refusesProbes ? [probes] : []),
     ...stopped.filter(component => !isConsequence(component)).map(component => componentCause(lab, host, component)),
     ...(forwards || !lab.groups.get('cluster')?.includes(host) ? [] : [forwarding]),
@@ -183,9 +183,9 @@ function componentCause(lab: Lab, host: string, { name, manifest, error }: Stopp
 /** Without a quorum no member is healthy, so a running member is blamed only if there is no other cause. */
 function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly Cause[]): readonly Cause[] {
   const isExplained = (name: string): boolean => known.some(({ part }) => part.endsWith(` ${name}`))
-  const sick = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
-  if (!hasQuorum(members) && sick.some(isExplained)) return []
-  return sick
+  const unhealthy = members.filter(({ isHealthy }) => !isHealthy).map(nameOf)
+  if (!hasQuorum(members) && unhealthy.some(isExplained)) return []
+  return unhealthy
     .filter(name => !isExplained(name))
     .map(name => ({
       part: `etcd on ${name}`,
@@ -232,15 +232,15 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
     .map(
       (host): Cause => ({ part: `Node ${host}`, message: `Node ${host} does not exist`, next: commandFor(lab, 'up') }),
     )
-  const ofNodes = [
+  const nodeProblems = [
     ...deleted,
     ...objects.nodes.filter(node => !isExplained(node)).flatMap(node => nodeCauses(lab, node)),
   ]
-  const closed = closedNodes(lab, objects.nodes)
-  const arePodsExplained = [...known, ...ofNodes, ...closed].some(isError)
+  const unschedulable = findUnschedulableNodes(lab, objects.nodes)
+  const arePodsExplained = [...known, ...nodeProblems, ...unschedulable].some(isError)
   return [
-    ...ofNodes,
-    ...closed,
+    ...nodeProblems,
+    ...unschedulable,
     ...objects.addons.flatMap(addon => addonCause(lab, addon) ?? []),
     ...(arePodsExplained ? [] : podCauses(lab, objects)),
     ...findCrowdedPods(objects.pods, objects.nodes).map((crowded): Cause => {
@@ -262,15 +262,15 @@ function nodeCauses(lab: Lab, node: Node): readonly Cause[] {
 }
 
 /** One cordon or taint is routine. It is a cause once no worker is left for new pods. */
-function closedNodes(lab: Lab, nodes: readonly Node[]): readonly Cause[] {
+function findUnschedulableNodes(lab: Lab, nodes: readonly Node[]): readonly Cause[] {
   const workers = nodes.filter(({ metadata }) => lab.groups.get('workers')?.includes(metadata.name))
   const causes = workers.flatMap(node => {
     const { name } = node.metadata
-    const cause = (message: string, words: string): Cause[] => [
+    const cause = (message: string, args: string): Cause[] => [
       {
         part: `Node ${name}`,
         message: `Node ${name} ${message}, and no other worker takes pods`,
-        next: kubectl(lab, words),
+        next: kubectl(lab, args),
       },
     ]
     if (node.spec.unschedulable) return cause('is cordoned', `uncordon ${name}`)
@@ -294,7 +294,7 @@ function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][numbe
   return message === undefined ? undefined : { part: showRef(workload), message, next }
 }
 
-const mostWorkloads = 5
+const maxWorkloads = 5
 const startSeconds = 60
 
 /** These reasons are usual at first. Later they may mean a volume that does not mount, or a probe that fails. */
@@ -310,7 +310,7 @@ function isStarting(pod: Pod, reason: string): boolean {
 export const isEnding = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
   deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
 
-/** One for each workload, those that the lab needs first. A pod that is only starting or ending has none. */
+/** One cause per workload, required workloads first. Ignores pods that are only starting or terminating. */
 function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[] {
   const causes = [...new Set([...failing, ...pods])].flatMap((pod): Cause[] => {
     const { ready, reason, container, restarts } = podStanding(pod)
@@ -318,18 +318,18 @@ function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[
     const { namespace, name } = pod.metadata
     const hasCrashed =
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))
-    const look = hasCrashed ? `logs ${name} -c ${container}` : `describe pod ${name}`
+    const subcommand = hasCrashed ? `logs ${name} -c ${container}` : `describe pod ${name}`
     const part = workloadOf(pod)
     const cause = {
       part,
       message: `${part}: ${clip(podReadiness(pod).why, 300)}`,
-      next: kubectl(lab, `-n ${namespace} ${look}`),
+      next: kubectl(lab, `-n ${namespace} ${subcommand}`),
     }
     return [failing.includes(pod) ? cause : { ...cause, severity: 'warning' }]
   })
   return causes
     .filter((cause, index) => causes.findIndex(({ part }) => part === cause.part) === index)
-    .slice(0, mostWorkloads)
+    .slice(0, maxWorkloads)
 }
 
 function workloadOf({ metadata: { namespace = '', name, labels = {}, ownerReferences }, spec }: Pod): string {

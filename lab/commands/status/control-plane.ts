@@ -36,13 +36,13 @@ export interface StoppedComponent {
   readonly error: string | undefined
 }
 
-/** A node or a host of etcd, as SSH shows it. */
+/** The state of a node or an etcd host, read over SSH. */
 export interface HostEvidence {
   readonly host: string
   /** The components that belong on it. */
   readonly components: readonly Component[]
   readonly stopped: readonly StoppedComponent[]
-  /** Units that are not active, with systemd's word for their state. */
+  /** Units that are not active, with their systemd state. */
   readonly inactive: readonly { readonly unit: string; readonly state: string }[]
   readonly forwards: boolean
   /** Undefined if etcd does not belong on it, and during its init or join. */
@@ -52,15 +52,15 @@ export interface HostEvidence {
   readonly files: Files
 }
 
-/** What the hosts show, also while the API is down. */
+/** The state read from the hosts, which is available even while the API is down. */
 export interface Evidence {
-  /** Those that answer and have been part of the cluster. */
+  /** The reachable hosts that have been part of the cluster. */
   readonly hosts: readonly HostEvidence[]
   readonly etcdHosts: readonly string[]
   /** Undefined for an etcd of one member, and if no member answers. */
   readonly members: readonly EtcdMember[] | undefined
   readonly alarm: Alarm | null
-  /** Of the certificates that the lab's own CA has issued. */
+  /** Expiry dates of the certificates issued by the lab's CA. */
   readonly expiries: readonly Expiry[]
   /** Set if the above proves that no API server can answer. */
   readonly whyNoApi: string | undefined

@@ -31,7 +31,7 @@ const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 10
 
 const severityAt = (freeKibibytes: number) => errorIf(freeKibibytes < fullKibibytes)
 
-/** `folders` are words of the shell. */
+/** `folders` is inserted into a shell command, so the caller must quote it. */
 export async function listFillingDisks(run: Run, host: string, folders: string) {
   const output = (await tryRead(run, host, `df -Pk ${folders} 2>/dev/null || :`)) ?? ''
   return [...new Map([...output.matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)].map(row => [row[3], row])).values()]
@@ -57,7 +57,7 @@ async function adviseOnRegistry({ lab, stateFolder }: Run, host: string): Promis
   return `. Do not delete the registry's files: up removes unused builds${pinned}${growth}`
 }
 
-/** The disks of local hosts are sparse files, so the hosts see room that this machine may not have. */
+/** The disks of local hosts are sparse files, so they may report more free space than this machine has. */
 async function findFullMachine({ lab, stateFolder }: Run): Promise<readonly Cause[]> {
   if (lab.provider !== 'local') return []
   const free = (await freeBytesAt(stateFolder)) / 1024

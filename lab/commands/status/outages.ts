@@ -1,4 +1,4 @@
-// What must work is derived from the plays of `up`: each of their resources whose failure stops the lab has a `health`.
+// Finds outages by running the `health` probes of the resources in the plays of `up`.
 
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
@@ -25,7 +25,7 @@ export interface Outages {
 
 /** Neither promise rejects. A mistake in a role or manifest is a warning, because the lab may work in spite of it. */
 export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
-  // No health depends on these, but roles ask for them.
+  // No health probe depends on these facts, but roles read them.
   run.setFact(serviceSubnetFact, defaultServiceSubnet)
   for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
   run.setFact(healthOnlyFact, true)
@@ -76,18 +76,18 @@ async function probeHealth(
   }
 }
 
-/** `up` repairs many at once, so a few show enough. */
-const mostShown = 6
+/** One `up` repairs many outages, so only the first few are shown. */
+const maxShown = 6
 
 function toCauses({ lab }: Run, outages: readonly Outage[]): readonly Cause[] {
   const byPart = new Map(outages.map(outage => [outage.part, outage]))
   const own = [...byPart.values()]
     .filter(({ within }) => within === undefined || !byPart.has(within))
     .sort((a, b) => Number(a.isHarmless ?? false) - Number(b.isHarmless ?? false))
-  const more = own.length - mostShown
-  return own.slice(0, mostShown).map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
+  const more = own.length - maxShown
+  return own.slice(0, maxShown).map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
     part,
-    message: `${part} ${state}${more > 0 && index === mostShown - 1 ? ` (and ${more} more)` : ''}`,
+    message: `${part} ${state}${more > 0 && index === maxShown - 1 ? ` (and ${more} more)` : ''}`,
     next: commandFor(lab, command, ...args),
     severity: errorIf(!isHarmless),
   }))

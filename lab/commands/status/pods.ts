@@ -1,4 +1,4 @@
-// Which pods decide whether the lab works. Those that a user has started by hand do not.
+// Selects the pods that count for the lab's health. Pods that a user started by hand do not.
 
 import { type AnyObject, type KubeObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -10,7 +10,7 @@ import { isEnding } from './causes.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
 export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly Pod[]> {
-  // A pod that is ending is no fault: its workload has another, or is gone too.
+  // A terminating pod is not a fault: its workload has a replacement, or was deleted too.
   const unready = pods.filter(pod => !podStanding(pod).ready && !isEnding(pod))
   const owners = await Promise.all(unready.map(pod => readControllers(reader, pod)))
   return unready.filter((pod, index) => isNeeded(pod, owners[index] ?? []))
@@ -28,17 +28,17 @@ function isNeeded(pod: Pod, controllers: readonly AnyObject[]): boolean {
 const isAddon = (object: KubeObject): boolean =>
   Object.values(addons).some(({ workload }) => keyOf(workload) === keyOf(refOf(object)))
 
-/** Owner references may form a circle. */
-const mostControllers = 5
+/** Owner references may form a cycle. */
+const maxOwnerDepth = 5
 
 /** The object's controller, that one's controller, and so on: a ReplicaSet, then its Deployment. */
 async function readControllers(
   reader: ClusterReader,
   { metadata }: KubeObject,
-  most = mostControllers,
+  depthLeft = maxOwnerDepth,
 ): Promise<readonly AnyObject[]> {
   const owner = metadata.ownerReferences?.find(({ controller }) => controller)
-  if (!owner || most === 0) return []
+  if (!owner || depthLeft === 0) return []
   const { apiVersion = 'v1', kind, name } = owner
   const found = await reader.find({
     apiVersion,
@@ -46,5 +46,5 @@ async function readControllers(
     name,
     ...(metadata.namespace && { namespace: metadata.namespace }),
   })
-  return found ? [found, ...(await readControllers(reader, found, most - 1))] : []
+  return found ? [found, ...(await readControllers(reader, found, depthLeft - 1))] : []
 }

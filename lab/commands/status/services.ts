@@ -36,7 +36,7 @@ const isEditedByHand = (lab: string, service: Service, field: 'selector' | 'port
     ({ manager, fieldsV1 }) => manager.startsWith('kubectl') && fieldAt(fieldsV1, ['f:spec', `f:${field}`]),
   )
 
-/** Sends no further request for a healthy lab. A Service that was written this way may wait for pods, so it only warns. */
+/** Sends no extra request for a healthy lab. An unedited Service only gets a warning: its pods may come later. */
 export async function serviceCauses(
   run: Pick<Run, 'lab' | 'session'>,
   reader: ClusterReader,
@@ -46,19 +46,19 @@ export async function serviceCauses(
   const withSelector = services.filter(
     ({ spec }) => spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0,
   )
-  const lonely = withSelector.filter(service => podsOf(service, pods).length === 0)
-  const workloads = lonely.length === 0 ? [] : await listWorkloads(reader)
+  const withoutPods = withSelector.filter(service => podsOf(service, pods).length === 0)
+  const workloads = withoutPods.length === 0 ? [] : await listWorkloads(reader)
   const causes = withSelector.map(async service => {
     const { namespace, name } = service.metadata
     const part = showRef(refOf(service))
-    const [message, words] = lonely.includes(service)
-      ? [selectorTrouble(service, workloads), 'get pods --show-labels']
-      : [await portTrouble(run, service, podsOf(service, pods)), `edit service ${name}`]
+    const [message, args] = withoutPods.includes(service)
+      ? [findSelectorProblem(service, workloads), 'get pods --show-labels']
+      : [await findPortProblem(run, service, podsOf(service, pods)), `edit service ${name}`]
     if (message === undefined) return []
     const cause = { part, message: `${part} ${message}` }
-    const next = kubectl(run.lab, `-n ${namespace} ${words}`)
+    const next = kubectl(run.lab, `-n ${namespace} ${args}`)
     // An apply keeps a field that the manifest lacks, such as an added port.
-    if (isEditedByHand(run.lab.name, service, lonely.includes(service) ? 'selector' : 'ports'))
+    if (isEditedByHand(run.lab.name, service, withoutPods.includes(service) ? 'selector' : 'ports'))
       return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf the edit stays: ${next}` }]
     return [{ ...cause, next, severity: errorIf(part === showRef(dnsService)) }]
   })
@@ -73,7 +73,7 @@ const listWorkloads = async (reader: ClusterReader): Promise<readonly AnyObject[
   ).flat()
 
 /** The selector is right if it matches a workload that has no pods at present. */
-function selectorTrouble(service: Service, workloads: readonly AnyObject[]): string | undefined {
+function findSelectorProblem(service: Service, workloads: readonly AnyObject[]): string | undefined {
   const labelsOf = (workload: AnyObject) => fieldAt(workload, ['spec', 'template', 'metadata', 'labels']) as Labels
   if (workloads.some(workload => selects(service, workload, labelsOf(workload)))) return undefined
   const selector = Object.entries(service.spec.selector ?? {}).map(pair => pair.join('='))
@@ -81,7 +81,7 @@ function selectorTrouble(service: Service, workloads: readonly AnyObject[]): str
 }
 
 /** A container need not declare its ports, so an undeclared one counts only if the pod refuses it. */
-async function portTrouble(
+async function findPortProblem(
   run: Pick<Run, 'session'>,
   service: Service,
   pods: readonly Pod[],
@@ -93,10 +93,10 @@ async function portTrouble(
   const numbers = [...new Set(declared.map(({ containerPort }) => containerPort))].join(', ')
   for (const { port, targetPort = port, protocol } of service.spec.ports ?? []) {
     if (declared.some(({ name, containerPort }) => targetPort === name || targetPort === containerPort)) continue
-    const leads = `forwards port ${port} to targetPort ${targetPort}`
-    if (typeof targetPort === 'string') return `${leads}, but no port of its pods has that name`
+    const mapping = `forwards port ${port} to targetPort ${targetPort}`
+    if (typeof targetPort === 'string') return `${mapping}, but no port of its pods has that name`
     if (protocol === 'TCP' && (await refuses(run, pod, targetPort)))
-      return `${leads}, which its pods refuse; they declare ${numbers}`
+      return `${mapping}, which its pods refuse; they declare ${numbers}`
   }
   return undefined
 }

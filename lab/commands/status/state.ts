@@ -1,4 +1,4 @@
-// Reads the state of a lab and judges it, for `status` and for drills.
+// Reads the state of a lab and evaluates its health, for `status` and for drills.
 
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, type ExitCode, exitCode, isError } from '../../../engine/errors.ts'
@@ -27,46 +27,46 @@ export interface Seen extends ClusterObjects {
   readonly services: readonly Service[]
   readonly serviceCauses: readonly Cause[]
   readonly claimCauses: readonly Cause[]
-  /** Of the objects that the inventory declares. */
+  /** Outages of the objects that the inventory declares. */
   readonly outages: readonly Cause[]
 }
 
-/** `exit` if this is a failure, and not just a lab that is not built or not started. */
-interface Unseen {
+/** Why the cluster cannot be read. `exit` is set for a failure, but not for an unbuilt or stopped lab. */
+interface UnreadableCluster {
   readonly why: string
   readonly exit?: ExitCode
 }
 
 export interface LabState {
-  readonly seen: Seen | Unseen
+  readonly seen: Seen | UnreadableCluster
   readonly findings: readonly Finding[]
   readonly firewalls: readonly Failure[]
   readonly causes: readonly Cause[]
 }
 
-/** Asks hosts and API at once. Does not throw if they do not answer. With `outages`, it also sends requests. */
+/** Reads hosts and API in parallel, tolerating unreachable ones. With `outages`, also sends test requests. */
 export async function readState(run: Run, outages?: Outages): Promise<LabState> {
   const reading = readEvidence(run)
   const [seen, evidence, firewalls, disks, hostOutages = []] = await Promise.all([
-    seeCluster(run, reading, outages?.inCluster),
+    readCluster(run, reading, outages?.inCluster),
     reading,
     closedFirewalls(run),
     diskCauses(run),
     outages?.onHosts,
   ])
   const findings = controlPlaneFindings(evidence)
-  // Causes in the cluster come with repairs by `up`, which leaves this one alone.
+  // Cluster causes suggest repairs by `up`, which does not manage a manual cluster.
   if (run.lab.manualCluster)
     return { seen, findings, firewalls, causes: [...disks, ...hostOutages, ...findUnfinishedRun(run)] }
   const onHosts = hostCauses({ ...run.lab, backup: await newestBackup(run) }, run.found, evidence)
-  // The evidence explains a unit better than its resource does.
+  // For an inactive unit, the cause from the host's state is more specific than its resource's health probe.
   const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
-  // Without a cluster, all else is a consequence, or can wait.
-  const ofRoles = hostOutages.filter(({ part }) => !explained.includes(part))
-  const hasHostFault = firewalls.length > 0 || [...onHosts, ...ofRoles].some(isError)
+  // Reported only if the cluster responds; otherwise they are consequences, or less urgent.
+  const roleCauses = hostOutages.filter(({ part }) => !explained.includes(part))
+  const hasHostFault = firewalls.length > 0 || [...onHosts, ...roleCauses].some(isError)
   const others =
     'nodes' in seen
-      ? [...ofRoles, ...(await clusterCauses(run, seen, onHosts, outages !== undefined && !hasHostFault))]
+      ? [...roleCauses, ...(await clusterCauses(run, seen, onHosts, outages !== undefined && !hasHostFault))]
       : await apiServerCauses(run, evidence, onHosts)
   return {
     seen,
@@ -83,22 +83,22 @@ async function clusterCauses(
   onHosts: readonly Cause[],
   sendsRequests: boolean,
 ): Promise<readonly Cause[]> {
-  const ofObjects = (known: readonly Cause[]) => [
+  const listObjectCauses = (known: readonly Cause[]) => [
     ...seen.claimCauses,
     ...seen.outages,
     ...objectCauses(run.lab, seen, known),
     ...seen.serviceCauses,
   ]
-  if (!sendsRequests || nodesUnready(run, seen).length > 0) return ofObjects(onHosts)
-  const isSound = seen.failing.length === 0 && !ofObjects(onHosts).some(isError)
+  if (!sendsRequests || nodesUnready(run, seen).length > 0) return listObjectCauses(onHosts)
+  const isHealthy = seen.failing.length === 0 && !listObjectCauses(onHosts).some(isError)
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   const [network, admission] = await Promise.all([requestNetwork(run, reader), requestAdmission(run, reader)])
-  const causes = [...network.filter(({ part }) => isSound || part !== dnsPart), ...admission]
-  const systems = isSound && causes.length === 0 ? await requestSystems(run) : []
-  return [...causes, ...systems, ...ofObjects([...onHosts, ...causes])]
+  const causes = [...network.filter(({ part }) => isHealthy || part !== dnsPart), ...admission]
+  const systems = isHealthy && causes.length === 0 ? await requestSystems(run) : []
+  return [...causes, ...systems, ...listObjectCauses([...onHosts, ...causes])]
 }
 
-/** What makes the lab unhealthy: what does not exist or answer, and all the rest. */
+/** Lists why the lab is unhealthy: `notThere` has what is missing or unreachable, `unready` all other problems. */
 export function troublesOf(
   run: Run,
   { seen, findings, firewalls, causes }: LabState,
@@ -150,29 +150,29 @@ async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
 /** Time limit of a status call, shorter than that of a build. */
 const limitSeconds = 20
 
-/** The objects, or why they cannot be read. An API that cannot answer, by the evidence of the hosts, is not waited for. */
-async function seeCluster(
+/** Returns the objects, or why they cannot be read. Does not wait if the hosts show that the API is down. */
+async function readCluster(
   run: Run,
   evidence: Promise<Evidence>,
   outages?: Outages['inCluster'],
-): Promise<Seen | Unseen> {
+): Promise<Seen | UnreadableCluster> {
   const exit = exitCode.unreachable
-  const late = { why: `The cluster did not answer within ${limitSeconds} s.`, exit }
-  const clock = new AbortController()
-  const limit = setTimeout(limitSeconds * 1000, late, { signal: clock.signal })
+  const timedOut = { why: `The cluster did not answer within ${limitSeconds} s.`, exit }
+  const timer = new AbortController()
+  const limit = setTimeout(limitSeconds * 1000, timedOut, { signal: timer.signal })
   const down = evidence.then(({ whyNoApi }) => (whyNoApi ? { why: `The API is down: ${whyNoApi}.`, exit } : limit))
   try {
-    return await Promise.race([read(run, outages), limit, down])
+    return await Promise.race([readObjects(run, outages), limit, down])
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const { message, cause } = error.failure
     return { why: cause ? `${message}: ${cause}` : message, exit: error.exit }
   } finally {
-    clock.abort()
+    timer.abort()
   }
 }
 
-async function read(run: Run, outages?: Outages['inCluster']): Promise<Seen | Unseen> {
+async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<Seen | UnreadableCluster> {
   const session = await run.api(cluster)
   if (session.is === 'absent') return { why: 'There is no cluster.' }
   // A stopped control plane is a state to show, not a failure.

@@ -25,12 +25,12 @@ export function status(playsOfUp?: PlaysOfUp): Step {
   return defineStep({
     title: 'Show the state of the lab',
     async perform(run: Run): Promise<void> {
-      const say = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
+      const print = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
       const outages = playsOfUp && findOutages(run, playsOfUp)
       if (!hasCluster(run.lab)) {
         await connectHosts(run)
         const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
-        for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) say(line)
+        for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
         stopIfFailed(run)
         const notThere = unavailableHosts(run)
         const unready = causes.filter(isError).map(({ message }) => message)
@@ -38,7 +38,7 @@ export function status(playsOfUp?: PlaysOfUp): Step {
         return
       }
       const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
-      for (const line of stateLines(run, state)) say(line)
+      for (const line of stateLines(run, state)) print(line)
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
@@ -59,7 +59,7 @@ const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): 
   ...causes.map(causeLine),
 ]
 
-/** `data.cause` of a notice. Its fields are released. */
+/** `data.cause` of a notice. Its fields are public API. */
 export type ReportedCause = Readonly<{ part: string; text: string; next: string; isWarning?: true }>
 
 function causeLine({ part, message, next, severity }: Cause): Line {
@@ -69,7 +69,7 @@ function causeLine({ part, message, next, severity }: Cause): Line {
 
 interface Line {
   readonly text: string
-  /** The same for programs; a heading has none. */
+  /** The line's content for `--json`; a heading has none. */
   readonly data?: Readonly<Record<string, Json>>
 }
 
@@ -82,7 +82,7 @@ function hostLines(run: Run, nodes: readonly Node[] | undefined): readonly Line[
     const node = nodeData(nodes?.find(({ metadata }) => metadata.name === name))
     const roles = groups.filter(group => group !== 'all' && group !== 'cluster').join(', ')
     return {
-      cells: [name, hostShown(host), ...(nodes ? [nodeShown(node, host.is === 'running')] : []), roles],
+      cells: [name, formatHost(host), ...(nodes ? [formatNode(node, host.is === 'running')] : []), roles],
       data: { host: name, ...host, groups, ...(nodes ? { node } : {}) },
     }
   })
@@ -120,7 +120,7 @@ function hostData(run: Run, host: string): HostState {
   return { is: found?.is ?? 'absent', ...(found?.why === undefined ? {} : { why: found.why }) }
 }
 
-function hostShown({ is, why, address }: HostState): string {
+function formatHost({ is, why, address }: HostState): string {
   if (is === 'unreachable') return 'does not answer'
   if (why !== undefined) return `${is}: ${why}`
   return address === undefined ? is : `${is} ${address}`
@@ -136,22 +136,22 @@ const nodeData = (node: Node | undefined) =>
     : null
 
 /** Kubernetes takes a while to notice that a host is gone. */
-function nodeShown(node: ReturnType<typeof nodeData>, runs: boolean): string {
+function formatNode(node: ReturnType<typeof nodeData>, isRunning: boolean): string {
   if (!node) return 'not a node'
-  const ready = runs ? 'Ready' : 'Ready until noticed'
+  const ready = isRunning ? 'Ready' : 'Ready until noticed'
   return `${node.ready ? ready : 'NotReady'}${node.cordoned ? ', cordoned' : ''} ${node.version ?? ''}`
 }
 
 /** One line per pod that is not ready, with its reason as kubectl prints it and its number of restarts. */
 function podLines(pods: readonly Pod[]): readonly Line[] {
-  const stands = pods.map(pod => {
+  const podStates = pods.map(pod => {
     const { namespace = '', name } = pod.metadata
     const data = { namespace, pod: name, node: pod.spec.nodeName ?? null, phase: pod.status.phase }
     return { name: `${namespace}/${name}`, data, ...podStanding(pod) }
   })
-  const others = stands.filter(({ ready }) => !ready)
+  const others = podStates.filter(({ ready }) => !ready)
   const ready = pods.length - others.length
-  const restarts = stands.reduce((sum, pod) => sum + pod.restarts, 0)
+  const restarts = podStates.reduce((sum, pod) => sum + pod.restarts, 0)
   return [
     {
       text: ['PODS', `${ready} of ${pods.length} are ready`, restarts === 0 ? '' : `${formatRestarts(restarts)} so far`]

@@ -1,4 +1,4 @@
-// What has been begun and not completed: a run, a restore, the deletion of a claim, a change of address.
+// Finds unfinished operations: a run, a restore, the deletion of a claim, a change of address.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { AndamioError } from '../../../engine/errors.ts'
@@ -40,7 +40,7 @@ export async function findDeletedClaims(
 }
 
 export async function findStaleAddress(run: Run, reader: ClusterReader): Promise<readonly Cause[]> {
-  // An invalid manifest and a silent API are causes of their own.
+  // An invalid manifest and an unreachable API are reported separately.
   const change = await findAddressChange(run, reader).catch(error =>
     error instanceof AndamioError ? undefined : Promise.reject(error),
   )

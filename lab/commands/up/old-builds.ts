@@ -1,4 +1,4 @@
-// Old builds are removed by every tenth push, and when the registry's disk is filling. Other converged runs change nothing.
+// Garbage collection of old builds. It runs after every tenth push, and when the registry's disk is nearly full.
 import { AndamioError } from '../../../engine/errors.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -32,10 +32,10 @@ import { listFillingDisks } from '../status/disks.ts'
 
 const title = 'Remove old builds'
 
-/** A collection lists all workloads and interrupts pushes, which not every edit should wait for. */
+/** Garbage collection lists all workloads and interrupts pushes, so it is too slow to run for every edit. */
 const pushesPerCollection = 10
 
-/** Of each image, used or not, so that undoing an edit needs no build. */
+/** Builds kept per image, used or not, so that undoing an edit needs no rebuild. */
 const newestKept = 3
 
 const limitSeconds = 1800
@@ -60,7 +60,7 @@ export const removeOldBuilds = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      // What a restore pushes keeps no record, because its backup may need it again.
+      // Builds pushed by a restore leave the log and are never collected, because the backup may need them again.
       if (isRestore(run) && !run.options.check)
         return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
       const prefix = keyOf({ kind: 'image', id: `${labRegistry.name}/` })
@@ -92,7 +92,7 @@ const withoutNewest = (builds: readonly Build[]): readonly Build[] =>
     (build, index) => builds.slice(index + 1).filter(({ name }) => name === build.name).length >= newestKept,
   )
 
-/** None if anything that may need a build cannot be read. */
+/** Returns no builds if the cluster or the registry cannot be read. */
 async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly Build[]> {
   if (builds.length === 0) return []
   try {
@@ -102,7 +102,7 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
       ...namedIn(manifestObjects(run.view(cluster.name)), builds),
       ...(await findBackedUpBuilds(run, builds)),
     ])
-    // A user may have pushed over a tag. One that is gone may have left its layers, in an interrupted run.
+    // Skip tags that a user has overwritten. Include missing tags: an interrupted run may have left their layers.
     const ours = unused.map(async build => {
       const digest = await expectPresent(await run.api(registry), 'The registry').reader.digestOf(build.name, build.tag)
       return digest.is === 'absent' || (digest.is === 'present' && digest.state === build.digest) ? [build] : []

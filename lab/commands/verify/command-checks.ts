@@ -8,7 +8,7 @@ import cluster from '../../../systems/cluster/system.ts'
 import { type Gathered, gather } from '../diagnose/diagnose.ts'
 import { drillCheck } from '../drill/check.ts'
 
-/** Files of `diagnose`, each with a text that only its real content has. */
+/** Files of `diagnose`, each with a pattern that matches real content but no error message. */
 const expectedFiles = (
   nodes: readonly string[],
   controlPlanes: readonly string[],
@@ -33,8 +33,8 @@ export function evaluateDiagnosis(
   nodes: readonly string[],
   controlPlanes: readonly string[],
 ): string {
-  const silent = gathered.flatMap(({ from, why }) => (why === undefined ? [] : `${from}: ${why}`))
-  expect(silent.length === 0, `nothing from ${silent.join('; ')}`, 'Find the cause with status.')
+  const unreachable = gathered.flatMap(({ from, why }) => (why === undefined ? [] : `${from}: ${why}`))
+  expect(unreachable.length === 0, `nothing from ${unreachable.join('; ')}`, 'Find the cause with status.')
   const files = new Map(gathered.flatMap(({ parts }) => parts.map(({ path, content }) => [path, content])))
   const empty = expectedFiles(nodes, controlPlanes).filter(([path, text]) => !text.test(files.get(path) ?? ''))
   expect(

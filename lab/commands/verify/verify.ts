@@ -54,7 +54,7 @@ export function clientsOf(path: string, shown: string): readonly string[] | unde
 const title = 'Verify the lab'
 
 /** Checks for every lab, whatever runs on it. */
-const ofTheLab: readonly Check[] = [nodesAndPods, exported]
+const commonChecks: readonly Check[] = [nodesAndPods, exported]
 
 interface Choice {
   /** Also checks that delete, stop and restart things. */
@@ -74,7 +74,7 @@ export function verifyLab(choice: Choice): Step {
   if (system === undefined && !disturb) return productionReport(lines => (ids ? withIds(lines, ids) : lines))
   throw usageError({
     message: `--production cannot be combined with ${disturb ? '--disturb' : 'a system'}`,
-    next: 'The report judges the whole cluster and changes nothing. Select lines with --id.',
+    next: 'The report checks the whole cluster and changes nothing. Select lines with --id.',
   })
 }
 
@@ -101,7 +101,7 @@ export function withChecks<T>(
   work: (checks: LabChecks) => Promise<T>,
 ): Promise<T> {
   return withLab(run, false, async labFor => {
-    const harmless = name === undefined ? [...ofTheLab] : []
+    const harmless = name === undefined ? [...commonChecks] : []
     const disruptive: Check[] = []
     for (const { system, use } of chosenSystems(run, name)) {
       const lab = { ...labFor(system), ids }

@@ -1,4 +1,4 @@
-// Decides whether a failure is the submission's. Whatever is not known to be so costs no points.
+// Decides whether a submission caused a failure. If that is uncertain, the student loses no points.
 import type { Event, Failure } from '../../../../engine/report/events.ts'
 import type { ReportedCause } from '../../status/status.ts'
 
@@ -18,7 +18,7 @@ const mistakesInFiles = [
   'manifest-render',
 ]
 
-/** As Go, curl, apt, pip, npm and the kubelet report a failing network, registry, disk or memory. */
+/** Messages of Go, curl, apt, pip, npm and the kubelet for network, registry, disk and memory failures. */
 const outage =
   /dial tcp|(no such|unknown) host|TLS handshake|x509: |certificate verif|proxy(connect|error| auth)|connection (reset|refused|timed out)|timed? ?out|ended after|(could not|unable to) (resolve|connect)|failed to (connect|fetch|establish)|temporary (failure|error)|unreachable|download failed|ENOTFOUND|EAI_AGAIN|ECONN|too ?many ?requests|unauthorized|forbidden|\bE?(40[137]|429|50[0234])\b|bad gateway|service unavailable|no space left|ENOSPC|quota exceeded|input\/output error|out of memory|cannot allocate|killed|status 137|not permitted/i
 
@@ -27,8 +27,8 @@ const podOutage = /Evicted|(disk|memory|pid)-?pressure|Insufficient|PodSandBox|m
 /** A pod that is being created, and has no warning, still pulls its image. */
 const unpulled = /ErrImagePull|ImagePullBackOff|(ContainerCreating|PodInitializing)[^:;|\n]*(;|\||$)/m
 
-/** With Docker, and with the folders that the copy lacks, these work. */
-const ourLimit =
+/** Failures caused by the grader's limits: they would not occur with Docker and the complete project folder. */
+const graderLimitation =
   /only supports|unknown flag|invalid mount|not supported|has a profile|Compose file has other files|copies .*(node_modules|venv|\.git)/i
 
 /** For an image without a base, only buildah's output names the instruction. */
@@ -40,7 +40,7 @@ export function describeFailure(failure: Failure): string {
   return step ? `Dockerfile: ${step} failed` : [failure.place, failure.message].filter(Boolean).join(': ')
 }
 
-/** Whether it is of the hosts or of this machine, whatever is submitted. */
+/** Whether the hosts or this machine have failed, independently of the submission. */
 export const isLabFailure = ({ code }: Failure): boolean =>
   /^(daemon|host|local-hosts|machine|mirror|subnet|ec2|go|no)-|^(disk-full|hypervisor-missing|unreachable)$/.test(code)
 
@@ -50,10 +50,10 @@ const detailsOf = ({ cause, stderr = [], next }: Failure): string => [cause, ...
 export function blameFailure(failure: Failure, root: string, apps: readonly string[]): Blame {
   const { code, message, place = '' } = failure
   const details = detailsOf(failure)
-  // Commands run in the folder above it.
+  // Commands run in the parent of `root`, so paths may be relative to that.
   const isOwn = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
   if (code === 'manifest-invalid' && isOwn) return 'rejected'
-  const isExcused = outage.test(details) || ourLimit.test(`${message}\n${details}`)
+  const isExcused = outage.test(details) || graderLimitation.test(`${message}\n${details}`)
   if (findFailedStep(failure))
     return apps.some(app => place.includes(`/andamio-build/${app}`)) && !isExcused ? 'rejected' : 'unknown'
   if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
@@ -65,7 +65,7 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   return isAwaited && !unpulled.test(details) ? 'partial' : 'unknown'
 }
 
-/** What the events of `status` say against the lab itself. Its exit status also counts the submission's pods. */
+/** Finds a fault of the lab itself in the events of `status`, whose exit code also counts the submission's pods. */
 export function findLabTrouble(events: readonly Event[]): string | undefined {
   const lines = events.filter(event => event.type === 'notice')
   if (!lines.some(({ data }) => data?.cluster === 'present')) return 'its cluster does not answer'

@@ -54,26 +54,26 @@ export async function gradeClass(options: ClassOptions): Promise<ClassMarks> {
 type ClassSetup = Setup & CollectOptions & { readonly out: string; readonly task: string }
 type Results = Map<Project, Result | undefined>
 
-const listGaps = (result: Result): readonly string[] =>
+const listUngradedReasons = (result: Result): readonly string[] =>
   result.checks.flatMap(({ outcome, saw }) => (outcome === 'not-graded' ? saw : []))
 
-/** Those that could not be graded may fail again, so they wait for the others. */
-const listOpen = (results: Results): readonly Project[] =>
+/** Lists the projects still to grade. Those that failed before may fail again, so they come last. */
+const listPending = (results: Results): readonly Project[] =>
   [...results]
-    .filter(([, result]) => !result || listGaps(result).some(why => why !== needsDisturb))
+    .filter(([, result]) => !result || listUngradedReasons(result).some(why => why !== needsDisturb))
     .sort(([, one], [, other]) => Number(one !== undefined) - Number(other !== undefined))
     .map(([project]) => project)
 
 async function gradeProjects(projects: readonly Project[], setup: ClassSetup): Promise<ClassMarks> {
   const { rubric, out, task, signal, progress } = setup
   const results: Results = new Map(projects.map(project => [project, readEarlierResult(project, setup)]))
-  const open = listOpen(results)
-  const kept = projects.length - open.length
+  const pending = listPending(results)
+  const kept = projects.length - pending.length
   const names = shortened(projects.map(labelOf), 8).join(', ')
   progress(`${counted(projects.length, 'submission')}${kept > 0 ? `, ${kept} graded before` : ''}: ${names}`)
   const first = new Grader(setup, join(out, 'class.log'))
   await first.removeLab()
-  if (open.length > 0) await first.checkInventory().finally(setup.inventory.remove)
+  if (pending.length > 0) await first.checkInventory().finally(setup.inventory.remove)
 
   const moves: string[] = []
   function tabulate(): Collection {
@@ -84,7 +84,7 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
   }
   tabulate()
   let previous: Failure | undefined
-  for (const [index, project] of open.entries()) {
+  for (const [index, project] of pending.entries()) {
     if (signal.aborted) break
     const began = performance.now()
     const place = `[${kept + index + 1}/${projects.length}] ${labelOf(project)}`
@@ -99,7 +99,7 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
 }
 
 function summarizeClass(results: Results, table: Collection, { out, signal }: ClassSetup): ClassMarks {
-  const graded = [...results].filter(([, result]) => result && listGaps(result).length === 0)
+  const graded = [...results].filter(([, result]) => result && listUngradedReasons(result).length === 0)
   const doubtful = graded
     .filter(([, result]) => result?.submission?.note && result.total.earned < result.total.possible)
     .map(([project]) => labelOf(project))
@@ -140,7 +140,7 @@ async function gradeProject(project: Project, results: Results, setup: ClassSetu
   } finally {
     const graded = await createResult(rubric, { target: inventory.title, marks }, project.name)
     const seconds = { ...grader.seconds, all: Math.round(performance.now() - began) / 1000 }
-    const note = cleanText([...new Set([...listGaps(graded), ...grader.notes])].join('; '))
+    const note = cleanText([...new Set([...listUngradedReasons(graded), ...grader.notes])].join('; '))
     const result: Result = { ...graded, selfReported: false, submission: { hash, note, seconds } }
     appendFileSync(log, `\n${summarize(result)}\n\n`)
     // An earlier attempt on the same files may have graded more.
@@ -169,12 +169,12 @@ function readEarlierResult(project: Project, setup: ClassSetup): Result | undefi
       ? result
       : undefined
   } catch {
-    // Grading it tells why it cannot be read.
+    // Grading the project will report why it cannot be read.
     return undefined
   }
 }
 
-/** Two students may have one name, and a name any character. */
+/** Adds a hash and strips punctuation: names may be duplicated and contain any character. */
 function folderOf({ name, sender, path }: Project): string {
   const plain = name.normalize().match(/[\p{L}\p{N}]+/gu) ?? ['student']
   return `${plain.join('-').slice(0, 50)}-${hashOf([sender ? JSON.stringify(sender) : path]).slice(0, 6)}`

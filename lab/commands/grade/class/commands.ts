@@ -1,4 +1,4 @@
-// Runs andamio's own commands for a submission, without the teacher's logins.
+// Runs andamio's own commands for a submission, without the teacher's credentials.
 import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -42,7 +42,7 @@ export const runCommand: RunCommand = async (args, { log, onEvent, ...options })
         onEvent?.(event)
       } else appendFileSync(log, `${printable(line)}\n`)
     } catch {
-      // A full disk must not end this process while it has a lab.
+      // A full disk must not crash this process before it has removed its lab.
     }
   }
   onLine(`\n$ andamio ${args.join(' ')}`)
@@ -69,7 +69,7 @@ function parseFailure(stderr: string, otherwise: string): Failure {
   }
 }
 
-/** Creates a home folder without logins, and returns the variables for `init` and for the commands on a lab. */
+/** Creates a home folder without credentials, and returns the environments for `init` and for lab commands. */
 export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.ProcessEnv> {
   const { DOCKER_CONFIG = join(homedir(), '.docker') } = process.env
   const noLogins = join(home, 'config.json')

@@ -1,4 +1,4 @@
-// Keeps a submission to its own folder. Its copy has no links, so a path is inside if it looks so.
+// Confines a submission to its own folder. Its copy has no symlinks, so comparing paths is enough.
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { parseAllDocuments, visit } from 'yaml'
@@ -9,7 +9,7 @@ import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
 import { isInside } from '../../../apps/project.ts'
 import { NotGraded } from '../marks.ts'
 
-/** What makes a tool read other files. A field is written in lower case and without indexes: `services/web/env_file`. */
+/** The fields of a file format that refer to other files, in lower case, without indexes: `services/web/env_file`. */
 interface Format {
   /** The path or address in a value, if it has one. */
   pathIn(field: string, value: string): string | undefined
@@ -59,7 +59,7 @@ function formatOf(file: string): Format | undefined {
   return /^(chart|requirements)\.yaml$/.test(name) ? chart : undefined
 }
 
-/** An address, a home folder, a variable or an escape: the tool decides where that leads. */
+/** URLs, absolute and home paths, variables and escapes: only the tool that reads them can resolve them. */
 const notPlain = /^[~/]|[:@$%\\]|^github\.com/i
 
 /**

@@ -9,12 +9,12 @@ import { NotGraded } from '../marks.ts'
 import { splitZipPath } from '../submissions.ts'
 
 interface File {
-  /** Of a link: its target. */
+  /** The content; for a symlink, its target. */
   readonly bytes: Uint8Array
   readonly mode: number
 }
 
-/** Of all files together. A ZIP counts with its own size, and with that of its content. */
+/** Limits for all files together. A ZIP counts with both its packed and its unpacked size. */
 export interface Limits {
   readonly bytes: number
   readonly files: number
@@ -26,7 +26,7 @@ const ignored = /(^|\/)(\.git|\.DS_Store|__MACOSX|node_modules|\.?venv|__pycache
 /** Files by their relative paths. Its methods throw `NotGraded`. */
 export class FileTree {
   readonly #files = new Map<string, File>()
-  /** A Dockerfile may copy an empty one, and an export has one for a student without files. */
+  /** Tracks empty folders too: a Dockerfile may copy one, and an export has one for a student without files. */
   readonly #folders = new Set([''])
   readonly #limits: Limits
   readonly #used = { bytes: 0, files: 0 }

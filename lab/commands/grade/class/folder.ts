@@ -1,4 +1,4 @@
-// The folder of a class's marks. It belongs to one task, and nothing that the teacher has written there is lost.
+// The output folder for a class's marks. It belongs to one assignment, and the teacher's edits in it are kept.
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { usageError } from '../../../../engine/errors.ts'

@@ -27,7 +27,7 @@ export interface Setup {
   readonly inventory: LabInventory
   /** For `init`, `up` and `grade` together. */
   readonly limitSeconds: number
-  /** It is emptied. */
+  /** A scratch folder, which is emptied for each submission. */
   readonly scratch: string
   readonly signal: AbortSignal
   readonly run: RunCommand
@@ -41,11 +41,11 @@ export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: strin
 const settleSeconds = 120
 
 export class Grader {
-  /** Of each command that has run. */
+  /** The duration of each command that has run. */
   readonly seconds: Record<string, number> = {}
   /** What the teacher should know about the marks. */
   readonly notes: string[] = []
-  /** Of an `up` that would have failed for any submission. */
+  /** Set if `up` failed for a reason that is independent of the submission. */
   labFailure: Failure | undefined
   readonly #setup: Setup
   readonly #log: string
@@ -71,7 +71,7 @@ export class Grader {
     if (exit === exitCode.failed && failures[0]) throw new AndamioError(failures[0])
   }
 
-  /** `leftOut` is what the tree lacks of the submission. Leaves the lab to `removeLab`. Throws `NotGraded`. */
+  /** `leftOut` describes files omitted from `tree`. The caller must call `removeLab`. Throws `NotGraded`. */
   async grade(tree: FileTree, leftOut: readonly string[]): Promise<readonly Mark[]> {
     const { rubric, inventory, scratch } = this.#setup
     const wrapper = findWrapper(tree)
@@ -81,7 +81,7 @@ export class Grader {
     if (existsSync(join(root, projectInventory))) this.notes.push(`its ${projectInventory} was not used`)
 
     const draftFile = join(scratch, 'draft.yaml')
-    const init = await this.#runInTime(['init', root, '--from', 'single', '--out', draftFile])
+    const init = await this.#runWithTimeout(['init', root, '--from', 'single', '--out', draftFile])
     if (init.exit !== exitCode.done) return this.#markFailure(init, root, [])
     const draft = readFileSync(draftFile, 'utf8')
     const found = confineApps(parse(draft).apps, scratch, root)
@@ -92,13 +92,13 @@ export class Grader {
       this.notes.push('init guessed or left out a part')
     inventory.write(apps)
 
-    const up = await this.#runInTime(['up', '--yes', ...this.#labFlags])
+    const up = await this.#runWithTimeout(['up', '--yes', ...this.#labFlags])
     if (up.exit === exitCode.done) return this.#mark()
     this.labFailure = up.failures.find(isLabFailure)
     return this.#markFailure(up, root, Object.keys(apps))
   }
 
-  /** Also one that a killed run has left. Throws `lab-remains`: the next student must not get it. */
+  /** Removes the lab, even one left by a killed run. Throws `lab-remains`: the next student must not get it. */
   async removeLab(): Promise<void> {
     const { inventory } = this.#setup
     for (const stored of listLabsNamed(inventory.lab)) {
@@ -124,15 +124,23 @@ export class Grader {
   async #mark(): Promise<readonly Mark[]> {
     const { gradeArgs, inventory, scratch } = this.#setup
     const out = join(scratch, 'result.json')
-    const ending = await this.#runInTime(['grade', ...gradeArgs, '--yes', '--inventory', inventory.file, '--out', out])
+    const ending = await this.#runWithTimeout([
+      'grade',
+      ...gradeArgs,
+      '--yes',
+      '--inventory',
+      inventory.file,
+      '--out',
+      out,
+    ])
     const result = readJson<Result>(out)
     if (result === undefined) throw new NotGraded(ending.failures[0]?.message)
     return result.checks
   }
 
-  async #requireSoundLab(secondsForPods: number): Promise<void> {
+  async #requireHealthyLab(secondsForPods: number): Promise<void> {
     const events = await pollUntil({ limitSeconds: secondsForPods, everySeconds: 5 }, async () => {
-      const { events } = await this.#runInTime(['status', ...this.#labFlags])
+      const { events } = await this.#runWithTimeout(['status', ...this.#labFlags])
       return hasStartingPod(events) ? notYet(events) : events
     })
     const trouble = findLabTrouble(events)
@@ -150,11 +158,11 @@ export class Grader {
     this.notes.unshift(note)
     if (isRejected) return markAll(this.#setup.rubric, 'failed', note)
     // `up` has not waited for the other workloads after one has failed.
-    await this.#requireSoundLab(failure.code === 'workload-failed' ? settleSeconds : 0)
+    await this.#requireHealthyLab(failure.code === 'workload-failed' ? settleSeconds : 0)
     return this.#mark()
   }
 
-  async #runInTime(args: readonly string[]): Promise<Ending> {
+  async #runWithTimeout(args: readonly string[]): Promise<Ending> {
     const { signal, limitSeconds } = this.#setup
     const ending = await this.#run(args, AbortSignal.any([signal, this.#deadline]))
     if (signal.aborted) throw new NotGraded('interrupted')

@@ -1,4 +1,4 @@
-// The teacher's inventory, as the pattern for the lab of each submission.
+// The teacher's inventory, used as the template for each submission's lab.
 import { rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -10,12 +10,12 @@ import { hashOf } from '../../../../engine/state/hash.ts'
 import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
 
 export interface LabInventory {
-  /** It follows from the folder of the marks, so the next run finds a lab that a killed one has left. */
+  /** The lab's name. It is derived from the marks folder, so the next run finds a lab left by a killed run. */
   readonly lab: string
   readonly file: string
-  /** For results. */
+  /** Shown in results. */
   readonly title: string
-  /** Of its values. */
+  /** Hash of the inventory's values. */
   readonly hash: string
   write(apps?: object): void
   remove(): void
@@ -23,13 +23,13 @@ export interface LabInventory {
 
 const builtinFolder = fileURLToPath(new URL('../../../../inventory', import.meta.url))
 
-/** By `FIELD=VALUE`. */
-const obstacles: readonly (readonly [RegExp, string])[] = [
+/** Settings that rule out grading, as patterns of `FIELD=VALUE`, each with its reason. */
+const unsupportedSettings: readonly (readonly [RegExp, string])[] = [
   [/^provider=static$|^vagrant\.folder=/, "its hosts outlive the lab, and with them a student's files"],
   [/^provider=docker$/, 'a privileged pod on a Docker host is root on this machine'],
   [/^apps\./, 'every student would get points for its apps'],
   [/^protect=true$/, 'a protected lab cannot be removed'],
-  [/^manualCluster=true$/, 'it founds no cluster'],
+  [/^manualCluster=true$/, 'it creates no cluster'],
   [/\.passwordFile=.|\.secret=.|\.images\.registry=./, "a student's pod could read that login on its host"],
 ]
 
@@ -37,7 +37,7 @@ const obstacles: readonly (readonly [RegExp, string])[] = [
 export async function openLabInventory(given: string, marks: string): Promise<LabInventory> {
   const { text } = await openInventory(given, { cwd: process.cwd(), builtinFolder })
   const document = parseDocument(text, { merge: true })
-  const unfit = (cause: string) =>
+  const invalidInventory = (cause: string) =>
     usageError({
       code: 'inventory-invalid',
       message: 'Submissions cannot be graded on this inventory',
@@ -45,10 +45,11 @@ export async function openLabInventory(given: string, marks: string): Promise<La
       cause,
       next: 'Change that in a copy of it, or use --inventory single.',
     })
-  if (document.errors[0] || !document.has('hosts')) throw unfit(document.errors[0]?.message ?? 'it has no hosts')
+  if (document.errors[0] || !document.has('hosts'))
+    throw invalidInventory(document.errors[0]?.message ?? 'it has no hosts')
   visitLeaves(document.toJS(), (value, path) => {
-    const [, why] = obstacles.find(([pattern]) => pattern.test(`${path.join('.')}=${value}`)) ?? []
-    if (why) throw unfit(`${path.join('.')}: ${why}`)
+    const [, why] = unsupportedSettings.find(([pattern]) => pattern.test(`${path.join('.')}=${value}`)) ?? []
+    if (why) throw invalidInventory(`${path.join('.')}: ${why}`)
   })
   const lab = `grade-${hashOf([hostname(), marks]).slice(0, 8)}`
   document.set('lab', lab)

@@ -19,7 +19,7 @@ const exportLimits: Limits = { bytes: 2e9, files: 200_000 }
 
 const teachersFile = /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods))$/i
 
-/** A ZIP is unpacked into `scratch`. `ownFiles` are real paths of the teacher's. Throws `no-submissions`. */
+/** Unpacks a ZIP into `scratch`. `ownFiles` are the real paths of the teacher's files. Throws `no-submissions`. */
 export function listProjects(given: string, scratch: string, ownFiles: readonly string[]): readonly Project[] {
   try {
     const isExport = !statSync(given).isDirectory()
@@ -53,7 +53,7 @@ function refuseWrongLevel(root: string, entries: readonly Entry[]): void {
     throw new Error(`the class seems to be in its folder ${first.path}; name that one`)
 }
 
-/** A link becomes a file with the name of its target. */
+/** A symlink becomes a regular file that contains its target's path. */
 function unpackExport(zip: string, folder: string): string {
   const tree = new FileTree(exportLimits)
   tree.read(realpathSync(zip), basename(zip))
@@ -68,7 +68,7 @@ interface Entry {
   readonly children?: readonly Entry[]
 }
 
-/** The folder of an assignment or a group in an export stands for its entries. */
+/** Assignment and group folders of an export are replaced by their entries. */
 function listEntries(root: string, parent: string, ownFiles: readonly string[]): readonly Entry[] {
   return readdirSync(join(root, parent))
     .sort()
@@ -81,14 +81,14 @@ function listEntries(root: string, parent: string, ownFiles: readonly string[]):
     })
 }
 
-/** One file of a student's, such as lab_1_2_web.yaml, may look like Canvas's. */
+/** Canvas needs several senders as proof: a student's own file, such as lab_1_2_web.yaml, may match its pattern. */
 function isExportFolder(folder: string): boolean {
   const names = readdirSync(folder).filter(name => !clutter.test(name) && !teachersFile.test(name))
   const senders = names.flatMap(path => senderOf({ path }) ?? [])
   return senders.some(({ platform, name }) => platform === 'moodle' || name !== senders[0]?.name)
 }
 
-/** The folder that has all files, as most ZIPs have one. */
+/** Returns the single top-level folder that most ZIPs wrap their files in. */
 export function findWrapper({ paths }: FileTree): string | undefined {
   const [first] = paths[0]?.split('/') ?? []
   return paths.every(path => path.startsWith(`${first}/`)) ? first : undefined

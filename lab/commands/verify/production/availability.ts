@@ -23,7 +23,7 @@ const isWorker = ({ spec }: Node): boolean => !spec.taints?.some(({ key }) => ke
 
 const sizeFields = ['memory', 'cpus', 'disk', 'type', 'otherTypes']
 
-/** Brings a group to three, with hosts of the size of its first one. */
+/** Returns the hosts to add so that a group has three, each sized like its first host. */
 function addHosts({ hosts }: Inventory, group: string, prefix: string): InventoryValues | undefined {
   const members = hosts.filter(({ groups }) => groups.includes(group))
   if (members.length >= replicas) return undefined
@@ -39,7 +39,7 @@ const addControlPlanes = (inventory: Inventory) => addHosts(inventory, controlPl
 const readyHosts = (members: readonly (Node | Pod)[]): readonly string[] =>
   members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
 
-function evaluateThree(ready: readonly string[], hosts: number): Verdict {
+function evaluateRedundancy(ready: readonly string[], hosts: number): Verdict {
   const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
   return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { next: seeStatus }) }
 }
@@ -93,7 +93,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-control-planes',
     title: 'Three control planes',
-    evaluate: state => evaluateThree(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
+    evaluate: state => evaluateRedundancy(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
     fix: addControlPlanes,
     caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
   },
@@ -103,7 +103,7 @@ export const availability: readonly Requirement[] = [
     evaluate({ etcd }) {
       if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', next: seeStatus }
       const voters = etcd.state.filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
-      return evaluateThree(voters.map(nameOf).sort(), etcd.state.length)
+      return evaluateRedundancy(voters.map(nameOf).sort(), etcd.state.length)
     },
     fix(inventory, { timers, controlPlanes }) {
       const isStacked = [...timers.keys()].some(host => controlPlanes.has(host))
@@ -122,7 +122,7 @@ export const availability: readonly Requirement[] = [
   {
     id: 'S4-30-workers',
     title: 'Three workers',
-    evaluate: ({ nodes }) => evaluateThree(readyHosts(nodes.filter(isWorker)), nodes.filter(isWorker).length),
+    evaluate: ({ nodes }) => evaluateRedundancy(readyHosts(nodes.filter(isWorker)), nodes.filter(isWorker).length),
     fix: inventory => addHosts(inventory, 'workers', 'worker'),
   },
   {

@@ -12,10 +12,10 @@ import {
 } from './requirement.ts'
 import type { ClusterState } from './state.ts'
 
-/** Gets undefined for a flag or field that is not set. */
+/** A predicate per flag or field. It receives undefined if that is not set. */
 type Accepts<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
 
-/** Judges named values, and shows those that are refused, or else all. */
+/** Checks named values, and reports the failing ones, or all if none fails. */
 function evaluateValues<T>(accepts: Accepts<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
   const names = Object.keys(accepts)
   const refused = names.filter(name => !accepts[name]?.(read(name)))
@@ -25,8 +25,8 @@ function evaluateValues<T>(accepts: Accepts<T>, read: (name: string) => T | unde
 
 /** A flag that is given twice has its last value. */
 function flagsOf(state: ClusterState, component: Component): ReadonlyMap<string, ReadonlyMap<string, string>> {
-  const parse = (word: string): [string, string] => {
-    const [, name = '', value = 'true'] = /^--([^=]+)(?:=(.*))?$/.exec(word) ?? []
+  const parse = (arg: string): [string, string] => {
+    const [, name = '', value = 'true'] = /^--([^=]+)(?:=(.*))?$/.exec(arg) ?? []
     return [name, value]
   }
   return new Map(
@@ -48,7 +48,7 @@ const isSet = (value: string | undefined): boolean => Boolean(value)
 const isTrue = (value: Json | undefined): boolean => value === true
 const atLeast = (least: number) => (value: Json | undefined) => Number(value) >= least
 
-/** Of a Go duration such as `4h0m0s`. */
+/** Parses a Go duration such as `4h0m0s`. */
 const secondsOf = (duration: Json | undefined): number =>
   [...String(duration).matchAll(/([\d.]+)([hms])/g)].reduce(
     (sum, [, count, unit = '']) => sum + Number(count) * 60 ** 'smh'.indexOf(unit),
@@ -79,7 +79,12 @@ const noProfiling = (id: string, component: Component, variable: string): Requir
   fix: () => controlPlaneVars({ [variable]: { profiling: false } }),
 })
 
-const ofKubelet = (id: string, title: string, accepts: Accepts<Json>, config: InventoryValues): Requirement => ({
+const kubeletRequirement = (
+  id: string,
+  title: string,
+  accepts: Accepts<Json>,
+  config: InventoryValues,
+): Requirement => ({
   id: `CIS-${id}`,
   title,
   evaluate: evaluateKubelets(accepts),
@@ -155,7 +160,7 @@ export const hardening: readonly Requirement[] = [
       saw: `a namespace without labels ${restrictsPods ? 'refuses' : 'admits'} a pod that may run as root`,
     }),
     fix({ role }, { pods }) {
-      // Exempts what runs today, and what the other lines install, so that `up` can finish.
+      // Exempts the namespaces in use, and those that the other fixes add, so that `up` can finish.
       const inUse = pods.flatMap(({ metadata }) => metadata.namespace ?? [])
       const exemptNamespaces = [...new Set([...inUse, 'kube-system', 'ingress', 'monitoring'])].sort()
       return mergeValues([
@@ -184,41 +189,51 @@ export const hardening: readonly Requirement[] = [
       ]),
     caution: "Logs, exec and metrics then fail until you approve each node's request: kubectl certificate approve.",
   },
-  ofKubelet(
+  kubeletRequirement(
     'kubelet-auth',
     'Kubelets authenticate and authorize requests',
     { 'authentication.anonymous.enabled': value => value === false, 'authorization.mode': mode => mode === 'Webhook' },
     { authentication: { anonymous: { enabled: false } }, authorization: { mode: 'Webhook' } },
   ),
-  ofKubelet('read-only-port', 'Kubelets have no read-only port', { readOnlyPort: port => !port }, { readOnlyPort: 0 }),
-  ofKubelet(
+  kubeletRequirement(
+    'read-only-port',
+    'Kubelets have no read-only port',
+    { readOnlyPort: port => !port },
+    { readOnlyPort: 0 },
+  ),
+  kubeletRequirement(
     'kubelet-rotation',
     'Kubelets rotate their client certificates',
     { rotateCertificates: isTrue },
     { rotateCertificates: true },
   ),
-  ofKubelet(
+  kubeletRequirement(
     'tls-version',
     'Kubelets require TLS 1.2',
     // Not set means 1.2.
     { tlsMinVersion: (version = 'VersionTLS12') => version === 'VersionTLS12' || version === 'VersionTLS13' },
     { tlsMinVersion: 'VersionTLS12' },
   ),
-  ofKubelet(
+  kubeletRequirement(
     'idle-streams',
     'Kubelets close idle streams within 5 minutes',
     { streamingConnectionIdleTimeout: timeout => secondsOf(timeout) > 0 && secondsOf(timeout) <= 300 },
     { streamingConnectionIdleTimeout: '5m' },
   ),
-  ofKubelet(
+  kubeletRequirement(
     'event-rate',
     'Kubelets record at least 5 events a second',
     // 0 is no limit.
     { eventRecordQPS: rate => !rate || atLeast(5)(rate) },
     { eventRecordQPS: 50 },
   ),
-  ofKubelet('seccomp', "Pods get the runtime's seccomp profile", { seccompDefault: isTrue }, { seccompDefault: true }),
-  ofKubelet('pids', 'Pods have a limit of processes', { podPidsLimit: atLeast(1) }, { podPidsLimit: 4096 }),
+  kubeletRequirement(
+    'seccomp',
+    "Pods get the runtime's seccomp profile",
+    { seccompDefault: isTrue },
+    { seccompDefault: true },
+  ),
+  kubeletRequirement('pids', 'Pods have a limit of processes', { podPidsLimit: atLeast(1) }, { podPidsLimit: 4096 }),
   {
     id: 'CIS-kernel-defaults',
     title: 'Kubelets do not change kernel settings',

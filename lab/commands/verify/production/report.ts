@@ -19,12 +19,12 @@ export const pathOfRole = (inventory: string): string =>
   relative(dirname(inventory), roleFolder).replace(/^(?!\.\.\/)/, './')
 
 export interface ReportLine extends Check {
-  /** The values that the line names, if it fails for lack of them. */
+  /** The inventory values that would make this check pass. */
   readonly fix?: InventoryValues
   readonly caution?: string | undefined
 }
 
-/** A requirement that neither a value nor a command can meet is reported as skipped, with what was seen. */
+/** A requirement that no inventory value or command can fix is reported as skipped, with the observed state. */
 export function lineOf(
   { id, title, evaluate, fix, caution }: Requirement,
   state: ClusterState,
@@ -50,7 +50,7 @@ const oneLine = (values: InventoryValues): string =>
     .replace(/\s+/g, ' ')
     .slice(2, -3)
 
-/** Judges the running cluster, and ends with the inventory values of all lines that failed. Changes nothing. */
+/** Checks the running cluster, then prints the inventory values that fix the failed checks. Changes nothing. */
 export function productionReport(select: (lines: readonly ReportLine[]) => readonly ReportLine[]): Step {
   const title = 'Judge the cluster for production'
   return defineStep({

@@ -17,7 +17,7 @@ export interface Verdict {
   readonly next?: string
 }
 
-/** What values depend on, besides the cluster's state. */
+/** The parts of the inventory that fixes are computed from. */
 export interface Inventory {
   readonly hosts: readonly InventoryHost[]
   /** The path from the inventory's folder to playbooks/hardening. */

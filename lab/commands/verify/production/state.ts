@@ -20,7 +20,7 @@ export interface ControlPlaneHost {
 
 interface SnapshotTimer {
   readonly isActive: boolean
-  /** Undefined while it runs, and until it first does after a boot. */
+  /** Undefined while a snapshot is being taken, and before the timer's first run after a boot. */
   readonly lastRun: Date | undefined
 }
 
@@ -38,9 +38,9 @@ export interface ClusterState {
   readonly kubelets: ReadonlyMap<string, KubeletConfig | Error>
   readonly controlPlanes: ReadonlyMap<string, ControlPlaneHost | Error>
   readonly etcd: Answer<readonly EtcdMember[]>
-  /** Of each host of etcd. */
+  /** The snapshot timer of each etcd host. */
   readonly timers: ReadonlyMap<string, SnapshotTimer | Error>
-  /** Of those that the timer has saved on the storage host. */
+  /** The time of the newest automatic snapshot on the storage host. */
   readonly newestSnapshot: Date | Error | undefined
 }
 
@@ -106,7 +106,7 @@ async function findNewestSnapshot(lab: Reach): Promise<ClusterState['newestSnaps
     : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
 }
 
-/** The default Pod Security level shows only by its effect. Every cluster has this namespace, and nobody labels it. */
+/** Tests the default Pod Security level with a dry run in kube-node-lease, which always exists and has no label. */
 async function restrictsPods(cluster: Cluster): Promise<boolean> {
   try {
     await cluster.dryRunCreate({
