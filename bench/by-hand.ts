@@ -71,7 +71,7 @@ async function compete(name: keyof typeof seconds, contender: Contender): Promis
   const cpu = (await guestCpuSeconds(lab.stateFolder, Object.keys(sizes))) - before
   seconds[name].push(took)
   cpuSeconds[name].push(cpu)
-  say(`${name}: ${took.toFixed(0)} s, ${cpu.toFixed(0)} s of processor time on the hosts`)
+  say(`${name}: ${took.toFixed(0)} s, ${cpu.toFixed(0)} s of CPU time on the hosts`)
   await lab.end()
   lab = undefined
 }
@@ -85,7 +85,7 @@ try {
     `seconds of andamio: ${seconds.ours.map(Math.round).join(', ')}; of the scripts: ${seconds.byHand.map(Math.round).join(', ')}`,
   )
   const cpuRatio = total(cpuSeconds.ours) / total(cpuSeconds.byHand)
-  say(`processor time of the hosts, andamio relative to the scripts: ${cpuRatio.toFixed(2)}`)
+  say(`CPU time of the hosts, andamio relative to the scripts: ${cpuRatio.toFixed(2)}`)
   figure('first up, relative to the scripts', total(seconds.ours) / total(seconds.byHand), { atMost: 1.3 }, 'times')
 } finally {
   await lab?.end()

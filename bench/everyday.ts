@@ -1,5 +1,5 @@
 /**
- * The commands of every day on one small lab, by this checkout and by a release in turns. Needs root and an idle machine.
+ * Times everyday commands on a small lab, alternating this checkout and a release. Needs root and an idle machine.
  * With `KEEP_LAB=FOLDER`, it uses the small lab that the end-to-end tests have kept there, and keeps it.
  *
  *   npx tsx bench/everyday.ts RELEASE_FOLDER [--rounds 5] [--restarts 3]     a checkout after `npm ci`; 15 minutes

@@ -19,88 +19,88 @@ const folder = mkdtempSync(join(tmpdir(), 'andamio-bench-file-manager-'))
 const data = join(folder, 'data')
 mkdirSync(data)
 const big = join(folder, 'big')
-const taken = new Map<string, Taken[]>()
+const samples = new Map<string, Taken[]>()
 
 type Ours = Awaited<ReturnType<typeof startOurs>>
 type Scp = Awaited<ReturnType<typeof startScp>>
 
-async function turn(name: string, act: () => Promise<Taken>): Promise<void> {
+async function measure(name: string, act: () => Promise<Taken>): Promise<void> {
   const one = await act()
-  taken.set(name, [...(taken.get(name) ?? []), one])
+  samples.set(name, [...(samples.get(name) ?? []), one])
   const seconds = `${one.transfer.toFixed(2).padStart(8)} s, whole command ${one.command.toFixed(2)} s`
   const [load] = loadavg()
   process.stdout.write(
-    `${name.padEnd(32)} ${seconds}, processor time ${one.processor.toFixed(2)} s, load ${load?.toFixed(1)}\n`,
+    `${name.padEnd(32)} ${seconds}, CPU time ${one.processor.toFixed(2)} s, load ${load?.toFixed(1)}\n`,
   )
 }
 
-const middle = (name: string, what: keyof Taken): number => median((taken.get(name) ?? []).map(one => one[what]))
+const medianOf = (name: string, what: keyof Taken): number => median((samples.get(name) ?? []).map(one => one[what]))
 
-function verdict(what: string, ratio: number, goal: number): void {
+function reportGoal(what: string, ratio: number, goal: number): void {
   const met = ratio >= goal
   process.stdout.write(`${met ? 'met   ' : 'MISSED'}  ${what}: ${ratio.toFixed(2)} (goal: at least ${goal})\n`)
   if (!met) process.exitCode = 1
 }
 
 let folders = 0
-function fresh(on = folder): string {
-  const path = join(on, `fresh-${++folders}`)
+function makeFolder(dir = folder): string {
+  const path = join(dir, `fresh-${++folders}`)
   mkdirSync(path)
   return path
 }
 
 async function largeFile(ours: Ours, scp: Scp): Promise<void> {
-  const there = fresh()
-  const [bare, down, copied] = [fresh(), fresh(), fresh()]
+  const remoteFolder = makeFolder()
+  const [bare, down, copied] = [makeFolder(), makeFolder(), makeFolder()]
   for (const [name, act] of [
     ['bare TLS stream', () => bareStream(folder, big, join(bare, 'big'))],
     ['upload', () => ours.client(folder, 'upload', 'big')],
     ['download', () => ours.client(down, 'download', 'big')],
-    ['scp, there', () => scp.copy(big, scp.remote(join(there, 'big')))],
+    ['scp, there', () => scp.copy(big, scp.remote(join(remoteFolder, 'big')))],
     ['scp, back', () => scp.copy(scp.remote(big), join(copied, 'big'))],
   ] as const) {
     // Writes cached data of this run to the disk, so that the next one does not have to wait for it.
     await syncOf(folder)
-    await turn(name, act)
+    await measure(name, act)
   }
-  for (const each of [there, bare, down, copied]) rmSync(each, { recursive: true })
+  for (const each of [remoteFolder, bare, down, copied]) rmSync(each, { recursive: true })
   rmSync(join(data, 'big'))
 }
 
 async function smallFiles(scp: Scp): Promise<number> {
-  const on = join(folder, 'small')
+  const dir = join(folder, 'small')
   // Room for six folders of files; ext4 has one inode per 16 KiB.
-  const system = ownFileSystem(on, 512 + Math.ceil((files * 6) / 64))
+  const system = ownFileSystem(dir, 512 + Math.ceil((files * 6) / 64))
   if (!system.own) process.stdout.write('not root: small files have no file system of their own, see file-system.ts\n')
   try {
-    return await smallFilesOn(on, scp)
+    return await smallFilesOn(dir, scp)
   } finally {
     system.close()
   }
 }
 
-async function smallFilesOn(on: string, scp: Scp): Promise<number> {
-  const small = fresh(on)
+async function smallFilesOn(dir: string, scp: Scp): Promise<number> {
+  const small = makeFolder(dir)
   for (let i = 0; i < files; i++) writeFileSync(join(small, `file-${i}`), randomBytes(1024))
   const names = readdirSync(small)
-  const ours = await startOurs(fresh(), fresh(on))
-  const [there, down, copied, bare] = [fresh(on), fresh(on), fresh(on), fresh(on)]
+  const ours = await startOurs(makeFolder(), makeFolder(dir))
+  const [remoteFolder, down, copied, bare] = [makeFolder(dir), makeFolder(dir), makeFolder(dir), makeFolder(dir)]
   try {
-    await syncOf(on)
-    await turn('upload of small files', () => ours.client(small, 'upload', ...names))
-    await turn('scp -r, there', () => scp.copy('-r', small, scp.remote(there)))
-    await turn('sync afterwards', () => syncOf(on))
-    await turn('download of small files', () => ours.client(down, 'download', ...names))
-    await turn('scp -r, back', () => scp.copy('-r', scp.remote(small), copied))
-    await turn('sync afterwards', () => syncOf(on))
-    await turn('bare loop without a network', () => bareLoop(small, names, bare))
-    return mostMemory(ours)
+    await syncOf(dir)
+    await measure('upload of small files', () => ours.client(small, 'upload', ...names))
+    await measure('scp -r, there', () => scp.copy('-r', small, scp.remote(remoteFolder)))
+    await measure('sync afterwards', () => syncOf(dir))
+    await measure('download of small files', () => ours.client(down, 'download', ...names))
+    await measure('scp -r, back', () => scp.copy('-r', scp.remote(small), copied))
+    await measure('sync afterwards', () => syncOf(dir))
+    await measure('bare loop without a network', () => bareLoop(small, names, bare))
+    return peakMemory(ours)
   } finally {
     await ours.close()
   }
 }
 
-const mostMemory = ({ server }: Ours): number => Math.round(peakMemoryOf(server.child.pid ?? 0) / 2 ** 20)
+const peakMemory = ({ server }: Ours): number => Math.round(peakMemoryOf(server.child.pid ?? 0) / 2 ** 20)
 
 const ours = await startOurs(folder, data)
 const scp = await startScp(folder)
@@ -112,13 +112,17 @@ try {
     for (let round = 0; round < rounds; round++) await largeFile(ours, scp)
   }
   if (megabytes > 0) {
-    const bare = middle('bare TLS stream', 'transfer')
-    verdict('upload, relative to the bare stream', bare / middle('upload', 'transfer'), 0.8)
-    verdict('download, relative to the bare stream', bare / middle('download', 'transfer'), 0.8)
-    verdict('upload, relative to scp, whole commands', middle('scp, there', 'command') / middle('upload', 'command'), 1)
-    verdict(
+    const bare = medianOf('bare TLS stream', 'transfer')
+    reportGoal('upload, relative to the bare stream', bare / medianOf('upload', 'transfer'), 0.8)
+    reportGoal('download, relative to the bare stream', bare / medianOf('download', 'transfer'), 0.8)
+    reportGoal(
+      'upload, relative to scp, whole commands',
+      medianOf('scp, there', 'command') / medianOf('upload', 'command'),
+      1,
+    )
+    reportGoal(
       'download, relative to scp, whole commands',
-      middle('scp, back', 'command') / middle('download', 'command'),
+      medianOf('scp, back', 'command') / medianOf('download', 'command'),
       1,
     )
   }
@@ -128,15 +132,18 @@ try {
       ['download', 'scp -r, back'],
     ] as const) {
       const name = `${what} of small files`
-      verdict(`${name} to scp -r, whole commands`, middle(rival, 'command') / middle(name, 'command'), 5)
-      const durable = middle(rival, 'command') + middle('sync afterwards', 'command')
-      const beside = (words: string, ratio: number) =>
-        process.stdout.write(`        ${what} ${words}: ${ratio.toFixed(2)}\n`)
-      beside('relative to scp -r and a sync, which the upload includes', durable / middle(name, 'command'))
-      beside('relative to scp -r, processor time', middle(rival, 'processor') / middle(name, 'processor'))
-      beside('relative to a bare loop', middle(name, 'command') / middle('bare loop without a network', 'command'))
+      reportGoal(`${name} to scp -r, whole commands`, medianOf(rival, 'command') / medianOf(name, 'command'), 5)
+      const durable = medianOf(rival, 'command') + medianOf('sync afterwards', 'command')
+      const printRatio = (label: string, ratio: number) =>
+        process.stdout.write(`        ${what} ${label}: ${ratio.toFixed(2)}\n`)
+      printRatio('relative to scp -r and a sync, which the upload includes', durable / medianOf(name, 'command'))
+      printRatio('relative to scp -r, CPU time', medianOf(rival, 'processor') / medianOf(name, 'processor'))
+      printRatio(
+        'relative to a bare loop',
+        medianOf(name, 'command') / medianOf('bare loop without a network', 'command'),
+      )
     }
-  process.stdout.write(`peak memory of the servers: ${Math.max(mostMemory(ours), ...memory)} MB\n`)
+  process.stdout.write(`peak memory of the servers: ${Math.max(peakMemory(ours), ...memory)} MB\n`)
 } finally {
   await Promise.all([ours.close(), scp.close()])
   rmSync(folder, { recursive: true })

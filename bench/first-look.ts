@@ -17,26 +17,26 @@ const project = fileURLToPath(new URL('..', import.meta.url))
 const scratch = await mkdtemp(join(tmpdir(), 'first-look-'))
 const rounds = 11
 
-const wanted = process.argv.slice(2)
-const floor = 1
-const all: readonly { words: readonly string[]; exit?: number; goal?: number; env?: Record<string, string> }[] = [
-  { words: ['node', '-e', '0'] },
-  { words: ['npx', 'zx', '--version'] },
-  { words: ['npx', 'zx', 'playbooks/up.mjs', '--help'], goal: 0.6 },
+const filters = process.argv.slice(2)
+const baselineIndex = 1
+const all: readonly { argv: readonly string[]; exit?: number; goal?: number; env?: Record<string, string> }[] = [
+  { argv: ['node', '-e', '0'] },
+  { argv: ['npx', 'zx', '--version'] },
+  { argv: ['npx', 'zx', 'playbooks/up.mjs', '--help'], goal: 0.6 },
   // An empty home folder: no state, no cache, no mirror.
   {
-    words: ['npx', 'zx', 'playbooks/up.mjs', '--check'],
+    argv: ['npx', 'zx', 'playbooks/up.mjs', '--check'],
     exit: 2,
     goal: 2,
     env: { XDG_STATE_HOME: join(scratch, 'state'), XDG_CACHE_HOME: join(scratch, 'cache') },
   },
-  { words: ['npx', 'zx', 'scripts/mirror.mjs'], goal: 3 },
+  { argv: ['npx', 'zx', 'scripts/mirror.mjs'], goal: 3 },
 ]
 const contenders = all.filter(
-  ({ words, goal }) => goal === undefined || wanted.length === 0 || wanted.some(word => words.includes(word)),
+  ({ argv, goal }) => goal === undefined || filters.length === 0 || filters.some(word => argv.includes(word)),
 )
 
-async function secondsOf({ words: [program = '', ...args], exit = 0, env }: (typeof all)[number]): Promise<number> {
+async function secondsOf({ argv: [program = '', ...args], exit = 0, env }: (typeof all)[number]): Promise<number> {
   const began = performance.now()
   const child = spawn(program, args, { cwd: project, stdio: 'ignore', env: { ...process.env, ...env } })
   const [status] = await once(child, 'close')
@@ -51,15 +51,15 @@ try {
 
   const head = ['median'.padStart(8), 'least'.padStart(7), 'most'.padStart(7), 'ratio'.padStart(7)].join(' ')
   process.stdout.write(`${head}   seconds, ${rounds} runs\n`)
-  for (const [index, { words, goal }] of contenders.entries()) {
+  for (const [index, { argv, goal }] of contenders.entries()) {
     const seconds = runs[index] ?? []
-    const middle = median(seconds)
-    const ratio = median(seconds.map((second, round) => second / (runs[floor]?.[round] ?? Number.NaN)))
-    const figures = [Math.min(...seconds), Math.max(...seconds), ratio].map(figure => figure.toFixed(2).padStart(7))
-    const columns = [middle.toFixed(2).padStart(8), ...figures]
-    const verdict = goal === undefined ? '' : `   goal ${goal} s${middle <= goal ? '' : ': MISSED'}`
-    process.stdout.write(`${columns.join(' ')}   ${words.join(' ')}${verdict}\n`)
-    if (goal !== undefined && middle > goal) process.exitCode = 1
+    const medianSeconds = median(seconds)
+    const ratio = median(seconds.map((second, round) => second / (runs[baselineIndex]?.[round] ?? Number.NaN)))
+    const values = [Math.min(...seconds), Math.max(...seconds), ratio].map(value => value.toFixed(2).padStart(7))
+    const columns = [medianSeconds.toFixed(2).padStart(8), ...values]
+    const verdict = goal === undefined ? '' : `   goal ${goal} s${medianSeconds <= goal ? '' : ': MISSED'}`
+    process.stdout.write(`${columns.join(' ')}   ${argv.join(' ')}${verdict}\n`)
+    if (goal !== undefined && medianSeconds > goal) process.exitCode = 1
   }
 } finally {
   await rm(scratch, { recursive: true, force: true })

@@ -91,7 +91,7 @@ async function measure(name: Stage['name']): Promise<Stage> {
   return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: machineSeconds() - cpuBefore, ...outcome }
 }
 
-/** The minutes that the build said were left at each whole percent after the first fifth, and those that it then took. */
+/** Predicted and actual minutes left, at each whole percent of the build from 20 % on. */
 function compareTimeLeft(stages: readonly Stage[]): NonNullable<FirstUp['timeLeft']> {
   const builds = stages.map(({ progress }) => progress.filter(({ task }) => task === 'mirror'))
   return builds.flatMap((reports, index) => {

@@ -5,7 +5,7 @@ import { labLayout } from '../engine/state/layout.ts'
 import { recordedProcess } from '../providers/local/host-process.ts'
 
 /**
- * Returns the processor seconds of a lab's local hosts since their boot, including ended processes. Unlike elapsed
+ * Returns the CPU seconds of a lab's local hosts since their boot, including ended processes. Unlike elapsed
  * time, they hardly depend on other load.
  */
 export async function guestCpuSeconds(stateFolder: string, hosts: readonly string[]): Promise<number> {
@@ -15,7 +15,7 @@ export async function guestCpuSeconds(stateFolder: string, hosts: readonly strin
     const recorded = await recordedProcess(layout.host(host))
     const now = recorded && (await identify(recorded.pid))
     if (now?.startTime !== recorded?.startTime || !now)
-      throw new Error(`${host} is not running, so its processor time is unknown`)
+      throw new Error(`${host} is not running, so its CPU time is unknown`)
     sessions.add(now.pid)
   }
   const processes = (await readdir('/proc')).filter(name => /^\d+$/.test(name))

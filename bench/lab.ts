@@ -19,10 +19,10 @@ import { writePerformancePage } from './performance-page.ts'
 import { commitNow, keep, type LabFigures, median } from './results.ts'
 
 const [commit = 'f7dc5fe'] = process.argv.slice(2)
-/** Pods that were just started are busier than they will be. */
+/** Lets new pods finish starting before the idle load is measured. */
 const settleSeconds = 60
 const idleSeconds = 60
-/** A run without changes varies by a fifth. */
+/** The time of a converged run varies by about 20 %. */
 const rounds = 7
 
 async function measure(release: string, name: string, scratch: string): Promise<LabFigures> {

@@ -24,7 +24,7 @@ const rounds = Number(process.argv[2] ?? 3)
 const cluster = await Cluster.start({ controllers: false })
 const { folder, kubeconfig, program } = cluster.controlPlane
 
-/** Of this process and all others in its PID namespace. */
+/** CPU time of this process and all others in its PID namespace. */
 function ownCpuSeconds(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1e6 + processorSeconds(new Set(readdirSync('/proc').map(Number).filter(Boolean)))

@@ -55,11 +55,11 @@ const only = values.only?.split(',')
 const isOnDemand = [values.resources, values.delay, values.from].some(value => value !== undefined)
 const unknown = [...positionals.filter(name => !(name in cells)), ...(only ?? []).filter(name => !(name in contenders))]
 const start = starts.find(each => each === from)
-const whole = (figure: number, least: number): boolean => Number.isInteger(figure) && figure >= least
+const isIntegerFrom = (value: number, min: number): boolean => Number.isInteger(value) && value >= min
 if (
   unknown.length > 0 ||
-  ![rounds, hosts ?? 1].every(figure => whole(figure, 1)) ||
-  !whole(delay, 0) ||
+  ![rounds, hosts ?? 1].every(value => isIntegerFrom(value, 1)) ||
+  !isIntegerFrom(delay, 0) ||
   (resources !== '20' && resources !== '100') ||
   start === undefined ||
   [isOnDemand, values.native, positionals.length > 0].filter(Boolean).length > 1
@@ -71,7 +71,7 @@ if (
   )
   process.exit(64)
 }
-const demanded: OnDemand = {
+const customCell: OnDemand = {
   resources: resources === '20' ? 20 : 100,
   hosts: hosts ?? 5,
   delayMilliseconds: delay,
@@ -82,10 +82,10 @@ const names =
     ? (positionals as CellName[])
     : cellNames.filter(name => !values.native || 'native' in cells[name])
 const chosen: readonly (readonly [string, Cell | OwnCell])[] = isOnDemand
-  ? [['on demand', onDemand(demanded)]]
+  ? [['on demand', onDemand(customCell)]]
   : names.map(name => [name, cells[name]])
 // Incomplete results must not appear in the table.
-const isKept = only === undefined && hosts === undefined && !isOnDemand
+const shouldSave = only === undefined && hosts === undefined && !isOnDemand
 
 const peers = { ...(await peersEnvironment()), release: values.release && resolve(values.release) }
 // The hosts would outlive this process, so it removes them first. The current run is cancelled; complete rounds are
@@ -103,7 +103,7 @@ try {
     const measured = await measureCell(name, cell)
     for (const [contender, samples] of Object.entries(measured.samples))
       say(`${name}: ${contender.padEnd(22)} median ${medianSeconds(samples).toFixed(2)} s`)
-    if (!isKept) continue
+    if (!shouldSave) continue
     say(`saved in ${await keep({ cells: [measured], versions: peers.versions })}`)
     kept = true
   }
@@ -118,14 +118,14 @@ async function measureCell(name: string, cell: Cell | OwnCell): Promise<Measured
   say(`=== ${name}: ${cell.title}, ${rounds} rounds`)
   const before = commitNow()
   const samples =
-    'measure' in cell ? await cell.measure(rounds) : await measure(taking(cell), rounds, peers, interrupt.signal)
+    'measure' in cell ? await cell.measure(rounds) : await measure(applyOptions(cell), rounds, peers, interrupt.signal)
   const after = commitNow()
   return { cell: name, title: cell.title, commit: before === after ? before : `${before} to ${after}`, samples }
 }
 
-function taking(cell: Cell): Cell {
+function applyOptions(cell: Cell): Cell {
   const release = peers.release && !cell.isNew ? ([cell.project ? 'release-installed' : 'release'] as const) : []
-  const taking = [...cell.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
-  if (taking.length === 0) throw new Error(`${cell.title} has none of ${only}, only ${cell.contenders.join(' ')}`)
-  return { ...cell, contenders: taking, hosts: hosts ?? cell.hosts }
+  const selected = [...cell.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
+  if (selected.length === 0) throw new Error(`${cell.title} has none of ${only}, only ${cell.contenders.join(' ')}`)
+  return { ...cell, contenders: selected, hosts: hosts ?? cell.hosts }
 }

@@ -42,9 +42,11 @@ const contenders = [[project, 500], [project, 5000], ...(baseline ? [[baseline, 
 for (const contender of contenders.filter(([, size]) => size === 500)) measure(contender)
 const samples = Array.from({ length: Number(rounds) }, () => contenders.map(measure))
 const [small, large, before] = contenders.map(([checkout, size], index) => {
-  const middle = (field: keyof Sample) => median(samples.flatMap(round => round[index]?.[field] ?? []))
-  console.log(`${checkout}, ${size} objects: ${middle('seconds').toFixed(2)} s, ${middle('megabytes').toFixed(0)} MB`)
-  return { seconds: middle('seconds'), megabytes: middle('megabytes') }
+  const medianOf = (field: keyof Sample) => median(samples.flatMap(round => round[index]?.[field] ?? []))
+  console.log(
+    `${checkout}, ${size} objects: ${medianOf('seconds').toFixed(2)} s, ${medianOf('megabytes').toFixed(0)} MB`,
+  )
+  return { seconds: medianOf('seconds'), megabytes: medianOf('megabytes') }
 }) as [Sample, Sample, Sample?]
 
 function reportGoal(what: string, value: number, goal: number): void {

@@ -11,7 +11,7 @@ function statOf(pid: number | string): readonly number[] | undefined {
 }
 
 /**
- * Returns the processor seconds of these processes, in user and system mode, with all their ended children. Unlike
+ * Returns the CPU seconds of these processes, in user and system mode, with all their ended children. Unlike
  * elapsed time, they hardly depend on other load. For this process, only its children count.
  */
 export function processorSeconds(pids: ReadonlySet<number>): number {
@@ -23,7 +23,7 @@ export function processorSeconds(pids: ReadonlySet<number>): number {
   return ticks.reduce((sum, each) => sum + each, 0) / ticksPerSecond
 }
 
-/** Returns the processor seconds of the whole machine since its boot, including local hosts. */
+/** Returns the CPU seconds of the whole machine since its boot, including local hosts. */
 export function machineSeconds(): number {
   const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0] =
     readFileSync('/proc/stat', 'utf8')

@@ -7,11 +7,11 @@ import { fileURLToPath } from 'node:url'
 /** One run of one contender. */
 export interface Sample {
   readonly seconds: number
-  /** Processor time on the operator's machine; without the hosts, except in the cell `new-lab`. */
+  /** CPU time on the operator's machine; without the hosts, except in the cell `new-lab`. */
   readonly cpuSeconds?: number
-  /** Processor time of all hosts. */
+  /** CPU time of all hosts. */
   readonly hostCpuSeconds?: number
-  /** Processor time of other programs on this machine during the run. */
+  /** CPU time of other programs on this machine during the run. */
   readonly othersCpuSeconds?: number
   /** Time of the package manager on the slowest host, if the contender reports it. */
   readonly aptSeconds?: number
@@ -32,7 +32,7 @@ export interface Scaled {
   readonly hosts: number
   /** Seconds of each run. */
   readonly seconds: readonly number[]
-  /** Median of the processor seconds. */
+  /** Median of the CPU seconds. */
   readonly cpuSeconds: number
   /** Peak memory of our process in bytes. */
   readonly memoryBytes: number
@@ -53,7 +53,7 @@ export interface LabFigures {
   readonly release: string
   /** Seconds of `up`, without building the mirror. */
   readonly up: number
-  /** Processors that the hosts of the idle lab use. */
+  /** CPUs that the hosts of the idle lab use. */
   readonly idle: number
   /** Seconds of an `up` that changes nothing. */
   readonly converged?: number
@@ -66,7 +66,7 @@ export interface LabFigures {
 /** The first `up` of the default lab on a machine without any cache: `bench:first-up`. */
 export interface FirstUp {
   readonly release: string
-  /** Of all of `up`; of the mirror alone for an earlier release. */
+  /** Duration of the whole `up`; for an earlier release, only of the mirror's build. */
   readonly seconds: number
   /** User and system time until the mirror is built. */
   readonly mirrorCpuSeconds?: number

@@ -47,21 +47,21 @@ async function measure(count: number): Promise<Scaled> {
   const hosts = await simulateHosts(count, answers, folder)
   try {
     writeFiles(folder, renderAndamio(workOf(20), [], ''))
-    const taken: WorkRun[] = []
+    const samples: WorkRun[] = []
     for (let round = 0; round < rounds; round++)
-      taken.push(await runWork(hosts.inventory, { home: folder, playbook: join(folder, 'andamio/work.mjs') }))
-    const most = (of: (run: WorkRun) => number): number => Math.max(...taken.map(of))
+      samples.push(await runWork(hosts.inventory, { home: folder, playbook: join(folder, 'andamio/work.mjs') }))
+    const maxOf = (of: (run: WorkRun) => number): number => Math.max(...samples.map(of))
     const scaled = {
       hosts: count,
-      seconds: taken.map(({ seconds }) => seconds),
-      cpuSeconds: median(taken.map(({ cpuSeconds }) => cpuSeconds)),
-      memoryBytes: most(({ end }) => end.memoryBytes),
-      mostDescriptors: most(({ mostDescriptors }) => mostDescriptors),
-      roundTrips: most(({ end }) => end.roundTrips),
+      seconds: samples.map(({ seconds }) => seconds),
+      cpuSeconds: median(samples.map(({ cpuSeconds }) => cpuSeconds)),
+      memoryBytes: maxOf(({ end }) => end.memoryBytes),
+      mostDescriptors: maxOf(({ mostDescriptors }) => mostDescriptors),
+      roundTrips: maxOf(({ end }) => end.roundTrips),
     }
     const memory = `${Math.round(scaled.memoryBytes / 2 ** 20)} MiB`
     say(
-      `${count} hosts: ${median(scaled.seconds).toFixed(1)} s, processor time ${scaled.cpuSeconds.toFixed(1)} s, ${memory}, ${scaled.mostDescriptors} descriptors`,
+      `${count} hosts: ${median(scaled.seconds).toFixed(1)} s, CPU time ${scaled.cpuSeconds.toFixed(1)} s, ${memory}, ${scaled.mostDescriptors} descriptors`,
     )
     return scaled
   } finally {

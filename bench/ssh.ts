@@ -29,17 +29,17 @@ const common = ['-i', user.file, '-o', `UserKnownHostsFile=${knownHostsFile}`, '
 const shared = [...common, '-o', 'ControlMaster=auto', '-o', `ControlPath=${folder}/control`, '-o', 'ControlPersist=60']
 
 /** Runs all programs in turn and records their milliseconds. */
-async function race(rounds: number, rivals: Readonly<Record<string, () => Promise<unknown>>>): Promise<void> {
-  const times = new Map(Object.keys(rivals).map(name => [name, [] as number[]]))
+async function compare(rounds: number, contenders: Readonly<Record<string, () => Promise<unknown>>>): Promise<void> {
+  const times = new Map(Object.keys(contenders).map(name => [name, [] as number[]]))
   for (let round = 0; round < rounds; round++) {
-    for (const [name, work] of Object.entries(rivals)) {
+    for (const [name, work] of Object.entries(contenders)) {
       const began = performance.now()
       await work()
       times.get(name)?.push(performance.now() - began)
     }
   }
-  for (const [name, taken] of times) {
-    const sorted = taken.toSorted((a, b) => a - b)
+  for (const [name, samples] of times) {
+    const sorted = samples.toSorted((a, b) => a - b)
     const at = (share: number): string => (sorted[Math.floor(sorted.length * share)] ?? 0).toFixed(1).padStart(9)
     console.log(`${name.padEnd(48)}${at(0)}${at(0.5)}${at(0.9)}`)
   }
@@ -48,11 +48,11 @@ async function race(rounds: number, rivals: Readonly<Record<string, () => Promis
 try {
   const connection = await connectSsh('bench', endpoint)
   console.log(`${'milliseconds'.padEnd(48)}${['least', 'median', '90 %'].map(head => head.padStart(9)).join('')}`)
-  await race(5, {
+  await compare(5, {
     'connect and log in': async () => (await connectSsh('bench', endpoint)).close(),
     'connect and log in, ssh': () => run('ssh', [...common, '-p', String(sshd.port), 'root@127.0.0.1', 'true']),
   })
-  await race(40, {
+  await compare(40, {
     'a command': () => connection.exec('true', { timeoutSeconds: 30 }),
     'a command, ssh over a shared connection': () =>
       run('ssh', [...shared, '-p', String(sshd.port), 'root@127.0.0.1', 'true']),
@@ -66,7 +66,7 @@ try {
   writeFileSync(source, content)
   const batch = join(folder, 'batch')
   writeFileSync(batch, `put ${source} ${join(folder, 'by-sftp')}\n`)
-  await race(3, {
+  await compare(3, {
     [`${megabytes} MiB, verified and synced`]: () =>
       upload(connection, { path: join(folder, 'ours'), content, mode: '0600', owner: 'root:root' }),
     [`${megabytes} MiB, bare cat`]: () =>

@@ -1,5 +1,5 @@
 /**
- * CPU seconds that an app's first claim waits for the image `volumes`. Needs a built mirror; 3 minutes.
+ * CPU time to build the image `volumes`, which an app's first PVC waits for. Needs a built mirror; 3 minutes.
  *
  *   npx tsx bench/volumes-image.ts
  */

@@ -30,7 +30,7 @@ const steps: ReadonlyMap<MadeImage, MirrorStep> = madeImages.reduce(
 
 export const baseImageSteps: readonly MirrorStep[] = [...steps.values()]
 
-/** The steps for this image: of those below it, and its own as the last. */
+/** The steps of this image's parent images, then its own. */
 export function stepsFor(image: MadeImage): readonly MirrorStep[] {
   const own = steps.get(image)
   if (own === undefined) throw new Error(`no step makes ${image.name}`)
@@ -43,17 +43,17 @@ export function stepsForBase(reference: string): readonly MirrorStep[] {
   return image ? stepsFor(image) : []
 }
 
-function stepFor(image: MadeImage, below: MirrorStep | undefined): MirrorStep {
+function stepFor(image: MadeImage, parent: MirrorStep | undefined): MirrorStep {
   return {
     name: `base-${image.name.replaceAll('.', '-')}`,
     summary: `Base image ${image.reference.replace('docker.io/library/', '')} for Dockerfiles`,
-    needs: below ? [below] : [],
-    debianPackages: below ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
+    needs: parent ? [parent] : [],
+    debianPackages: parent ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
     usesGo: image.kind === 'golang',
     usesMicromamba: image.kind === 'node' || image.kind === 'micromamba',
     coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image)],
-    build: work => (image.on && below ? buildOn(image, image.on, work.of(below), work) : bootstrap(image, work)),
+    build: work => (image.on && parent ? buildOn(image, image.on, work.of(parent), work) : bootstrap(image, work)),
   }
 }
 
@@ -102,7 +102,7 @@ async function writeLayout(out: string, { reference }: MadeImage, layer: Layer):
   await writeFile(join(out, 'index.json'), JSON.stringify({ schemaVersion: 2, manifests: [entry] }))
 }
 
-async function buildOn(image: MadeImage, below: MadeImage, folder: string, work: StepWork): Promise<void> {
+async function buildOn(image: MadeImage, parent: MadeImage, folder: string, work: StepWork): Promise<void> {
   const [context, scratch] = ['context', 'build'].map(name => join(work.scratch, name)) as [string, string]
   const clear = () => Promise.all([context, scratch].map(removeStore))
   await clear()
@@ -120,8 +120,8 @@ async function buildOn(image: MadeImage, below: MadeImage, folder: string, work:
       scratch,
       platform: 'linux/amd64',
       into: join(scratch, 'image'),
-      args: { ...image.args, BASE: below.reference },
-      bases: new Map([[below.reference, folder]]),
+      args: { ...image.args, BASE: parent.reference },
+      bases: new Map([[parent.reference, folder]]),
       warn: text => work.say(text, 'warning'),
     },
     work.run,
@@ -130,7 +130,10 @@ async function buildOn(image: MadeImage, below: MadeImage, folder: string, work:
   await cp(join(scratch, 'image'), work.out, { recursive: true })
 }
 
-/** `local`, the image's /usr/local. Node's libraries stay in a folder of their own, where they hide none of Debian's. */
+/**
+ * Creates `local`, the image's /usr/local. Node's libraries stay in a folder of their own, where they hide none of
+ * Debian's.
+ */
 async function gatherNode(image: MadeImage, context: string, work: StepWork): Promise<void> {
   const { version } = versions.node
   const local = join(context, 'local')
@@ -154,7 +157,9 @@ async function gatherNode(image: MadeImage, context: string, work: StepWork): Pr
   await cp(join(recipeFolder(image), 'docker-entrypoint.sh'), join(local, 'bin/docker-entrypoint.sh'))
 }
 
-/** `go`, the toolchain: this machine's if it has the same version, or else the one that Go itself downloads. */
+/**
+ * Copies the toolchain to `go`: this machine's if it has the same version, or else the one that Go itself downloads.
+ */
 async function gatherGo(context: string, work: StepWork): Promise<void> {
   work.progress(`fetching Go ${goToolchain}`)
   const env = { GOTOOLCHAIN: `go${goToolchain}`, GOFLAGS: '' }

@@ -17,7 +17,7 @@ import { isBuilt } from './step-key.ts'
 import { mirrorSteps } from './steps.ts'
 
 /** Kernel and Go builds use every core on their own; two at once use the time that each waits for disk and network. */
-const sideBySide = 2
+const concurrency = 2
 
 /** Steps that are not built yet, each after those that it needs. */
 export async function stepsToBuild(cacheFolder: string, steps = mirrorSteps): Promise<readonly MirrorStep[]> {
@@ -25,12 +25,12 @@ export async function stepsToBuild(cacheFolder: string, steps = mirrorSteps): Pr
   return steps.filter((_, index) => !built[index])
 }
 
-/** The needs of a built step are left out: it may have been imported without them. */
+/** The missing steps and their missing dependencies. A built step may have been imported without its own. */
 export async function findMissingWithNeeds(
   cacheFolder: string,
-  wanted: readonly MirrorStep[],
+  requested: readonly MirrorStep[],
 ): Promise<readonly MirrorStep[]> {
-  const missing = await stepsToBuild(cacheFolder, wanted)
+  const missing = await stepsToBuild(cacheFolder, requested)
   if (missing.length === 0) return []
   const needs = missing.flatMap(step => step.needs)
   return [...new Set([...(await findMissingWithNeeds(cacheFolder, needs)), ...missing])]
@@ -40,14 +40,14 @@ export async function findMissingWithNeeds(
  * Builds the missing steps only. Can be killed at any point and called again. Lists the Debian packages that these
  * steps need, and installs them. Downloads Go if they need it.
  */
-export async function buildMirror(options: BuildOptions, wanted = mirrorSteps): Promise<void> {
-  const steps = await findMissingWithNeeds(options.cacheFolder, wanted)
+export async function buildMirror(options: BuildOptions, requested = mirrorSteps): Promise<void> {
+  const steps = await findMissingWithNeeds(options.cacheFolder, requested)
   if (steps.length === 0) return
   await checkMachine()
   checkCacheFolder(options.cacheFolder, steps)
   await preparePackages(steps, options)
   const env = steps.some(({ usesGo }) => usesGo) ? await provideGo(options) : {}
-  // Its steps come last, and a network may block its download.
+  // Fails early: the steps that use micromamba come last, and a network may block its download.
   if (steps.some(({ usesMicromamba }) => usesMicromamba))
     await findMicromamba({
       ...options,
@@ -69,10 +69,10 @@ const readOutput: Run = async (program, args) => (await runProgram(program, args
 /** The Debian packages that building these steps would install. `more` count too, unless everything is built. */
 export async function listMissingPackages(
   cacheFolder: string,
-  wanted: readonly MirrorStep[],
+  requested: readonly MirrorStep[],
   more: readonly string[],
 ): Promise<readonly string[]> {
-  const steps = await findMissingWithNeeds(cacheFolder, wanted)
+  const steps = await findMissingWithNeeds(cacheFolder, requested)
   if (steps.length === 0) return []
   return missingPackages([...steps.flatMap(step => step.debianPackages), ...more], readOutput)
 }
@@ -122,27 +122,27 @@ async function preparePackages(
 
 /** Builds each step as soon as its needs are built, longest first. The first failure stops the others and is thrown. */
 export async function buildSteps(steps: readonly MirrorStep[], options: BuildOptions): Promise<void> {
-  const slots = pLimit(sideBySide)
+  const slots = pLimit(concurrency)
   const failed = new AbortController()
   const signal = AbortSignal.any([options.signal, failed.signal])
   const buildUnlessAborted = (step: MirrorStep): Promise<string> => {
     signal.throwIfAborted()
     return buildStep(step, { ...options, signal })
   }
-  const begun = new Map<MirrorStep, Promise<unknown>>()
+  const builds = new Map<MirrorStep, Promise<unknown>>()
   const begin = (step: MirrorStep): Promise<unknown> => {
-    const existing = begun.get(step)
+    const existing = builds.get(step)
     if (existing) return existing
     const needs = step.needs.filter(need => steps.includes(need)).map(begin)
     const build = Promise.all(needs).then(() => slots(buildUnlessAborted, step))
     build.catch(error => failed.abort(error))
-    begun.set(step, build)
+    builds.set(step, build)
     return build
   }
-  const ended = await Promise.allSettled([...steps].sort((a, b) => b.coldSeconds - a.coldSeconds).map(begin))
+  const results = await Promise.allSettled([...steps].sort((a, b) => b.coldSeconds - a.coldSeconds).map(begin))
   options.signal.throwIfAborted()
   // Steps that were aborted by a failure have that failure as their reason.
-  for (const one of ended) if (one.status === 'rejected') throw one.reason
+  for (const one of results) if (one.status === 'rejected') throw one.reason
 }
 
 type Run = (program: string, args: readonly string[], options?: CommandOptions) => Promise<string>
@@ -151,8 +151,8 @@ const lockLimitSeconds = 600
 const lockPollSeconds = 3
 
 /** Returns those of these Debian packages that are not installed here. */
-export async function missingPackages(wanted: readonly string[], run: Run): Promise<readonly string[]> {
-  const names = [...new Set(wanted)].sort()
+export async function missingPackages(requested: readonly string[], run: Run): Promise<readonly string[]> {
+  const names = [...new Set(requested)].sort()
   // dpkg-query fails if it does not know one of them, but still prints the others.
   const query = 'dpkg-query --show --showformat "$0" "$@" 2>/dev/null || true'
   // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg's own placeholders.
@@ -177,7 +177,7 @@ export async function installPackages(names: readonly string[], run: Run): Promi
   if ((await run('dpkg', ['--audit'])).trim() !== '')
     await run('dpkg', ['--configure', '--pending'], { env, letFinish: true })
   const update = () => run('apt-get', [...options, 'update'], { env, next, silenceSeconds: lockLimitSeconds })
-  const listsFailed = await whileLocked(update).then(
+  const updateError = await whileLocked(update).then(
     () => undefined,
     (error: unknown) => error,
   )
@@ -185,11 +185,11 @@ export async function installPackages(names: readonly string[], run: Run): Promi
   try {
     await run('apt-get', [...options, ...install], { env, next, letFinish: true })
   } catch (error) {
-    throw listsFailed ?? error
+    throw updateError ?? error
   }
 }
 
-/** Seconds to wait for the lock of apt's lists, which `DPkg::Lock::Timeout` does not cover. */
+/** Retries while apt's lists are locked; `DPkg::Lock::Timeout` does not cover that lock. */
 export function whileLocked<T>(action: () => Promise<T>, pollSeconds = lockPollSeconds): Promise<T> {
   return pRetry(action, {
     retries: Math.ceil(lockLimitSeconds / pollSeconds),

@@ -15,33 +15,33 @@ export interface BuildOptions {
   readonly env?: Readonly<Record<string, string>>
 }
 
-/** Longer than the time after which a silent command is ended. */
+/** Longer than the idle timeout of any command. */
 const lockLimitSeconds = 5400
-const leastMillisecondsBetweenProgress = 1000
+const minProgressIntervalMs = 1000
 
-type Tell = (fields: object) => void
+type Report = (fields: object) => void
 
 /**
  * Builds one step whose needs are built, and returns its folder. During the build, there are also `KEY.out` (deleted
- * when an attempt starts), `KEY.scratch` (kept between attempts) and `KEY.lock`; `KEY.log` is kept. What a step chooses
- * first is stored under the name `choice` instead of a key.
+ * when an attempt starts), `KEY.scratch` (kept between attempts) and `KEY.lock`; `KEY.log` is kept. The files of
+ * `step.choose` have the name `choice` instead of a key.
  */
 export async function buildStep(step: MirrorStep, options: BuildOptions): Promise<string> {
   const { cacheFolder, emit } = options
   if (await isBuilt(cacheFolder, step)) return folderOf(cacheFolder, step)
   const since = Date.now()
-  const tell: Tell = fields =>
+  const report: Report = fields =>
     emit({ type: 'progress', task: step.name, seconds: (Date.now() - since) / 1000, ...fields })
   try {
     const choice = join(cacheFolder, 'mirror', step.name, 'choice')
-    if (step.choose) await alone(choice, step, options, tell, async work => step.choose?.(work))
+    if (step.choose) await withStepLock(choice, step, options, report, async work => step.choose?.(work))
     const folder = await folderOf(cacheFolder, step)
-    await alone(folder, step, options, tell, work => build(folder, step, work, tell))
+    await withStepLock(folder, step, options, report, work => build(folder, step, work, report))
     if (step.choose) await rm(`${choice}.scratch`, { recursive: true, force: true })
-    tell({ detail: 'built', ended: 'ok' })
+    report({ detail: 'built', ended: 'ok' })
     return folder
   } catch (error) {
-    tell({ ended: 'failed' })
+    report({ ended: 'failed' })
     throw error
   }
 }
@@ -49,11 +49,11 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
 /**
  * Does a part of the work under the step's lock. Does nothing if another process has built the step in the meantime.
  */
-async function alone(
+async function withStepLock(
   path: string,
   step: MirrorStep,
   { cacheFolder, emit, signal, env }: BuildOptions,
-  tell: Tell,
+  report: Report,
   use: (work: ChoiceWork) => Promise<void>,
 ): Promise<void> {
   const [scratch, logFile] = [`${path}.scratch`, `${path}.log`]
@@ -66,7 +66,7 @@ async function alone(
         ({ size }) => size,
         () => 0,
       ),
-    waiting: () => tell({ detail: 'another process is building it: waiting for that' }),
+    waiting: () => report({ detail: 'another process is building it: waiting for that' }),
   })
   try {
     if (await isBuilt(cacheFolder, step)) return
@@ -78,16 +78,16 @@ async function alone(
       run: (program, args, more) =>
         runCommand(program, args, { step: step.name, logFile, signal, lock: lock.descriptor, env }, more),
       say: (text, level = 'info') => emit({ type: 'notice', level, text }),
-      progress: throttled(tell),
+      progress: throttled(report),
     })
   } finally {
     await lock.release()
   }
 }
 
-async function build(folder: string, step: MirrorStep, work: ChoiceWork, tell: Tell): Promise<void> {
+async function build(folder: string, step: MirrorStep, work: ChoiceWork, report: Report): Promise<void> {
   const { cacheFolder, scratch, signal } = work
-  tell({ detail: step.summary })
+  report({ detail: step.summary })
   const out = `${folder}.out`
   await rm(out, { recursive: true, force: true })
   await mkdir(out, { recursive: true })
@@ -98,12 +98,12 @@ async function build(folder: string, step: MirrorStep, work: ChoiceWork, tell: T
   await rm(scratch, { recursive: true, force: true })
 }
 
-function throttled(tell: (fields: object) => void): StepWork['progress'] {
+function throttled(report: (fields: object) => void): StepWork['progress'] {
   let last = 0
   return (detail, count) => {
-    if (Date.now() - last < leastMillisecondsBetweenProgress) return
+    if (Date.now() - last < minProgressIntervalMs) return
     last = Date.now()
-    tell({ detail, ...count })
+    report({ detail, ...count })
   }
 }
 

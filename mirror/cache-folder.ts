@@ -12,11 +12,11 @@ export function checkCacheFolder(
 ): void {
   const real = resolveLinks(cacheFolder)
   const [special] = /[^\p{L}\p{M}\p{N}/_.+@~-]/u.exec(cacheFolder + real) ?? []
-  const picky = steps.filter(step => step.needsPlainPath).map(({ name }) => name)
+  const affected = steps.filter(step => step.needsPlainPath).map(({ name }) => name)
   const causes = [
     special &&
-      picky.length > 0 &&
-      `its path has ${special === ' ' ? 'a space' : `"${special}"`}, which the tools for ${picky.join(' and ')} cannot handle`,
+      affected.length > 0 &&
+      `its path has ${special === ' ' ? 'a space' : `"${special}"`}, which the tools for ${affected.join(' and ')} cannot handle`,
     findMountOptions(real, mounts).includes('noexec') && 'its file system is mounted with noexec',
   ].filter(Boolean)
   if (causes.length === 0) return

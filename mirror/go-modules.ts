@@ -37,7 +37,7 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('etcd', version),
     summary: `etcd ${version} from its Go modules`,
-    // In the module graph of Kubernetes, etcd finds gRPC and its own client compiled.
+    // Built in Kubernetes' module, so that gRPC and etcd's client are already in Go's build cache.
     ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 8 } : { coldSeconds: 36 }),
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },

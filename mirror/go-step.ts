@@ -30,8 +30,8 @@ interface GoModule {
   readonly coldSeconds: number
 }
 
-/** What the compiler or the linker may take for a large package. */
-const bytesOfJob = 1.5 * 2 ** 30
+/** Peak memory of the compiler or the linker for a large package. */
+const bytesPerJob = 1.5 * 2 ** 30
 
 const pathOf = (folder: string): string => fileURLToPath(new URL(`./go/${folder}/`, import.meta.url))
 
@@ -86,7 +86,7 @@ async function compile(work: StepWork, { programs, cgo }: GoModule, cwd: string,
     work.progress('compiling', { done: packages.length - stale.size, total: packages.length, unit: 'packages' })
   report()
 
-  const jobs = Math.max(1, Math.min(availableParallelism(), Math.floor(totalmem() / bytesOfJob)))
+  const jobs = Math.max(1, Math.min(availableParallelism(), Math.floor(totalmem() / bytesPerJob)))
   // With -v, go prints the name of every package that it compiles.
   await go('build', ['-p', String(jobs), '-o', `${work.out}/`], line => {
     if (stale.delete(line)) report()

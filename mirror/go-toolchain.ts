@@ -73,7 +73,7 @@ async function readInstalledVersion(): Promise<string> {
   return stdout.trim()
 }
 
-/** A GOROOT of the user would make this Go use the compiler of another. */
+/** Sets GOROOT too: the user's own would select the compiler of another Go installation. */
 const select = (folder: string): GoVariables => ({
   GOROOT: join(folder, 'go'),
   PATH: [join(folder, 'go/bin'), process.env.PATH].join(delimiter),

@@ -7,7 +7,7 @@ import { choiceFile } from './kernel-source.ts'
 import type { MirrorStep } from './step.ts'
 import { folderOf, isBuilt } from './step-key.ts'
 
-/** It has the layout of a cache folder. */
+/** The lab's hard links, in the layout of a cache folder. */
 const keptFolder = (stateFolder: string): string => join(stateFolder, 'kept')
 
 /** Those of the steps that `to` lacks and `from` has. */
@@ -16,7 +16,9 @@ async function findLinkable(from: string, to: string, steps: readonly MirrorStep
   return steps.filter((_, index) => linkable[index])
 }
 
-/** A part appears complete, by a rename. Does nothing if `cp` fails, as it does on a file system without hard links. */
+/**
+ * Copies a part atomically, by a rename. Does nothing if `cp` fails, as it does on a file system without hard links.
+ */
 async function copyPart(from: string, to: string, step: MirrorStep, ...options: readonly string[]): Promise<void> {
   const [source, target] = [await folderOf(from, step), await folderOf(to, step)]
   const partial = `${target}.${process.pid}`

@@ -67,7 +67,7 @@ export async function sourceInputs(cacheFolder: string): Promise<{ version: stri
   return { version: choice?.version ?? tested, patches: patches.map(({ text }) => text) }
 }
 
-/** Tests have their own. */
+/** Access to Debian's archive; replaced in tests. */
 export interface Debian {
   readonly fetchPinned: typeof fetchPinned
   readonly openSuite: typeof openSuite
@@ -110,27 +110,27 @@ async function findSubstitute(
     work.signal.throwIfAborted()
     failure = error
   }
-  const offers: { readonly version: string; readonly suite: DebianSuite }[] = []
+  const candidates: { readonly version: string; readonly suite: DebianSuite }[] = []
   for (const name of suites) {
     const suite = await debian.openSuite(work, name).catch(skip)
     const packages = (await suite?.search('^linux-source-[0-9]+[.][0-9]+$')) ?? []
-    if (suite) offers.push(...packages.map(found => ({ version: found.slice(packageOf('').length), suite })))
+    if (suite) candidates.push(...packages.map(found => ({ version: found.slice(packageOf('').length), suite })))
   }
 
-  const unfit = new Set<string>()
-  for (const { version, suite } of offers.sort((one, other) => compareCloseness(one.version, other.version))) {
-    if (unfit.has(version)) continue
+  const incompatible = new Set<string>()
+  for (const { version, suite } of candidates.sort((one, other) => compareCloseness(one.version, other.version))) {
+    if (incompatible.has(version)) continue
     const [archive] = (await suite.fetch([packageOf(version)]).catch(skip)) ?? []
     if (archive === undefined) continue
     const omitted = await tryPatches(work, archive, version, patches)
     if (omitted) return { version, archive, omitted: omitted.map(({ name }) => name).join(' ') }
-    unfit.add(version)
+    incompatible.add(version)
   }
   if (failure) throw failure
   throw new AndamioError({
     code: 'mirror-step-failed',
     message: 'Debian has no suitable kernel source for local hosts',
-    cause: `The pinned source cannot be downloaded, and the patches apply to none of Linux ${[...unfit].join(', ')}.`,
+    cause: `The pinned source cannot be downloaded, and the patches apply to none of Linux ${[...incompatible].join(', ')}.`,
     next: 'Check that snapshot.debian.org can be reached, or use a newer release of andamio, a mirror archive, or another provider.',
   })
 }
@@ -180,7 +180,7 @@ const applies = (work: ChoiceWork, tree: string, patch: Patch): Promise<boolean>
   )
 
 /** Most files of the tree: other architectures, drivers for real hardware, manuals. Kconfig files are read everywhere. */
-const unread = [
+const excluded = [
   ...['arch/[!ux]*.[chS]', 'arch/*.dts*', 'Documentation/*.rst', 'Documentation/*.yaml', 'tools/perf', 'tools/testing'],
   ...['gpu', 'media', 'net/ethernet', 'net/wireless', 'scsi', 'staging'].map(folder => `drivers/${folder}/*.[ch]`),
   // Other drivers keep their headers, which the core may include.
@@ -197,7 +197,7 @@ export async function unpackedSource(work: StepWork): Promise<string> {
   if (existsSync(tree)) return tree
   work.progress(`unpacking Linux ${version}`)
   const partial = join(work.scratch, 'unpacking')
-  const skip = ['--anchored', ...unread.map(pattern => `--exclude=${packageOf(version)}/${pattern}`)]
+  const skip = ['--anchored', ...excluded.map(pattern => `--exclude=${packageOf(version)}/${pattern}`)]
   await unpack(work, archive, version, partial, [], skip)
   for (const patch of patches) await applyPatch(work, join(partial, packageOf(version)), patch)
   await rename(join(partial, packageOf(version)), tree)

@@ -5,7 +5,7 @@ import { versions } from '../kube/versions.ts'
 import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
-const wanted = new URL('./kernel/lab.config', import.meta.url)
+const labConfig = new URL('./kernel/lab.config', import.meta.url)
 const omitted = new URL('./kernel/omitted.config', import.meta.url)
 const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
@@ -30,7 +30,7 @@ export const kernel: MirrorStep = {
   choose: work => chooseSource(work),
   inputs: async cacheFolder => {
     const { version, patches } = await sourceInputs(cacheFolder)
-    return ['revision 1', version, await readFile(wanted, 'utf8'), ...patches]
+    return ['revision 1', version, await readFile(labConfig, 'utf8'), ...patches]
   },
   build: async work => {
     const tree = await unpackedSource(work)
@@ -45,12 +45,12 @@ export const kernel: MirrorStep = {
 
     await make(['defconfig'])
     // Copies, because the script splits its arguments at spaces, which the path of a checkout may have.
-    await cp(wanted, join(tree, 'lab.config'))
+    await cp(labConfig, join(tree, 'lab.config'))
     await cp(omitted, join(tree, 'omitted.config'))
     const merge = ['-m', '-Q', '.config', 'lab.config', 'omitted.config']
     await work.run('./scripts/kconfig/merge_config.sh', merge, { cwd: tree })
     await make(['olddefconfig'])
-    const missing = missingOptions(await readFile(wanted, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
+    const missing = missingOptions(await readFile(labConfig, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
     if (missing.length > 0) throw new Error(`the kernel's configuration did not take: ${missing.join(', ')}`)
 
     if (isPrecompiled) await make(['PRECOMPILE=1', 'kernel/exit.o'])
@@ -63,7 +63,7 @@ export const kernel: MirrorStep = {
     })
     await work.run('strip', ['-o', join(work.out, 'linux'), 'linux'], { cwd: tree })
     await cp(join(tree, '.config'), join(work.out, 'config'))
-    await modulesFolder(work, tree)
+    await writeModulesFolder(work, tree)
   },
 }
 
@@ -80,8 +80,7 @@ async function suitsPrecompiledHeaders(work: StepWork, tree: string): Promise<bo
 }
 
 /**
- * Number of C objects that an earlier attempt has compiled, because make does not list them again. Without those of the
- * build's own programs.
+ * The C objects that an earlier attempt has compiled, which make does not list again. Excludes the build's own tools.
  */
 export async function compiledObjects(tree: string): Promise<readonly string[]> {
   const files = new Set(await readdir(tree, { recursive: true }))
@@ -89,7 +88,7 @@ export async function compiledObjects(tree: string): Promise<readonly string[]> 
   return [...files].filter(file => isCounted(file) && files.has(file.replace(/o$/, 'c')))
 }
 
-async function modulesFolder(work: StepWork, tree: string): Promise<void> {
+async function writeModulesFolder(work: StepWork, tree: string): Promise<void> {
   const release = (await readFile(join(tree, 'include/config/kernel.release'), 'utf8')).trim()
   const folder = join(work.out, 'modules', release)
   await mkdir(folder, { recursive: true })
@@ -106,12 +105,12 @@ async function modulesFolder(work: StepWork, tree: string): Promise<void> {
  * Lines of the wanted kernel configuration that are missing in the final one. Kconfig silently drops options with unmet
  * dependencies; a lab without nftables would then fail an hour later, in kube-proxy.
  */
-export function missingOptions(wished: string, final: string): readonly string[] {
-  const has = new Set(final.split('\n'))
-  return wished.split('\n').filter(line => {
+export function missingOptions(desired: string, final: string): readonly string[] {
+  const finalLines = new Set(final.split('\n'))
+  return desired.split('\n').filter(line => {
     const off = /^# (CONFIG_\w+) is not set$/.exec(line)
     // An option whose menu was removed has no line at all: it is off, too.
     if (off) return new RegExp(`^${off[1]}=`, 'm').test(final)
-    return line.startsWith('CONFIG_') && !has.has(line)
+    return line.startsWith('CONFIG_') && !finalLines.has(line)
   })
 }

@@ -13,7 +13,7 @@ interface Served {
   readonly registry: MirrorStep
 }
 
-/** Both also have the default version. */
+/** The apt repository and the registry both contain the default version too. */
 function stepsOf(version: string): Served {
   const suffix = version.replaceAll('.', '-')
   const { etcd, etcdBefore = etcd, coredns } = companionsOf(version)

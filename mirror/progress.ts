@@ -3,37 +3,37 @@ import { availableParallelism } from 'node:os'
 import type { Emit } from '../engine/report/events.ts'
 import type { MirrorStep } from './step.ts'
 
-/** Additional processors are mostly idle, because part of the time goes into downloads and linking. */
-const processorsUsed = 8
+/** Additional CPUs are mostly idle, because part of the time goes into downloads and linking. */
+const maxUsefulCpus = 8
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)
 
-/** Seconds of work in one second on an idle machine; steps state their seconds for two processors. */
-const expectedRate = (processors: number): number => Math.min(processors, processorsUsed) / 2
+/** Speed of an idle machine relative to `coldSeconds`, which assumes two CPUs. */
+const expectedRate = (cpus: number): number => Math.min(cpus, maxUsefulCpus) / 2
 
 const inMinutes = (seconds: number): number => Math.max(1, Math.round(seconds / 60))
 const aboutMinutes = (seconds: number): string => `about ${inMinutes(seconds)} min`
 
 /** Estimated duration of these steps on an idle machine. */
-export const expectedSeconds = (steps: readonly MirrorStep[], processors = availableParallelism()): number =>
-  sum(steps.map(({ coldSeconds }) => coldSeconds)) / expectedRate(processors)
+export const expectedSeconds = (steps: readonly MirrorStep[], cpus = availableParallelism()): number =>
+  sum(steps.map(({ coldSeconds }) => coldSeconds)) / expectedRate(cpus)
 
-/** Steps state their seconds for a fast CPU; a 2 GHz one with other work takes this many times as long. */
+/** `coldSeconds` assumes a fast CPU; a busy 2 GHz one takes this many times as long. */
 const slowestFactor = 2.5
 
 /** `17 to 43 min` */
-export function expectedTime(steps: readonly MirrorStep[], processors?: number): string {
-  const seconds = expectedSeconds(steps, processors)
-  const [least, most] = [inMinutes(seconds), inMinutes(seconds * slowestFactor)]
-  return least === most ? aboutMinutes(seconds) : `${least} to ${most} min`
+export function expectedTime(steps: readonly MirrorStep[], cpus?: number): string {
+  const seconds = expectedSeconds(steps, cpus)
+  const [min, max] = [inMinutes(seconds), inMinutes(seconds * slowestFactor)]
+  return min === max ? aboutMinutes(seconds) : `${min} to ${max} min`
 }
 
 export const interruptHint = 'Ctrl-C keeps the finished parts'
 
 /** Until this share is measured, the expected rate stands in for the rest: the first downloads would predict hours. */
-const leastMeasured = 0.15
+const minMeasuredShare = 0.15
 /** A step that has compiled everything must still link or pack it. */
-const mostWhileRunning = 0.97
+const maxRunningShare = 0.97
 
 /** Shares of a step's work, from 0 to 1. */
 interface Share {
@@ -49,11 +49,7 @@ export interface BuildProgress {
 }
 
 /** Reports the task `mirror`: the share of the work that is done, and the time left at the rate measured so far. */
-export function trackBuild(
-  steps: readonly MirrorStep[],
-  emit: Emit,
-  processors = availableParallelism(),
-): BuildProgress {
+export function trackBuild(steps: readonly MirrorStep[], emit: Emit, cpus = availableParallelism()): BuildProgress {
   // This clock stands still while a laptop sleeps.
   const began = performance.now()
   const shares = new Map<string, Share>()
@@ -63,8 +59,8 @@ export function trackBuild(
 
   function describe(seconds: number): string {
     const measured = work('done') - work('inherited')
-    const assumed = Math.max(0, leastMeasured * (total - work('inherited')) - measured)
-    const rate = (measured + assumed) / (seconds + assumed / expectedRate(processors))
+    const assumed = Math.max(0, minMeasuredShare * (total - work('inherited')) - measured)
+    const rate = (measured + assumed) / (seconds + assumed / expectedRate(cpus))
     const percent = Math.floor((100 * work('done')) / total)
     return `${percent} %, ${aboutMinutes((total - work('done')) / rate)} left; ${interruptHint}`
   }
@@ -77,7 +73,7 @@ export function trackBuild(
       const before = shares.get(event.task)
       if (event.ended) shares.set(event.task, { inherited: before?.inherited ?? 0, done: 1 })
       else if (event.done !== undefined && event.total) {
-        const done = Math.max(before?.done ?? 0, (mostWhileRunning * event.done) / event.total)
+        const done = Math.max(before?.done ?? 0, (maxRunningShare * event.done) / event.total)
         shares.set(event.task, { inherited: before?.inherited ?? done, done })
       }
       const progress = overall()

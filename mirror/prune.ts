@@ -116,12 +116,10 @@ async function tracesOf(pid: string): Promise<{ readonly program: string; readon
     readOr(readFile(join(folder, 'cmdline'), 'utf8'), ''),
     readOr(readdir(join(folder, 'fd')), []),
   ])
-  const words = line.split('\0')
+  const args = line.split('\0')
   const [files, settings] = await Promise.all([
     Promise.all(open.map(descriptor => link(`fd/${descriptor}`))),
-    Promise.all(
-      words.filter(word => /^\/.*\.(json|ya?ml)$/.test(word)).map(word => readOr(readFile(word, 'utf8'), '')),
-    ),
+    Promise.all(args.filter(arg => /^\/.*\.(json|ya?ml)$/.test(arg)).map(arg => readOr(readFile(arg, 'utf8'), ''))),
   ])
-  return { program: basename(exe), texts: [exe, cwd, ...words, ...files, ...settings] }
+  return { program: basename(exe), texts: [exe, cwd, ...args, ...files, ...settings] }
 }

@@ -32,9 +32,9 @@ export interface ServeOptions {
   /** Signs the registry's certificate, kept under the name `mirror`. */
   readonly authority: Authority
   readonly ports?: MirrorPorts
-  /** Set if the address exists only there. */
+  /** The network namespace that has `address`, for a rootless lab. */
   readonly namespace?: Namespace | undefined
-  /** Is served beside the default version. */
+  /** A version to serve in addition to the default one. */
   readonly kubernetesVersion?: string
 }
 
@@ -71,10 +71,10 @@ const mirrorFolder = (stateFolder: string): string => join(stateFolder, 'mirror'
 /** Which servers run for this lab, whatever they serve and whatever the current source is. */
 export async function servedState(stateFolder: string): Promise<Readonly<Record<string, 'running' | 'stopped'>>> {
   const folder = mirrorFolder(stateFolder)
-  const standing = served.map(
+  const states = served.map(
     async name => [name, (await daemonLives({ name, folder })) ? 'running' : 'stopped'] as const,
   )
-  return Object.fromEntries(await Promise.all(standing))
+  return Object.fromEntries(await Promise.all(states))
 }
 
 /** Stops the servers that `startMirror` has started for this lab, even if the mirror was rebuilt since. */
@@ -168,7 +168,7 @@ function registryConfiguration({ address, port, store, certificateFile, keyFile 
 /** The served mirror as a lab's source, in the same form as upstream. The mirror must be built. */
 export async function mirrorSource(options: ServeOptions): Promise<Source> {
   const { address, cacheFolder, authority, ports = operatorPorts } = options
-  // Before another version is built, a check takes the same keys from the default one.
+  // If that version is not built yet, as with `--check`, the default version has the same signing keys.
   const version = (await isBuilt(cacheFolder, servedSteps(options.kubernetesVersion).apt))
     ? options.kubernetesVersion
     : ''

@@ -14,7 +14,7 @@ export async function keyOf(step: MirrorStep, cacheFolder: string): Promise<stri
 export const folderOf = async (cacheFolder: string, step: MirrorStep): Promise<string> =>
   join(cacheFolder, 'mirror', step.name, await keyOf(step, cacheFolder))
 
-/** Folders appear complete, by a rename, so an existing folder means that the step is built. */
+/** Folders are created atomically, by a rename, so an existing folder means that the step is built. */
 export async function isBuilt(cacheFolder: string, step: MirrorStep): Promise<boolean> {
   try {
     await access(await folderOf(cacheFolder, step))

@@ -6,8 +6,8 @@ import type { Way } from '../kube/checks/http.ts'
 import { domainOf } from '../roles/load-balancer/ingress-vars.ts'
 
 /**
- * URL of a name of the lab, such as `shop` for https://shop.lab.test, with the address of a worker and the lab's
- * authority: requests from this machine then need neither name resolution nor trust.
+ * URL of an application, such as https://shop.lab.test for `shop`, with a worker's address and the lab's CA. Requests
+ * from this machine then depend on neither DNS nor the system's trust store.
  */
 export async function siteOf(
   run: Run,

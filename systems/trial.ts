@@ -19,7 +19,7 @@ type Fields = { readonly [field: string]: Json }
  */
 export async function inTrial<T>(run: Run, name: string, work: (trial: Trial) => Promise<T>): Promise<T> {
   const trial = new Trial(run, await writerOf(run), trialNamespace(name))
-  // An interrupted check may have left it.
+  // An interrupted check may have left the namespace behind.
   await trial.end()
   try {
     await trial.begin()
@@ -57,21 +57,21 @@ export class Trial {
   async begin(): Promise<void> {
     // Kubernetes' own default, which a hardened cluster has changed.
     const labels = { 'pod-security.kubernetes.io/enforce': 'privileged' }
-    await this.writer.create({ ...itself, metadata: { name: this.namespace, labels } })
+    await this.writer.create({ ...namespaceKind, metadata: { name: this.namespace, labels } })
     const account = this.ref({ apiVersion: 'v1', kind: 'ServiceAccount' }, 'default')
-    // Pods are refused until then.
+    // The API rejects pods until the default ServiceAccount exists.
     await this.until(`the service account of ${this.namespace}`, async () =>
       (await this.writer.get(account)) ? true : 'it is not there yet',
     )
   }
 
   end(): Promise<void> {
-    return untilGone(this.run, { ...itself, name: this.namespace })
+    return untilGone(this.run, { ...namespaceKind, name: this.namespace })
   }
 
-  /** Waits until `ask` returns true, and returns the seconds it took. */
-  until(what: string, ask: () => Promise<Met>): Promise<number> {
-    return until(this.run, what, limitSeconds, ask)
+  /** Waits until `condition` returns true, and returns the seconds it took. */
+  until(what: string, condition: () => Promise<Met>): Promise<number> {
+    return until(this.run, what, limitSeconds, condition)
   }
 
   ref(kind: KindRef, name: string): ObjectRef {
@@ -103,25 +103,25 @@ export class Trial {
     }
   }
 
-  /** Creates a pod that only runs, for commands of `inPod`. */
+  /** Creates an idle pod in which `inPod` can run commands. */
   async pod(name: string, spec: Fields = {}): Promise<void> {
     const { metadata, ...rest } = this.podOf(name, ['serve'], spec)
     await this.writer.create({
-      ...pods,
+      ...podKind,
       metadata: { ...metadata, name, namespace: this.namespace },
       ...rest,
     })
   }
 
   deletePod(name: string): Promise<void> {
-    return untilGone(this.run, this.ref(pods, name))
+    return untilGone(this.run, this.ref(podKind, name))
   }
 
   /** Waits until all pods that have the label run, at least one. */
   async untilReady(app: string): Promise<readonly Pod[]> {
     let found: readonly Pod[] = []
     await this.until(`pods ${app}`, async () => {
-      found = await this.writer.list<Pod>(pods, { namespace: this.namespace, labelSelector: `app=${app}` })
+      found = await this.writer.list<Pod>(podKind, { namespace: this.namespace, labelSelector: `app=${app}` })
       const troubles = await podTroubles(this.writer, found)
       return found.length === 0 ? `there is no pod ${app}` : troubles.join('; ') || true
     })
@@ -134,5 +134,5 @@ export class Trial {
   }
 }
 
-const itself: KindRef = { apiVersion: 'v1', kind: 'Namespace' }
-const pods: KindRef = { apiVersion: 'v1', kind: 'Pod' }
+const namespaceKind: KindRef = { apiVersion: 'v1', kind: 'Namespace' }
+const podKind: KindRef = { apiVersion: 'v1', kind: 'Pod' }

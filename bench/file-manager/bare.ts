@@ -38,14 +38,14 @@ async function send(): Promise<void> {
   await once(socket, 'secureConnect')
   const began = performance.now()
   const { hash, stream } = hashing()
-  let answer = ''
+  let response = ''
   socket.on('data', chunk => {
-    answer += String(chunk)
+    response += String(chunk)
   })
-  const answered = once(socket, 'end')
+  const responded = once(socket, 'end')
   await pipeline(createReadStream(file, { highWaterMark }), stream, socket)
-  await answered
-  if (answer !== hash.digest('hex')) throw new Error('the checksums differ')
+  await responded
+  if (response !== hash.digest('hex')) throw new Error('the checksums differ')
   console.log((performance.now() - began) / 1000)
 }
 

@@ -18,25 +18,25 @@ const run = promisify(execFile)
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const client = join(root, 'images/file-manager/client/clienteFileManager.mjs')
 
-/** Seconds of the transfer as the program reports it, of the whole command, and of processor time on both sides. */
+/** Seconds of the transfer as the program reports it, of the whole command, and of CPU time on both sides. */
 export interface Taken {
   readonly transfer: number
   readonly command: number
   readonly processor: number
 }
 
-/** `there` is the process at the other end, `over` resolves when that has finished. */
+/** `peerPid` is the process at the other end, `finished` resolves when that has finished. */
 async function timed(
-  there: number,
+  peerPid: number,
   act: () => Promise<number | undefined>,
-  over: () => Promise<void> = async () => undefined,
+  finished: () => Promise<void> = async () => undefined,
 ): Promise<Taken> {
-  const before = processorSeconds(new Set([process.pid, there]))
+  const before = processorSeconds(new Set([process.pid, peerPid]))
   const began = performance.now()
   const transfer = await act()
   const command = (performance.now() - began) / 1000
-  await over()
-  const processor = processorSeconds(new Set([process.pid, there])) - before
+  await finished()
+  const processor = processorSeconds(new Set([process.pid, peerPid])) - before
   return { transfer: transfer ?? command, command, processor }
 }
 
@@ -52,12 +52,12 @@ export async function startOurs(folder: string, data: string) {
   writeFileSync(config, JSON.stringify({ lab: 'bench', nodes: [], ca: made.authority, token: made.clientToken }), {
     mode: 0o600,
   })
-  const places = ['--listen', '127.0.0.1:0', '--config', made.folder]
+  const commonFlags = ['--listen', '127.0.0.1:0', '--config', made.folder]
   // The server has a port as soon as it listens, which does not need a broker.
   const brokerPort = await findFreePort()
   const server = new Program(
     'server',
-    [`127.0.0.1:${brokerPort}`, ...places, '--data', data, '--quota', '64Gi'],
+    [`127.0.0.1:${brokerPort}`, ...commonFlags, '--data', data, '--quota', '64Gi'],
     join(folder, 'server.mjs'),
   )
   const port = await server.port()
@@ -70,21 +70,21 @@ export async function startOurs(folder: string, data: string) {
   await broker.waitFor(/(server registered)/)
   const env = { ...process.env, XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
   const call = [client, `127.0.0.1:${brokerPort}`, '--config', config]
-  const runClient = (here: string, ...words: readonly string[]) =>
-    run(process.execPath, [...call, ...words], { cwd: here, env, maxBuffer: 2 ** 28 })
+  const runClient = (cwd: string, ...args: readonly string[]) =>
+    run(process.execPath, [...call, ...args], { cwd, env, maxBuffer: 2 ** 28 })
   // After this first call, the client runs from its bundle, as for most users.
   await runClient(folder, 'lls')
   return {
     server,
-    /** Runs the client in the folder `here`. */
-    client: (here: string, ...words: string[]): Promise<Taken> =>
+    /** Runs the client in the folder `cwd`. */
+    client: (cwd: string, ...args: string[]): Promise<Taken> =>
       timed(server.child.pid ?? 0, async () => {
         // For thousands of files the client prints one line; single results are not needed either.
-        if (words.length > 100) {
-          await runClient(here, ...words)
+        if (args.length > 100) {
+          await runClient(cwd, ...args)
           return undefined
         }
-        const { stdout } = await runClient(here, '--json', ...words)
+        const { stdout } = await runClient(cwd, '--json', ...args)
         const events = stdout
           .trim()
           .split('\n')
@@ -105,13 +105,13 @@ export async function bareStream(folder: string, file: string, target: string): 
   const receiver = spawn(process.execPath, [program, 'receive', credentials, target], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const over = once(receiver, 'close')
+  const finished = once(receiver, 'close')
   const [port] = await once(receiver.stdout, 'data')
   const taken = await timed(receiver.pid ?? 0, async () => {
     const { stdout } = await run(process.execPath, [program, 'send', credentials, file, String(port).trim()])
     return Number(stdout)
   })
-  await over
+  await finished
   return taken
 }
 
@@ -125,11 +125,11 @@ export async function startScp(folder: string) {
   writeFileSync(known, knownHostLine(`[127.0.0.1]:${sshd.port}`, host.publicKey))
   const options = ['-i', user.file, '-o', `UserKnownHostsFile=${known}`, '-o', 'IdentitiesOnly=yes', '-F', 'none', '-q']
   return {
-    copy: (...words: string[]): Promise<Taken> =>
+    copy: (...args: string[]): Promise<Taken> =>
       timed(
         sshd.pid,
         async () => {
-          await run('scp', [...options, '-P', String(sshd.port), ...words])
+          await run('scp', [...options, '-P', String(sshd.port), ...args])
           return undefined
         },
         () => withoutChildren(sshd.pid),

@@ -11,8 +11,8 @@ import { installPackage } from '../roles/install.ts'
 
 const addressOf = (index: number): string => `10.9.0.${index + 1}`
 
-/** What any tool must read. It compares nothing, so it is a lower bound. */
-const look = `set -e
+/** Reads the state that any tool must read, but compares nothing, so its time is a lower bound. */
+const probeScript = `set -e
 { dpkg-query -W wireguard-tools; wg pubkey </etc/wireguard/key; sha256sum /etc/wireguard/wg0.conf
   systemctl show -p ActiveState,UnitFileState wg-quick@wg0; } >/dev/null
 echo '${allAsWished}'\n`
@@ -30,7 +30,7 @@ export async function installMesh(folder: string, { hosts, sshConfig }: NativeHo
   }
   writeFiles(project, { ...guideFiles, 'lab.yaml': stringify(inventory) })
   writeFiles(folder, {
-    'limit/look': look,
+    'limit/look': probeScript,
     ...Object.fromEntries(members.map(({ name, mesh }) => [`ansible/host_vars/${name}.yaml`, stringify(mesh)])),
   })
   for (const name of ['work.yaml', 'wg0.conf.j2'])

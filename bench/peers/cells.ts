@@ -34,8 +34,8 @@ export interface OwnCell extends Pick<Cell, 'title'> {
 
 const all: readonly ContenderName[] = ['andamio', 'andamio-node', 'limit', 'pyinfra', 'mitogen', 'ansible']
 /** Includes Ansible's strategy `free`, which a cluster cannot use if a host needs the result of another one. */
-const allWays: readonly ContenderName[] = [...all, 'mitogen-free', 'ansible-free']
-const startOf: Record<Cell['from'], readonly [words: string, contenders: readonly ContenderName[]]> = {
+const allStrategies: readonly ContenderName[] = [...all, 'mitogen-free', 'ansible-free']
+const startOf: Record<Cell['from'], readonly [label: string, contenders: readonly ContenderName[]]> = {
   converged: ['Converged', all],
   blank: ['From blank', ['andamio', 'andamio-node', 'limit-blank', 'pyinfra', 'mitogen', 'ansible']],
   'one file changed': ['One file changed', ['andamio', 'pyinfra', 'mitogen', 'ansible']],
@@ -74,8 +74,8 @@ export const cells = {
     contenders: ['andamio-installed', 'limit', 'ansible'],
   },
   'native-20': { ...converged(20, 2, 0), native: true },
-  'converged-20-5': { ...converged(20, 5, 0), contenders: allWays },
-  'converged-20-5-10ms': { ...converged(20, 5, 10), contenders: allWays },
+  'converged-20-5': { ...converged(20, 5, 0), contenders: allStrategies },
+  'converged-20-5-10ms': { ...converged(20, 5, 10), contenders: allStrategies },
   // Five rounds of these alone take three hours.
   'converged-100-20-80ms': { ...converged(100, 20, 80), contenders: ['andamio', 'andamio-node', 'limit', 'ansible'] },
   'converged-20-1': { ...converged(20, 1, 0), contenders: [...all, 'ansible-not-pipelined'] },

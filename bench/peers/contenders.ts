@@ -32,7 +32,7 @@ const environment = (stage: Stage, { bin }: PeersEnvironment): NodeJS.ProcessEnv
 })
 
 /** Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end. */
-function refuseRecap({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
+function checkRecap({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
   const lines = new Map(
     [...output.matchAll(/^(\S+)\s*: ok=\d+\s+changed=(\d+)\s+unreachable=(\d+)\s+failed=(\d+)/gm)].map(
       ([, host = '', ...counts]) => [host, counts.map(Number)],
@@ -46,17 +46,17 @@ function refuseRecap({ output, exit }: TimedRun, { hosts }: Stage, changed: Chan
 }
 
 /** Reads the last row of pyinfra's table: hosts, success, error, no change. */
-function refuseGrandTotal({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
+function checkGrandTotal({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
   const [, success, error] = output.match(/Grand total[^\n]*?\s+(\d+|-)\s+(\d+|-)\s+(?:\d+|-)\s*$/m) ?? []
-  const wanted = changed === 'any' ? success : changed === 0 ? '-' : String(changed * hosts.length)
+  const expected = changed === 'any' ? success : changed === 0 ? '-' : String(changed * hosts.length)
   const reached = [...output.matchAll(/^\s*\[\S+\] Connected$/gm)].length
-  if (exit !== 0 || error !== '-' || success !== wanted || reached !== hosts.length)
+  if (exit !== 0 || error !== '-' || success !== expected || reached !== hosts.length)
     throw invalid(output, `exit ${exit}, ${reached} hosts reached, ${success} changed, ${error} failed`)
 }
 
-function refuseLook({ output, exit }: TimedRun, { hosts }: Stage): void {
+function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Stage): void {
   const good = output.split('\n').filter(line => line === allAsWished).length
-  if (exit !== 0 || good !== hosts.length) throw invalid(output, `exit ${exit}, all as wished on ${good} hosts`)
+  if (exit !== 0 || good !== hosts.length) throw invalid(output, `exit ${exit}, no differences on ${good} hosts`)
 }
 
 const names = (hosts: Stage['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
@@ -95,7 +95,7 @@ const ansible = (config: string): Contender['command'] => {
   })
 }
 
-const limit = (script: string): Contender['command'] => {
+const bareSsh = (script: string): Contender['command'] => {
   return (stage, peers) => ({
     program: 'sh',
     args: [`limit/${script}.sh`],
@@ -111,62 +111,62 @@ export const contenders = {
     settings:
       '`andamio up` of the installed package, without npx, and without `NODE_EXTRA_CA_CERTS`, with which Node 20 parses all its root certificates at every start',
     command: installedIn('project'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   'release-installed': {
     label: 'the last release, with the five roles',
     settings: 'the same, installed from the checkout that `--release` names',
     command: installedIn('release'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   andamio: {
     label: 'andamio, by `npx zx`',
     settings: 'the same playbook, after the start of npx and zx',
     command: ours('work.mjs', 'npx', 'zx'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   'andamio-node': {
     label: 'andamio, otherwise',
     settings: 'a playbook run by `node`, on all hosts at once',
     command: ours('work.mjs', 'node'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   release: {
     label: 'the last release, otherwise',
     settings: 'the same playbook, run by `node` with the checkout that `--release` names',
     command: ours('release.mjs', 'node'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   ansible: {
     label: 'ansible-core, pipelined',
     settings:
       'pipelining, ControlPersist, forks for all hosts, no facts, an explicit interpreter, the default strategy',
     command: ansible('pipelined'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   'ansible-free': {
     label: 'ansible-core, pipelined, `free`',
     settings: 'the same, but no host waits for others between two tasks',
     command: ansible('free'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   'ansible-not-pipelined': {
     label: 'ansible-core, not pipelined',
     settings: 'the same without pipelining, which is the default',
     command: ansible('not-pipelined'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   mitogen: {
     label: 'ansible-core with Mitogen',
     settings: "Mitogen's linear strategy, which keeps one interpreter per host for all tasks; otherwise as pipelined",
     command: ansible('mitogen'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   'mitogen-free': {
     label: 'ansible-core with Mitogen, `free`',
     settings: 'the same, but no host waits for others between two tasks',
     command: ansible('mitogen-free'),
-    refuse: refuseRecap,
+    refuse: checkRecap,
   },
   pyinfra: {
     label: 'pyinfra',
@@ -177,19 +177,19 @@ export const contenders = {
       cwd: join(stage.folder, 'pyinfra'),
       env: environment(stage, peers),
     }),
-    refuse: refuseGrandTotal,
+    refuse: checkGrandTotal,
   },
   limit: {
     label: 'bare `ssh`, converged',
     settings: 'OpenSSH, one new connection per host, all at once; a script that checks exactly this work',
-    command: limit('look'),
-    refuse: refuseLook,
+    command: bareSsh('look'),
+    refuse: checkProbeOutput,
   },
   'limit-blank': {
     label: 'bare `ssh`, from blank',
     settings:
       'OpenSSH, one new connection per host, all at once; apt-get and other commands, with few processes and no checks',
-    command: limit('apply'),
+    command: bareSsh('apply'),
     refuse: ({ exit, output }) => {
       if (exit !== 0) throw invalid(output, `exit ${exit}`)
     },

@@ -36,7 +36,7 @@ export type UploaderName = keyof typeof uploaders
 /**
  * Uploads one file of this size in MiB to a real sshd on loopback: with our upload, which verifies the checksum and
  * syncs, and with OpenSSH's sftp, which verifies none and syncs only on request. Each run has a new login, and the
- * received file is compared. Measures the processor time of this side, and of the sessions at sshd.
+ * received file is compared. Measures the CPU time of this side, and of the sessions at sshd.
  */
 export async function largeUpload(rounds: number, mebibytes: number): Promise<Record<UploaderName, Sample[]>> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-upload-'))
@@ -55,7 +55,7 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
       await run('sftp', [...options, ...flags, '-i', user.file, ...target])
     }
     const aes = ['-c', 'aes128-gcm@openssh.com']
-    const acts: Record<UploaderName, () => Promise<unknown>> = {
+    const uploads: Record<UploaderName, () => Promise<unknown>> = {
       'andamio-upload': async () => {
         const login = { port: sshd.port, identityFiles: [user.file], knownHostsFile: file('known_hosts') }
         const connection = await connectSsh('bench', sshEndpoint(login))
@@ -66,7 +66,7 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
       'sftp-aes': () => sftp('sftp-aes', ...aes),
       'sftp-synced': () => sftp('sftp-synced', '-f', ...aes),
     }
-    const names = Object.keys(acts) as UploaderName[]
+    const names = Object.keys(uploads) as UploaderName[]
     const samples: Record<UploaderName, Sample[]> = {
       'andamio-upload': [],
       sftp: [],
@@ -75,7 +75,7 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
     }
     for (let round = 1; round <= rounds; round++)
       for (const name of turned(names, round)) {
-        const sample = await take(acts[name], sshd.pid)
+        const sample = await takeSample(uploads[name], sshd.pid)
         await run('cmp', [file('source'), file(name)])
         // Otherwise a later run with a sync would also write this file to the disk.
         await rm(file(name))
@@ -89,7 +89,7 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
   }
 }
 
-async function take(act: () => Promise<unknown>, sshd: number): Promise<Sample> {
+async function takeSample(act: () => Promise<unknown>, sshd: number): Promise<Sample> {
   const host = new Set([sshd])
   const [machineBefore, ownBefore, hostBefore] = [machineSeconds(), ownSeconds(), processorSeconds(host)]
   const began = performance.now()
@@ -103,7 +103,7 @@ async function take(act: () => Promise<unknown>, sshd: number): Promise<Sample> 
   return { seconds, cpuSeconds, hostCpuSeconds, othersCpuSeconds }
 }
 
-/** Processor seconds of this process and of all its ended children. */
+/** CPU seconds of this process and of all its ended children. */
 function ownSeconds(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1e6 + processorSeconds(new Set([process.pid]))

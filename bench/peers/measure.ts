@@ -28,13 +28,13 @@ export async function measure(
     if (cell.contenders.includes('release-installed') && peers.release)
       await installRelease(stage.folder, peers.release)
     if (cell.from !== 'blank') await converge(cell, stage, peers, signal)
-    const whole: ReadonlyMap<ContenderName, Sample>[] = []
+    const completeRounds: ReadonlyMap<ContenderName, Sample>[] = []
     for (let round = 1; round <= rounds && !signal.aborted; round++) {
       const samples = await takeRound(round, cell, stage, peers, signal)
-      if (samples.size === cell.contenders.length) whole.push(samples)
+      if (samples.size === cell.contenders.length) completeRounds.push(samples)
     }
-    if (whole.length === 0) signal.throwIfAborted()
-    const samplesOf = (contender: ContenderName) => whole.flatMap(samples => samples.get(contender) ?? [])
+    if (completeRounds.length === 0) signal.throwIfAborted()
+    const samplesOf = (contender: ContenderName) => completeRounds.flatMap(samples => samples.get(contender) ?? [])
     return Object.fromEntries(cell.contenders.map(contender => [contender, samplesOf(contender)]))
   } finally {
     await stage.close()
@@ -52,7 +52,7 @@ async function takeRound(
   const samples = new Map<ContenderName, Sample>()
   // The order changes with each round, because a run may profit from what the previous one has left in a cache.
   for (const contender of turned(cell.contenders, round)) {
-    const sample = await take(contender, cell, stage, peers, signal).catch(error => {
+    const sample = await takeSample(contender, cell, stage, peers, signal).catch(error => {
       if (!signal.aborted || error !== signal.reason) throw error
     })
     if (sample === undefined) break
@@ -64,23 +64,23 @@ async function takeRound(
 
 /**
  * Applies the work with each tool, because each may still find differences after another one. andamio comes last,
- * because it replaces whole files. A project needs no such turns.
+ * because it replaces whole files. A project is applied by andamio only.
  */
 async function converge(cell: Cell, stage: Stage, peers: PeersEnvironment, signal: AbortSignal): Promise<void> {
-  const turns = cell.project
+  const order = cell.project
     ? (['release-installed', 'andamio-installed'] as const)
     : (['ansible', 'pyinfra', 'release', 'andamio'] as const)
-  for (const name of turns.filter(each => cell.contenders.includes(each))) {
+  for (const name of order.filter(each => cell.contenders.includes(each))) {
     say(`${name} applies the work`)
     const contender: Contender = contenders[name]
     contender.refuse(await timedRun(contender.command(stage, peers), stage.folder, signal), stage, 'any')
     await stage.cool()
   }
-  await refuseDifferences(stage, 'all of them')
+  await verifyHosts(stage, 'all of them')
   await stage.settle()
 }
 
-async function take(
+async function takeSample(
   name: ContenderName,
   cell: Cell,
   stage: Stage,
@@ -98,7 +98,7 @@ async function take(
   const hostCpuSeconds = (await stage.machines.cpuSeconds()) - before
   await stage.cool()
   contender.refuse(run, stage, cell.from === 'converged' ? 0 : cell.from === 'blank' ? 'any' : 1)
-  await (cell.project ? stage.onAll(cell.project.verify(cell.hosts)) : refuseDifferences(stage, name))
+  await (cell.project ? stage.onAll(cell.project.verify(cell.hosts)) : verifyHosts(stage, name))
   const apt = [...run.output.matchAll(new RegExp(`^${aptTook} (\\d+) ms$`, 'gm'))].map(([, ms]) => Number(ms) / 1000)
   return {
     seconds: run.seconds,
@@ -110,7 +110,7 @@ async function take(
 }
 
 /** Checks the result on every host with an independent script. */
-async function refuseDifferences(stage: Stage, by: string): Promise<void> {
+async function verifyHosts(stage: Stage, by: string): Promise<void> {
   for (const [host, found] of await stage.onAll(fingerprintScript(stage.work))) {
     const wrong = differences(stage.work, found)
     if (wrong.length > 0)

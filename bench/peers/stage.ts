@@ -50,20 +50,20 @@ export class Stage {
     this.hosts = [...machines.found].map(([name, host]) => benchHost(name, host))
   }
 
-  static async open(wish: StageSpec, peers: PeersEnvironment): Promise<Stage> {
+  static async open(spec: StageSpec, peers: PeersEnvironment): Promise<Stage> {
     const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
-    const names = Array.from({ length: wish.hosts }, (_, index) => `h${index + 1}`)
+    const names = Array.from({ length: spec.hosts }, (_, index) => `h${index + 1}`)
     let machines: Machines | undefined
     try {
-      say(`booting ${wish.hosts} hosts`)
-      machines = await (wish.native ? bootNative(names) : bootUserModeLinux(names, folder))
-      const stage = new Stage(folder, wish.work, machines)
+      say(`booting ${spec.hosts} hosts`)
+      machines = await (spec.native ? bootNative(names) : bootUserModeLinux(names, folder))
+      const stage = new Stage(folder, spec.work, machines)
       await stage.#write(peers)
       say('preparing them')
       await stage.onAll(prepare)
-      stage.#blank = await stage.onAll(fingerprintScript(wish.work))
-      if (wish.delayMilliseconds > 0)
-        await stage.onAll(`tc qdisc replace dev vec0 root netem delay ${wish.delayMilliseconds}ms`)
+      stage.#blank = await stage.onAll(fingerprintScript(spec.work))
+      if (spec.delayMilliseconds > 0)
+        await stage.onAll(`tc qdisc replace dev vec0 root netem delay ${spec.delayMilliseconds}ms`)
       return stage
     } catch (error) {
       await machines?.remove()
@@ -132,8 +132,9 @@ export class Stage {
   /** Reverts the work, and checks that the hosts are as they were when they were new. */
   async makeBlank(): Promise<void> {
     await this.onAll(undoScript(this.work, this.#blank.get(this.hosts[0]?.name ?? '') ?? ''))
-    for (const [host, is] of await this.onAll(fingerprintScript(this.work)))
-      if (is !== this.#blank.get(host)) throw new Error(`${host} is not blank again:\n${is}\n${this.#blank.get(host)}`)
+    for (const [host, actual] of await this.onAll(fingerprintScript(this.work)))
+      if (actual !== this.#blank.get(host))
+        throw new Error(`${host} is not blank again:\n${actual}\n${this.#blank.get(host)}`)
   }
 
   /** Closes connections that a contender has kept for its next run, so that every run starts without one. */

@@ -13,7 +13,7 @@ export interface Command {
 export interface TimedRun {
   readonly exit: number | null
   readonly seconds: number
-  /** Processor time on this machine of the command and all its ended children. */
+  /** CPU time on this machine of the command and all its ended children. */
   readonly cpuSeconds: number
   /** Its complete output. */
   readonly output: string
@@ -24,7 +24,7 @@ const limitMilliseconds = 40 * 60_000
 
 /**
  * Runs a command and measures its time. Its output goes to a file, because some tools leave an ssh running that would
- * keep a pipe open. The shell around it only reads the processor time of its children. The signal kills all of them;
+ * keep a pipe open. The shell around it only reads the CPU time of its children. The signal kills all of them;
  * then its reason is thrown.
  */
 export async function timedRun(
@@ -68,9 +68,9 @@ export async function timedRun(
 
 /** Reads the second line of `times`: user and system time of children, `0m1.234s 0m0.567s`. */
 export function childrensSeconds(times: string): number {
-  const words = times.trim().split('\n')[1]?.split(' ') ?? []
-  return words.reduce((sum, word) => {
-    const [, minutes, seconds] = word.match(/^(\d+)m([\d.,]+)s$/) ?? []
+  const fields = times.trim().split('\n')[1]?.split(' ') ?? []
+  return fields.reduce((sum, field) => {
+    const [, minutes, seconds] = field.match(/^(\d+)m([\d.,]+)s$/) ?? []
     if (seconds === undefined) throw new Error(`unexpected output of "times": ${times}`)
     return sum + Number(minutes) * 60 + Number(seconds.replace(',', '.'))
   }, 0)

@@ -58,32 +58,32 @@ const sysctls = [
 ] as const
 
 export function workOf(resources: Resources): Work {
-  const many = sizes[resources]
+  const counts = sizes[resources]
   const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
-  const mounts = numbers(many.mounts).map(index => ({
+  const mounts = numbers(counts.mounts).map(index => ({
     source: `bench-${index}`,
     path: `/srv/bench-mount-${index}`,
     mebibytes: 4 + index,
   }))
   return {
-    packages: packages.slice(0, many.packages),
+    packages: packages.slice(0, counts.packages),
     directories: [
       { path: '/etc/bench', mode: '0755', owner: 'root' },
       ...mounts.map(({ path }) => ({ path, mode: '0755', owner: 'root' })),
-      ...numbers(many.directories - many.mounts - 1).map(index => ({
+      ...numbers(counts.directories - counts.mounts - 1).map(index => ({
         path: `/srv/bench-${index}`,
         mode: index % 2 === 0 ? '0750' : '0755',
         owner: index % 3 === 0 ? 'www-data' : 'root',
       })),
     ],
-    files: numbers(many.files).map(index => ({
+    files: numbers(counts.files).map(index => ({
       path: `/etc/bench/${index}.conf`,
       mode: index % 4 === 0 ? '0600' : '0644',
       owner: 'root',
       content: contentOf(index),
     })),
-    units: units.slice(0, many.units),
-    sysctls: sysctls.slice(0, many.sysctls).map(([key, value], index) => ({ key, value, file: `90-bench-${index}` })),
+    units: units.slice(0, counts.units),
+    sysctls: sysctls.slice(0, counts.sysctls).map(([key, value], index) => ({ key, value, file: `90-bench-${index}` })),
     mounts,
   }
 }

@@ -1,4 +1,4 @@
-/** Answer of a real converged host to one script; both are stored without the nonce that frames the answers. */
+/** Output of a real converged host for one script; both are stored without the nonce that frames the output. */
 export interface Answer {
   readonly script: string
   readonly stdout: string

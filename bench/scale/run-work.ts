@@ -12,7 +12,7 @@ const project = fileURLToPath(new URL('../..', import.meta.url))
 export interface WorkRun {
   /** From the start to the end of the process. */
   readonly seconds: number
-  /** Processor time of the process and its children. */
+  /** CPU time of the process and its children. */
   readonly cpuSeconds: number
   readonly mostDescriptors: number
   readonly end: RunEnd
@@ -23,8 +23,8 @@ export async function runWork(
   inventory: string,
   { home, playbook }: { home: string; playbook: string },
 ): Promise<WorkRun> {
-  const ended = new Set([process.pid])
-  const [began, before] = [performance.now(), processorSeconds(ended)]
+  const pids = new Set([process.pid])
+  const [began, before] = [performance.now(), processorSeconds(pids)]
   const child = spawn(process.execPath, [playbook, '--json', '--inventory', inventory], {
     cwd: project,
     env: { ...process.env, HOME: home, XDG_STATE_HOME: join(home, 'state') },
@@ -39,14 +39,14 @@ export async function runWork(
   child.stderr.on('data', chunk => {
     output = `${output}${chunk}`.slice(-4000)
   })
-  const looking = setInterval(async () => {
+  const sampler = setInterval(async () => {
     const open = await readdir(`/proc/${child.pid}/fd`).catch(() => [])
     mostDescriptors = Math.max(mostDescriptors, open.length)
   }, 100)
   const [status] = (await once(child, 'close')) as [number | null]
   const seconds = (performance.now() - began) / 1000
-  const cpuSeconds = processorSeconds(ended) - before
-  clearInterval(looking)
+  const cpuSeconds = processorSeconds(pids) - before
+  clearInterval(sampler)
   const counts = Object.values(end?.hosts ?? {})
   const wrong = counts.filter(({ changed, failed, unreachable }) => changed + failed + unreachable > 0)
   if (status !== 0 || !end || wrong.length > 0)

@@ -47,7 +47,7 @@ export async function simulateHosts(
     return ports
   })
   const ports = (await Promise.all(parts)).flat()
-  return { inventory: describe(ports, identity, folder), close: () => ended(children) }
+  return { inventory: describe(ports, identity, folder), close: () => stopAll(children) }
 }
 
 /** Writes an inventory and known_hosts for hosts on these ports, with root as user; returns the inventory's path. */
@@ -63,7 +63,7 @@ export function describe(ports: readonly number[], identity: string, folder: str
   return inventory
 }
 
-async function ended(children: readonly ChildProcess[]): Promise<void> {
+async function stopAll(children: readonly ChildProcess[]): Promise<void> {
   await Promise.all(
     children.map(async child => {
       if (child.exitCode !== null) return

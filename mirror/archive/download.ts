@@ -10,9 +10,9 @@ import { freeBytesAt } from '../../engine/state/free-space.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { manifestName } from './format.ts'
 
-/** There is no limit on the whole download: a slow line takes long and still makes progress. */
+/** There is no overall timeout: a download over a slow connection takes long but still makes progress. */
 const defaultLimits = {
-  /** Without a byte for this long, the connection is replaced, as after a laptop's sleep. */
+  /** Idle timeout, after which the download reconnects: for example after a laptop's sleep. */
   silenceSeconds: 60,
   /** Attempts in a row that may end without a new byte. */
   attempts: 5,
@@ -42,7 +42,7 @@ export async function downloadArchive(
   const report = (fields: object) =>
     emit({ type: 'progress', task: 'Downloading the mirror', seconds: (performance.now() - began) / 1000, ...fields })
   report({ detail: printableUrl(url) })
-  let most = await sizeOf(file)
+  let largestSize = await sizeOf(file)
   /** Returns false if it failed after new bytes had arrived, which starts the count of attempts again. */
   const attempt = async (): Promise<boolean> => {
     try {
@@ -55,8 +55,8 @@ export async function downloadArchive(
       if (['ENOSPC', 'EDQUOT'].includes(code)) throw new AbortError(diskFull(file, message))
       if (needsSetting(error)) throw new AbortError(unreadable(url, message, explainRequestError(error).next))
       const size = await sizeOf(file)
-      if (size <= most) throw unreadable(url, message || code, resumeAdvice)
-      most = size
+      if (size <= largestSize) throw unreadable(url, message || code, resumeAdvice)
+      largestSize = size
       report({ detail: `trying again: ${message || code}` })
       return false
     }
@@ -83,19 +83,19 @@ async function downloadRest(
   silenceSeconds: number,
   report: (fields: object) => void,
 ): Promise<void> {
-  const had = await sizeOf(file)
+  const existingBytes = await sizeOf(file)
   const stalled = new AbortController()
-  const silence = setTimeout(() => stalled.abort(), silenceSeconds * 1000)
+  const idleTimer = setTimeout(() => stalled.abort(), silenceSeconds * 1000)
   let response: IncomingMessage | undefined
   let output: FileHandle | undefined
   try {
-    const range = had > 0 ? `bytes=${had}-` : undefined
+    const range = existingBytes > 0 ? `bytes=${existingBytes}-` : undefined
     response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), { range })
-    // There is nothing after the bytes that are here.
-    if (had > 0 && response.statusCode === 416) return
-    const start = findStart(url, response, had)
+    // 416: the file is already complete.
+    if (existingBytes > 0 && response.statusCode === 416) return
+    const start = findStart(url, response, existingBytes)
     const length = Number(response.headers['content-length'] ?? 0)
-    await requireRoom(file, start + length - had)
+    await requireRoom(file, start + length - existingBytes)
     const count = countBytes(start, length, report)
     for await (const chunk of response as AsyncIterable<Buffer>) {
       // A login page must not replace what has arrived before.
@@ -103,22 +103,22 @@ async function downloadRest(
       output ??= await open(file, start === 0 ? 'w' : 'a')
       await output.appendFile(chunk)
       count(chunk.length)
-      silence.refresh()
+      idleTimer.refresh()
     }
     if (!output) throw new Error('the response is empty')
   } catch (error) {
     throw stalled.signal.aborted ? new Error(`no data for ${silenceSeconds} s`) : error
   } finally {
-    clearTimeout(silence)
+    clearTimeout(idleTimer)
     response?.destroy()
     await output?.close()
   }
 }
 
 /** Position of the response's first byte in the archive. A server may ignore the range, and send everything. */
-function findStart(url: string, { statusCode: status = 0, headers }: IncomingMessage, had: number): number {
+function findStart(url: string, { statusCode: status = 0, headers }: IncomingMessage, existingBytes: number): number {
   if (status === 200) return 0
-  if (status === 206 && headers['content-range']?.startsWith(`bytes ${had}-`)) return had
+  if (status === 206 && headers['content-range']?.startsWith(`bytes ${existingBytes}-`)) return existingBytes
   const cause = `HTTP status ${status}`
   if (status === 511) throw unreadable(url, cause, loginAdvice)
   if (status >= 500 || status === 408 || status === 429) throw new Error(cause)

@@ -29,15 +29,15 @@ export type Manifest = z.infer<typeof manifestSchema>
 /** Runs tar. Throws if the disk is full or tar did not run; other failures are left to the caller. */
 export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolResult> {
   const env = { LC_ALL: 'C', TAR_OPTIONS: '' }
-  const answer = await tryTool('tar', ['--force-local', ...args], { timeoutSeconds: 3600, env, signal })
+  const result = await tryTool('tar', ['--force-local', ...args], { timeoutSeconds: 3600, env, signal })
   signal.throwIfAborted()
-  if (answer.code === null || /No space left|quota exceeded|Wrote only/.test(answer.stderr)) throw tarFailed(answer)
-  return answer
+  if (result.code === null || /No space left|quota exceeded|Wrote only/.test(result.stderr)) throw tarFailed(result)
+  return result
 }
 
 export async function runTar(args: readonly string[], signal: AbortSignal): Promise<void> {
-  const answer = await tryTar(args, signal)
-  if (answer.code !== 0) throw tarFailed(answer)
+  const result = await tryTar(args, signal)
+  if (result.code !== 0) throw tarFailed(result)
 }
 
 const tarFailed = ({ stderr }: ToolResult): AndamioError =>

@@ -90,7 +90,7 @@ async function readManifest(file: string, signal: AbortSignal): Promise<Manifest
   if (typeof json?.format === 'number' && json.format > 1) throw otherRelease(file, `it has format ${json.format}`)
   const { data: manifest } = manifestSchema.safeParse(json)
   if (!manifest) throw damaged(file, `${manifestName} is not valid`)
-  // tar takes a file that was cut between two members for complete.
+  // tar does not notice an archive that was truncated between two members.
   const members = [...Object.keys(manifest.steps), imagesMember].map(fileOf)
   const missing = members.filter(member => entries.every(({ path }) => path !== member))
   if (missing.length > 0) throw damaged(file, `it is truncated, and lacks ${missing.join(', ')}`)

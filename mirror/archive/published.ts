@@ -103,7 +103,7 @@ async function verifyFile(published: MirrorArchive): Promise<void> {
   if (found !== published.sha256) throw wrongChecksum(published, found)
 }
 
-/** A lab can still be built if nothing fits. */
+/** An archive of another release only causes a warning, because the mirror can still be compiled. */
 async function importWhatFits(file: string, destination: Destination, options: BuildOptions): Promise<Contents> {
   try {
     const { steps, images } = (await importArchive(file, destination, options)).manifest

@@ -10,9 +10,7 @@ import type { StepWork } from '../step.ts'
 import { configOf, type Image, type Layer, manifestOf, mediaType, partsOf } from './image.ts'
 
 const limitSeconds = 120
-/**
- * Seconds to answer: the registry reads and hashes a large layer before its last answer, on a disk that may be busy.
- */
+/** Response timeout: the registry reads and hashes a large layer before it responds, on a disk that may be busy. */
 const silenceSeconds = 300
 
 /**

@@ -76,7 +76,7 @@ const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value))
 
 /** Packs a layer; equal content always gives equal bytes. */
 export async function packLayer(work: StepWork, content: LayerContent): Promise<Layer> {
-  const root = 'root' in content ? content.root : await gathered(work, content.files)
+  const root = 'root' in content ? content.root : await stageFiles(work, content.files)
   const tar = join(work.scratch, `${hashOf([JSON.stringify(content)])}.tar`)
   const plain = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner', '--format=gnu']
   await work.run('tar', [...plain, '-C', root, '-cf', tar, '.'])
@@ -92,7 +92,7 @@ export async function compressLayer(work: StepWork, tar: string): Promise<Layer>
 }
 
 /** Copies programs to their paths in an otherwise empty root. */
-async function gathered(work: StepWork, files: Readonly<Record<string, string>>): Promise<string> {
+async function stageFiles(work: StepWork, files: Readonly<Record<string, string>>): Promise<string> {
   const root = join(work.scratch, 'root')
   await rm(root, { recursive: true, force: true })
   for (const [path, source] of Object.entries(files)) {

@@ -140,7 +140,7 @@ export interface NetworkSeen {
 }
 
 /** Timeouts in seconds: query, change, image build (which downloads about 50 MB). */
-const limits = { answer: 120, act: 300, build: 1800 }
+const limits = { query: 120, act: 300, build: 1800 }
 
 /** Client for the program `docker` or `podman`; both understand the same commands. */
 export class DockerClient {
@@ -167,7 +167,7 @@ export class DockerClient {
 
   async engine(): Promise<Engine> {
     const args = ['info', '--format', '{{json .}}']
-    const result = await this.#call(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal })
+    const result = await this.#call(this.tool, { args, limitSeconds: limits.query, signal: this.#signal })
     const text = result.stdout.toString('utf8')
     // Without a daemon, docker prints JSON with empty fields, and the reason on stderr.
     if (result.code !== 0) throw toolFailed(this.tool, args, result, result.stderr.trim() || text)
@@ -245,7 +245,7 @@ export class DockerClient {
   }
 
   ask(...args: readonly string[]): Promise<string> {
-    return readToolOutput(this.tool, { args, limitSeconds: limits.answer, signal: this.#signal }, this.#call)
+    return readToolOutput(this.tool, { args, limitSeconds: limits.query, signal: this.#signal }, this.#call)
   }
 
   get #labFilter(): string {

@@ -50,10 +50,10 @@ export async function dockerProvider(
   }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
-  let resolvedWay: Way | undefined
+  let resolvedRoute: Way | undefined
   const way = once(async () => {
-    resolvedWay = await chooseRoute(client)
-    return resolvedWay
+    resolvedRoute = await chooseRoute(client)
+    return resolvedRoute
   })
   const proxyVariables = () => (client.tool.name === 'docker' ? findProxyVariables(() => client.place()) : process.env)
   const files = once(async () => [
@@ -111,8 +111,8 @@ export async function dockerProvider(
       const owner = ownerOf(layout)
       const hasOwner = owner !== undefined
       const list = hasOwner ? await client.containers(true).catch((error: Error) => error) : []
-      const reached = hasOwner && !(list instanceof Error) ? await way().catch((error: Error) => error) : noWay
-      const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, reached)]))
+      const route = hasOwner && !(list instanceof Error) ? await way().catch((error: Error) => error) : defaultRoute
+      const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, route)]))
       // `docker system prune` deletes the containers of a stopped lab, but not the volumes with its data.
       let volumes: readonly string[] | Error | undefined
       for (const [name, host] of found) {
@@ -125,9 +125,9 @@ export async function dockerProvider(
       return found
     },
     operatorAddress() {
-      if (resolvedWay?.by === 'port') return resolvedWay.operator
+      if (resolvedRoute?.by === 'port') return resolvedRoute.operator
       // On native Linux, this machine is the gateway of the lab's network.
-      const subnet = resolvedWay?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
+      const subnet = resolvedRoute?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
       return subnet && addressIn(subnet, 1)
     },
     create: () => ({
@@ -172,7 +172,7 @@ export async function dockerProvider(
   }
 }
 
-const noWay: Way = { by: 'address' }
+const defaultRoute: Way = { by: 'address' }
 
 /** An image from an earlier release of the Dockerfile does not boot without this file. */
 async function resolverFile(client: DockerClient, image: string) {
@@ -223,13 +223,12 @@ async function findBlockers(
           foreign.map(({ name }) => name),
         ),
       ]
-    const wanted = hosts.filter(({ name }) => lab.selected.includes(name))
-    const reached = await way()
-    const here = reached.by === 'address'
-    if (lab.source === 'mirror' && !here && !(reached.by === 'port' && reached.operator))
-      return [mirrorUnreachable(lab)]
-    const cannotMount = owner === undefined && here && wanted.some(host => host.exports) && !hasModule('nfs')
-    return [...findSizeBlockers(client, engine, lab, wanted), ...(cannotMount ? [noNfsClient] : [])]
+    const selected = hosts.filter(({ name }) => lab.selected.includes(name))
+    const route = await way()
+    const isLocal = route.by === 'address'
+    if (lab.source === 'mirror' && !isLocal && !(route.by === 'port' && route.operator)) return [mirrorUnreachable(lab)]
+    const cannotMount = owner === undefined && isLocal && selected.some(host => host.exports) && !hasModule('nfs')
+    return [...findSizeBlockers(client, engine, lab, selected), ...(cannotMount ? [noNfsClient] : [])]
   } catch (error) {
     if (error instanceof AndamioError) return [error.failure]
     throw error

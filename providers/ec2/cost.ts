@@ -53,7 +53,7 @@ export function describeCost({ desired, most, hours }: CostForecast): string {
   return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesDate}, without traffic)`
 }
 
-/** Ends the sentence with how long the lab costs that, and what it costs afterwards. */
+/** The end of the cost message: how long the lab runs, and what it costs afterwards. */
 export function describeExpiry({ hours, stopping }: CostForecast): string {
   if (hours === undefined) return 'until it is removed.'
   const end = 'then its hosts end by themselves, each by a timer of its own.'
@@ -180,7 +180,7 @@ export function billableLeftovers(
   }
 }
 
-const plural = (things: readonly unknown[], one = 'is', more = 'are'): string => (things.length === 1 ? one : more)
+const plural = (items: readonly unknown[], one = 'is', more = 'are'): string => (items.length === 1 ? one : more)
 const formatUnpriced = (unpriced: readonly string[]): string =>
   unpriced.length === 0 ? '' : `, besides ${unpriced.join(' and ')}, whose price is not known here`
 const namesAndIds = (instances: readonly SeenInstance[]): string =>
@@ -217,8 +217,8 @@ const labOf = ({ Tags }: Instance): string => readTags(Tags)[labTag] ?? ''
 function billHost(region: string, lab: string, seen: SeenInstance, disk: number): BilledHost {
   const { host, state, type, launched, expires, publicAddress } = seen
   // A stopped instance costs only its disk.
-  const runs = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])
-  const { hourly, unpriced } = isStopped(seen) ? estimateDisk(region, disk) : runs
+  const whileRunning = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])
+  const { hourly, unpriced } = isStopped(seen) ? estimateDisk(region, disk) : whileRunning
   return {
     lab,
     id: seen.lab ?? 'none',

@@ -59,12 +59,12 @@ export const withoutComment = (key: string): string => key.trim().split(' ').sli
 
 /** Console output of an instance so far; '' if AWS shows none yet. */
 export async function consoleOf(account: Account, InstanceId: string): Promise<string> {
-  const ask = (Latest: boolean) =>
+  const request = (Latest: boolean) =>
     account.call('getConsoleOutput', api => api.getConsoleOutput({ InstanceId, ...(Latest ? { Latest } : {}) }))
   // Older instance types keep only the output of the boot.
-  const { Output = '' } = await ask(true).catch(error => {
+  const { Output = '' } = await request(true).catch(error => {
     if (isService(error, 'UnsupportedOperation', 'InvalidParameterValue', 'InvalidParameterCombination'))
-      return ask(false)
+      return request(false)
     throw error
   })
   return Buffer.from(Output, 'base64').toString('utf8').replaceAll('\r', '')

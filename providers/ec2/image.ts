@@ -44,11 +44,11 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
     async apply() {
       const { account } = lab
       const { ImageId = '' } = desired === undefined ? await newestImage(lab) : await imageOf(lab, desired)
-      const isAnchor = ({ group }: SeenGroup) => group === everyHost
-      await waitUntilListed(lab, account.groups, groups => groups.some(isAnchor), `security group ${everyHost}`)
-      const anchor = ours(lab, await account.groups.now()).find(isAnchor)
-      if (!anchor) throw new Error('there is no security group of all hosts, whose tag holds the image')
-      const tags = { Resources: [anchor.id], Tags: tagList({ [imageTag]: ImageId }) }
+      const isAllHostsGroup = ({ group }: SeenGroup) => group === everyHost
+      await waitUntilListed(lab, account.groups, groups => groups.some(isAllHostsGroup), `security group ${everyHost}`)
+      const allHostsGroup = ours(lab, await account.groups.now()).find(isAllHostsGroup)
+      if (!allHostsGroup) throw new Error('there is no security group of all hosts, whose tag holds the image')
+      const tags = { Resources: [allHostsGroup.id], Tags: tagList({ [imageTag]: ImageId }) }
       await account.call('createTags', api => api.createTags(tags))
       await waitUntilListed(lab, account.groups, groups => pinned(lab, groups) === ImageId, 'tag of the image')
     },
@@ -130,7 +130,7 @@ const imageError = (region: string, cause: string, next: string): AndamioError =
 const sameOnUbuntu = ['apt-repository', 'assertion', 'command', 'hostname', 'nfs-export', 'swap']
 
 /**
- * Predicts probe answers for an instance that does not exist yet. Ubuntu's image was never recorded: whatever the local
+ * Predicts probe results for an instance that does not exist yet. Ubuntu's image was never recorded: whatever the local
  * hosts' image lacks is absent there too, and a few kinds have the same state. The rest (loaded modules, kernel
  * settings, /etc/hosts) stays unknown until the host exists.
  */

@@ -57,10 +57,10 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
     async apply() {
       const [existing] = alive(lab, await lab.account.instances.now(), spec.name)
       if (existing) return
-      const made = await launch(lab, spec)
+      const launched = await launch(lab, spec)
       lab.fresh.add(spec.name)
       // AWS's response may lack the request's tags.
-      lab.account.launched({ ...made, host: spec.name, lab: lab.journal.id })
+      lab.account.launched({ ...launched, host: spec.name, lab: lab.journal.id })
     },
   }
 }
@@ -173,10 +173,10 @@ function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: SeenInsta
 /** Compares with the tag set at launch. Hosts from earlier releases have none. */
 function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: SeenInstance, where: string) {
   if (createdSize === undefined || createdSize === disk) return []
-  const says = `${name} has the disk of ${createdSize} GiB that it was made with; the inventory says ${disk}.`
-  if (disk < createdSize) return [`${says} Disks cannot shrink: correct the inventory, or recreate the host.`]
+  const summary = `${name} has the disk of ${createdSize} GiB that it was made with; the inventory says ${disk}.`
+  if (disk < createdSize) return [`${summary} Disks cannot shrink: correct the inventory, or recreate the host.`]
   return [
-    `${says} To enlarge it: aws ec2 modify-volume ${where} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +
+    `${summary} To enlarge it: aws ec2 modify-volume ${where} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +
       `aws ec2 create-tags ${where} --resources ${id} --tags Key=${diskTag},Value=${disk} - and on the host, as root: ` +
       'growpart and resize2fs, or a reboot.',
   ]

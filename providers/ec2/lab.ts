@@ -22,7 +22,7 @@ export interface Ec2Lab {
   /** Hosts by group. */
   readonly groups: ReadonlyMap<string, readonly string[]>
   networks(): Promise<Networks>
-  /** Sends a request once per run; later callers get the same answer. */
+  /** Sends a request once per run; later callers get the same response. */
   once<T>(what: string, ask: () => Promise<T>): Promise<T>
   readonly network: NetworkSpec
   /** Id of the hosts' VPC. */
@@ -176,15 +176,15 @@ export async function findNameConflict(
 }
 
 /**
- * Creates a resource that must exist only once, journalling the request first. `already` is EC2's error code for a
- * duplicate (created by an earlier run, not listed yet). Without one, each request would create another.
+ * Creates a resource that must exist only once, journalling the request first. `duplicateCode` is EC2's error code for
+ * a duplicate (created by an earlier run, not listed yet). Without one, each request would create another.
  */
 export async function make(
   { account, journal }: Ec2Lab,
   what: string,
   call: CallName,
   send: (api: Ec2Api) => Promise<unknown>,
-  already?: string,
+  duplicateCode?: string,
 ): Promise<void> {
   try {
     await account.call(
@@ -194,10 +194,10 @@ export async function make(
         journal.ask(what)
         return send(api)
       },
-      { once: already === undefined },
+      { once: duplicateCode === undefined },
     )
   } catch (error) {
-    if (already !== undefined && isService(error, already)) return
+    if (duplicateCode !== undefined && isService(error, duplicateCode)) return
     // After a refusal nothing was created. Without a response, that is unknown.
     if (error instanceof ServiceError && error.answered) journal.settled(what)
     throw error
@@ -208,11 +208,12 @@ export async function make(
 export async function waitUntilListed<S>(
   lab: Ec2Lab,
   reading: Reading<S>,
-  shows: (seen: S) => boolean,
+  isListed: (seen: S) => boolean,
   what: string,
 ): Promise<void> {
   const wait = { who: lab.name, what: `the ${what} to be seen`, limitSeconds: visibilitySeconds }
-  if (await lab.account.poll(reading, seen => (shows(seen) ? true : undefined), wait)) return lab.journal.settled(what)
+  if (await lab.account.poll(reading, seen => (isListed(seen) ? true : undefined), wait))
+    return lab.journal.settled(what)
   throw new AndamioError({
     code: 'ec2-not-shown',
     message: `EC2 has made the ${what} of lab ${lab.name} but does not list it`,

@@ -290,7 +290,7 @@ export function placements({ type, otherTypes, zones }: HostSpec, network: Ec2La
   )
 }
 
-/** For a host that is spread, the zone matters more than the type. */
+/** For a host whose group is spread over zones, the zone matters more than the type. */
 const spreadPlacements = ({ type, otherTypes }: HostSpec, zones: readonly string[]): readonly Placement[] =>
   zones.flatMap(zone => [type, ...otherTypes].map(type => ({ type, zone })))
 

@@ -76,7 +76,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     }
   })
   const names = specs.map(({ name }) => name)
-  const takesPart = ({ name }: HostSpec): boolean => context.lab.selected.includes(name)
+  const isSelected = ({ name }: HostSpec): boolean => context.lab.selected.includes(name)
   const warn = (text: string) => context.emit({ type: 'notice', level: 'warning', text })
   const record = new ImageRecord(join(context.cacheFolder, 'ec2', 'images'))
   /** The image for new hosts, if it is known. */
@@ -86,23 +86,23 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   /** Selected hosts that do not exist in the account. */
   const missingHosts = async (): Promise<readonly HostSpec[]> => {
-    const there = new Set((await account.instances.now()).filter(isAlive).map(({ host }) => host))
-    return specs.filter(spec => takesPart(spec) && !there.has(spec.name))
+    const alive = new Set((await account.instances.now()).filter(isAlive).map(({ host }) => host))
+    return specs.filter(spec => isSelected(spec) && !alive.has(spec.name))
   }
 
   /** Limits that EC2's dry runs do not show. */
   const checkLimits = async (): Promise<void> => {
-    const there = filterOwned(lab, await account.instances.now()).filter(isAlive)
-    const starts = ({ name }: HostSpec) => there.every(one => one.host !== name || isStopped(one))
-    if (settings.academy) await checkAcademyLimits(lab, specs.filter(takesPart).filter(starts))
-    if (settings.academy === undefined && there.length < specs.length)
+    const alive = filterOwned(lab, await account.instances.now()).filter(isAlive)
+    const starts = ({ name }: HostSpec) => alive.every(one => one.host !== name || isStopped(one))
+    if (settings.academy) await checkAcademyLimits(lab, specs.filter(isSelected).filter(starts))
+    if (settings.academy === undefined && alive.length < specs.length)
       for (const text of warnOfAcademyLimit(settings.region, specs.length)) warn(text)
     if (parts.unsupported === undefined) return
-    if (there.length === 0) throw new AndamioError(parts.unsupported)
+    if (alive.length === 0) throw new AndamioError(parts.unsupported)
     warn(`${parts.unsupported.message}. ${parts.unsupported.next}`)
   }
 
-  const against = (missing: readonly HostSpec[]): Promise<readonly AndamioError[]> =>
+  const findRefusals = (missing: readonly HostSpec[]): Promise<readonly AndamioError[]> =>
     lab.once('refusals', () => refusals(lab, missing, checkLimits))
 
   /** Cost of the whole lab. Throws `ec2-too-dear`. */
@@ -115,8 +115,8 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
 
   const lastSeen = (host: string) => account.instances.last?.find(one => one.host === host && isAlive(one))
 
-  /** Known unless this run will change it first. */
-  const endOf = (host: string): Late<string> =>
+  /** A host's expiry time; unknown while this run is about to change it. */
+  const expiryTimeOf = (host: string): Late<string> =>
     new Late(`end of ${host}`, () => {
       const seen = lastSeen(host)
       const spec = specs.find(({ name }) => name === host)
@@ -124,14 +124,14 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     })
 
   /** A new host gets its expiry at its first boot. */
-  const knowsItsEnd = (host: string): boolean =>
+  const hasCurrentTimer = (host: string): boolean =>
     !lab.expiryChanged.has(host) && (lab.fresh.has(host) || lastSeen(host) === undefined)
 
-  const endOn = (host: string): readonly AnyResource[] => {
+  const expiryResources = (host: string): readonly AnyResource[] => {
     if (!settings.hours) return noExpiryTimer()
-    if (knowsItsEnd(host)) return []
+    if (hasCurrentTimer(host)) return []
     const terminates = specs.some(({ name, expiry }) => name === host && expiry?.atEnd === 'terminate')
-    return [...expiryTimer(endOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
+    return [...expiryTimer(expiryTimeOf(host)), ...(terminates ? [terminatedAtExpiry(lab, host)] : [])]
   }
 
   /** Zones in which this run adds a subnet to the lab's own network. */
@@ -159,19 +159,19 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     name: 'ec2',
     async preflight() {
       const missing = await missingHosts()
-      const [first] = await against(missing)
+      const [first] = await findRefusals(missing)
       if (first) throw first
       if (missing.length === 0 || announced) return
       // If there is no prompt, this is the only message that names the account.
       announced = true
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
     },
-    // Several steps ask, and the notices must appear once.
+    // Several steps call this, and the notices must appear once.
     findBlockers: () =>
       lab.once('foreseen', async () => {
-        for (const text of letInByNobody(settings)) warn(text)
+        for (const text of warnOfPrivateRanges(settings)) warn(text)
         const missing = await missingHosts()
-        const failures = (await against(missing)).map(({ failure }) => failure)
+        const failures = (await findRefusals(missing)).map(({ failure }) => failure)
         if (missing.length === 0) return failures
         const cost = checkedCost()
         if (failures.length === 0) {
@@ -182,7 +182,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
           addedZones = await zonesWithoutSubnet(lab)
         }
         // With an image that was used before, the plan shows more.
-        if (record.some) newest = (await imageToTake(lab).catch(unlessStopped(context.signal)))?.ImageId
+        if (record.some) newest = (await imageToTake(lab).catch(ignoreUnlessAborted(context.signal)))?.ImageId
         const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
         const text = `${where} lab costs ${describePrice(cost)}`
         const data = { usdPerHour: cost.desired.hourly, usdPerHourAtMost: cost.upperBound }
@@ -191,7 +191,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       }),
     async spends() {
       if ((await missingHosts()).length > 0) checkedCost()
-      return spending(lab, specs.filter(takesPart))
+      return spending(lab, specs.filter(isSelected))
     },
     place: () => placeOf(lab),
     isHere: async () => lab.journal.id !== undefined && filterOwned(lab, await listNamed(lab)).length > 0,
@@ -200,7 +200,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       if (id !== undefined) lab.journal.begin(id)
     },
     async unappliedDifferences() {
-      return inventoryDifferences(lab, specs.filter(takesPart), commandFor(context.lab, 'up'))
+      return inventoryDifferences(lab, specs.filter(isSelected), commandFor(context.lab, 'up'))
     },
     findNameConflict: () => findNameConflict(lab),
     async architecture(host) {
@@ -251,29 +251,29 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
         noLoginKey(lab.name, context.stateFolder),
       ],
     }),
-    firstLogin: host => [ownHostKey(host, layout.host(host)), ...endOn(host)],
+    firstLogin: host => [ownHostKey(host, layout.host(host)), ...expiryResources(host)],
     remains: () => whatRemains(lab),
     billableLeftovers: () => billableLeftovers(lab, specs, commandFor(context.lab, 'down')),
     bill: () => billOf(account),
     ...known,
     pristine(host, kind, id) {
-      const answer = known.pristine(host, kind, id)
-      if (answer === undefined && !explained) context.emit({ type: 'notice', level: 'info', text: unmet })
-      explained ||= answer === undefined
-      return answer
+      const result = known.pristine(host, kind, id)
+      if (result === undefined && !explained) context.emit({ type: 'notice', level: 'info', text: unknownImageNotice })
+      explained ||= result === undefined
+      return result
     },
     estimate: () => `The lab of ${context.lab.file} costs ${describePrice(forecastCost(settings.region, specs))}`,
   }
 }
 
 /** Ignores errors here, because the real run reports them. */
-const unlessStopped = (signal: AbortSignal | undefined) => (error: Error) => {
+const ignoreUnlessAborted = (signal: AbortSignal | undefined) => (error: Error) => {
   if (signal?.aborted) throw error
   return undefined
 }
 
 /** Hosts that are reached at public addresses never see traffic from a private one. */
-const letInByNobody = ({ jump = [], ...settings }: SettingsOf<'ec2'>): readonly string[] =>
+const warnOfPrivateRanges = ({ jump = [], ...settings }: SettingsOf<'ec2'>): readonly string[] =>
   (['operators', 'clients'] as const).flatMap(field => {
     const network = settings[field]
     if (network === undefined || jump.length > 0 || !isPrivate(network)) return []
@@ -286,7 +286,7 @@ const letInByNobody = ({ jump = [], ...settings }: SettingsOf<'ec2'>): readonly 
 const describePrice = (cost: CostForecast): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
 
 /** Explains why unknown entries in a plan are harmless. */
-const unmet =
+const unknownImageNotice =
   'No host with this image was set up yet, so some entries are unknown until a host exists. The first up finds them out. From ' +
   'then on --check knows them (docs/guides/ec2.md, "Limits").'
 
@@ -297,23 +297,24 @@ function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsDat
 }
 
 /** Amazon's service that returns the address a request comes from. */
-const where = 'https://checkip.amazonaws.com/'
+const checkIpUrl = 'https://checkip.amazonaws.com/'
 const limitMilliseconds = 45_000
 
 /** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
 async function operatorNetwork(signal?: AbortSignal): Promise<string> {
   try {
     // SSH comes from this machine's address, not from that of its proxy.
-    const response = await httpGet(where, withTimeout(signal, limitMilliseconds), { direct: true })
+    const response = await httpGet(checkIpUrl, withTimeout(signal, limitMilliseconds), { direct: true })
     const text = response.body.toString().trim()
-    if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) throw new Error(`${where} answered ${response.status}`)
+    if (!response.ok || !/^\d{1,3}(\.\d{1,3}){3}$/.test(text))
+      throw new Error(`${checkIpUrl} answered ${response.status}`)
     return `${text}/32`
   } catch (error) {
     if (signal?.aborted) throw error
     throw new AndamioError({
       code: 'ec2-own-address-unknown',
       message: 'Cannot find out the public address of this machine, which the firewall must allow',
-      place: where,
+      place: checkIpUrl,
       cause: (error as Error).message,
       next: 'Write it into the inventory: `operators` under `ec2`, such as 203.0.113.7/32.',
     })
@@ -340,13 +341,13 @@ export interface Ec2Parts {
 function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2Parts): Ec2Lab {
   const settings = lab.settings as SettingsOf<'ec2'>
   const { clock = realClock, open = openApi, isReachable = isReachableBySsh, table } = parts
-  const asked = new Map<string, Promise<unknown>>()
-  const once = <T>(what: string, ask: () => Promise<T>): Promise<T> => {
-    const answer = (asked.get(what) as Promise<T> | undefined) ?? ask()
-    asked.set(what, answer)
+  const requests = new Map<string, Promise<unknown>>()
+  const once = <T>(what: string, send: () => Promise<T>): Promise<T> => {
+    const result = (requests.get(what) as Promise<T> | undefined) ?? send()
+    requests.set(what, result)
     // After a failure the next caller tries again.
-    answer.catch(() => asked.delete(what))
-    return answer
+    result.catch(() => requests.delete(what))
+    return result
   }
   const ownNetwork = settings.network !== undefined
   const account = new Account({ lab: lab.name, region: settings.region, clock, emit, signal, ownNetwork, open })

@@ -47,7 +47,7 @@ export async function refusals(
   })
   if (vpcs === undefined) return found
   const groups = await account.groups.now()
-  // The resources report another lab of this name.
+  // A conflict with another lab of this name is reported later, by the resources' probes.
   if (foreign(lab, [...groups, ...vpcs]) !== undefined) return []
   const needsVpc = network.own !== undefined && vpcs.length === 0
   if (needsVpc) await collect(() => dryRunVpc(lab))

@@ -29,9 +29,9 @@ export async function removeAll<T extends Marked>(lab: Ec2Lab, removal: Removal<
   const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(is)
   const some = (seen: readonly T[]) => (remaining(seen).length > 0 ? remaining(seen) : undefined)
   const none = (seen: readonly T[]) => (remaining(seen).length === 0 ? true : undefined)
-  const late = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
+  const pendingWait = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
   const deadline = account.clock.monotonic() + visibilitySeconds * 1000
-  let listed = await account.poll(reading, some, late)
+  let listed = await account.poll(reading, some, pendingWait)
   while (listed) {
     for (const one of listed) await removeWhenFree(lab, what, () => remove(one))
     const gone = await account.poll(reading, none, { who, what: `the ${what} to be gone`, limitSeconds: goneSeconds })
@@ -76,8 +76,8 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
     account.pages('describeNetworkInterfaces', (api, next) => api.describeNetworkInterfaces({ Filters, ...next })),
   ])
   const isTerminated = (id: string) => instances.some(one => one.id === id && isGone(one))
-  const describe = (what: string, things: readonly Marked[]): readonly Leftover[] =>
-    things.map(({ id, lab }) => ({ id, lab, description: `${what} ${id}` }))
+  const describe = (what: string, resources: readonly Marked[]): readonly Leftover[] =>
+    resources.map(({ id, lab }) => ({ id, lab, description: `${what} ${id}` }))
   const remaining: readonly Leftover[] = [
     ...instances
       .filter(isAlive)

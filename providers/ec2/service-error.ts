@@ -39,8 +39,8 @@ const denied = /^(UnauthorizedOperation|AccessDenied(Exception)?|Client\.Unautho
 interface Translation {
   readonly codes: RegExp
   /** Needed if the code alone is ambiguous. */
-  readonly says?: RegExp
-  readonly make: (said: ErrorContext) => Failure
+  readonly messagePattern?: RegExp
+  readonly make: (context: ErrorContext) => Failure
 }
 
 interface ErrorContext {
@@ -66,180 +66,180 @@ const adviseOnKeys = (): string =>
 const translations: readonly Translation[] = [
   {
     codes: /^CredentialsProviderError$|^CredentialsError$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-no-credentials',
       message: 'There are no credentials for AWS',
-      place: place(said),
-      cause: `${said.message}${describeProfile(process.env.AWS_PROFILE)}`,
+      place: place(context),
+      cause: `${context.message}${describeProfile(process.env.AWS_PROFILE)}`,
       next: 'Configure them as for the AWS CLI: `aws configure`, `aws sso login`, AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
     }),
   },
   {
     codes: /^(ExpiredToken(Exception)?|RequestExpired|TokenRefreshRequired|InvalidSession)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-credentials-expired',
       message: 'The credentials for AWS have expired',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${adviseOnKeys()}`,
     }),
   },
   {
     codes:
       /^(AuthFailure|InvalidClientTokenId|UnrecognizedClientException|SignatureDoesNotMatch|InvalidAccessKeyId|OptInRequired|MissingAuthenticationToken|IncompleteSignature)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-credentials-refused',
       message: 'AWS does not accept the credentials',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${adviseOnKeys()}`,
     }),
   },
   {
     codes: /^(PendingVerification|Blocked)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-credentials-refused',
       message: 'AWS does not let this account create anything here yet',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Wait for the mail in which AWS says that the account is verified, or ask its support; then run the same command again.',
     }),
   },
   {
     // Academy revokes a session's credentials with this policy.
     codes: denied,
-    says: /policy\/voc-cancel-cred/,
-    make: said => ({
+    messagePattern: /policy\/voc-cancel-cred/,
+    make: context => ({
       code: 'ec2-credentials-expired',
       message: 'The AWS Academy session has ended',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: `${renewAcademySession} Then run the same command again: it continues.${adviseOnKeys()}`,
     }),
   },
   {
     // The role of Academy's students, who cannot change its policy. Not every denial names the policy.
     codes: denied,
-    says: /assumed-role\/voclabs\//,
-    make: said => ({
+    messagePattern: /assumed-role\/voclabs\//,
+    make: context => ({
       code: 'ec2-not-permitted',
-      message: `AWS Academy does not permit ec2:${said.action} in ${said.region}`,
-      place: place(said),
-      cause: said.message,
-      next: academyRegions.includes(said.region)
+      message: `AWS Academy does not permit ec2:${context.action} in ${context.region}`,
+      place: place(context),
+      cause: context.message,
+      next: academyRegions.includes(context.region)
         ? `The session may have ended. ${renewAcademySession} If it is running, compare your inventory with inventory/academy.yaml.`
         : `Academy allows only ${academyRegions.join(' and ')}: give --inventory academy, or change \`region\` under \`ec2\`.`,
     }),
   },
   {
     codes: /^InvalidParameterCombination$/,
-    says: /not eligible for Free Tier/i,
-    make: said => ({
+    messagePattern: /not eligible for Free Tier/i,
+    make: context => ({
       code: 'ec2-free-plan',
       message: 'The free plan of this AWS account does not allow an instance type of the lab',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Give every host one of these as `type` or in `otherTypes`: t3.micro (1 GiB), t3.small (2 GiB), c7i-flex.large (4 GiB), m7i-flex.large (8 GiB). Or upgrade the account to the paid plan.',
     }),
   },
   {
     codes: denied,
-    make: said => ({
+    make: context => ({
       code: 'ec2-not-permitted',
-      message: `These credentials do not permit ec2:${said.action}`,
-      place: place(said),
-      cause: said.message,
+      message: `These credentials do not permit ec2:${context.action}`,
+      place: place(context),
+      cause: context.message,
       next: 'Add it to their policy; docs/guides/ec2.md lists all permissions that a lab needs.',
     }),
   },
   {
     codes: /^(VcpuLimitExceeded|InstanceLimitExceeded|\w*LimitExceeded|MaxSpotInstanceCountExceeded)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-quota',
       message: 'A quota of the account is reached',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Remove what is not needed in this region, request a higher quota (Service Quotas in the console), or use fewer or smaller hosts. down removes what was created so far.',
     }),
   },
   {
     codes: /^(Insufficient\w*Capacity|InsufficientCapacity\w*|Server\.InsufficientInstanceCapacity)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-no-capacity',
       message: 'No EC2 capacity for this instance type',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Allow more in the inventory: `zones` under `ec2`, or `otherTypes` of the host. Or run again later.',
     }),
   },
   {
     codes: /^(InvalidAMIID\.\w+|InvalidImageID\.?\w*)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-image-unknown',
       message: 'There is no such image in this region',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Images have an id for each region: name one of this region as `image` under `ec2` in the inventory.',
     }),
   },
   {
     codes: /^InvalidSubnetI[Dd]\.\w+$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-subnet-elsewhere',
       message: 'There is no such subnet in this region',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Subnets are of one region: correct `subnet` or `region` under `ec2` in the inventory.',
     }),
   },
   {
     codes: /^InsufficientFreeAddressesInSubnet$/,
-    make: said => ({
+    make: context => ({
       code: 'subnet-small',
       message: 'The subnet has no room for another host',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Name another `subnet` under `ec2` in the inventory, or free addresses in this one: stopped instances keep theirs.',
     }),
   },
   {
     codes: /^(getaddrinfo|ENOTFOUND|EAI_AGAIN|ERR_PROXY_TUNNEL)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-not-reached',
-      message: `Cannot reach EC2 in ${said.region}`,
-      place: place(said),
-      cause: said.message,
+      message: `Cannot reach EC2 in ${context.region}`,
+      place: place(context),
+      cause: context.message,
       next: 'Check that `region` in the inventory exists (such as eu-west-1), and that this machine reaches the internet directly or by HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT.',
     }),
   },
   {
     codes: /^(SELF_SIGNED_CERT_IN_CHAIN|DEPTH_ZERO_SELF_SIGNED_CERT|UNABLE_TO_\w+|CERT_\w+|ERR_TLS_\w+)$/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-not-reached',
-      message: `The certificate of EC2 in ${said.region} is not trusted`,
-      place: place(said),
-      cause: said.message,
+      message: `The certificate of EC2 in ${context.region} is not trusted`,
+      place: place(context),
+      cause: context.message,
       next: 'If a proxy in your network inspects TLS, name the file with its certificate in AWS_CA_BUNDLE, as for the AWS CLI.',
     }),
   },
   {
     codes: /^(InvalidParameterValue|InvalidInstanceType|Unsupported)$/,
-    says: /instance ?type/i,
-    make: said => ({
+    messagePattern: /instance ?type/i,
+    make: context => ({
       code: 'ec2-type-unknown',
       message: 'This instance type does not exist here',
-      place: place(said),
-      cause: said.message,
+      place: place(context),
+      cause: context.message,
       next: 'Correct `type` in the inventory, or `zones`: not every zone has every type (aws ec2 describe-instance-type-offerings).',
     }),
   },
   {
     codes: /.*/,
-    make: said => ({
+    make: context => ({
       code: 'ec2-refused',
-      message: `EC2 did not carry out ${said.action}`,
-      place: place(said),
-      cause: `${said.service}: ${said.message}`,
+      message: `EC2 did not carry out ${context.action}`,
+      place: place(context),
+      cause: `${context.service}: ${context.message}`,
       next: 'Fix the cause above, then run the same command again. It finds existing resources by their tags.',
     }),
   },
@@ -250,6 +250,8 @@ export function serviceError(error: unknown, call: CallName, region: string): Se
   const service = (name === 'Error' || name === 'TypeError' ? code : name) ?? code ?? 'Error'
   // Messages may have several lines.
   const said = (message ?? String(error)).replace(/\s+/g, ' ')
-  const kind = translations.find(({ codes, says }) => codes.test(service) && (says?.test(said) ?? true)) as Translation
+  const kind = translations.find(
+    ({ codes, messagePattern }) => codes.test(service) && (messagePattern?.test(said) ?? true),
+  ) as Translation
   return new ServiceError(service, said, kind.make({ action: actionOf(call), region, service, message: said }), error)
 }

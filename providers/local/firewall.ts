@@ -73,7 +73,7 @@ table ip ${firewallTable} {
 const acceptKnown = `ct state established,related accept
     ct status dnat accept`
 
-/** Containers and virtual machines that start after the lab would have turned forwarding on too: they have bridges. */
+/** Drops forwarded traffic of others. Bridges are exempt: containers and VMs would have enabled forwarding anyway. */
 const dropTransit = `${acceptKnown}
     iifname "${uplinkPrefix}*" accept
     oifname "${uplinkPrefix}*" accept
@@ -86,8 +86,8 @@ if command -v iptables >/dev/null; then rules=$(iptables -w 10 -S 2>/dev/null) |
   echo 'another program holds the lock of iptables' >&2; exit 4
 }; fi`)
 
-/** What the lab needs of another firewall: the hook, and the match in the syntax of iptables and of nft. */
-function listNeeds({ uplink }: LabNames, subnet: Cidr): readonly (readonly [string, string, string])[] {
+/** The rules that the lab needs in other firewalls: the hook, then the match in iptables and in nft syntax. */
+function listRequiredRules({ uplink }: LabNames, subnet: Cidr): readonly (readonly [string, string, string])[] {
   const [mirror, ports] = [addressIn(subnet, operatorNumber), Object.values(operatorPorts).sort().join(',')]
   return [
     ['forward', `-i ${uplink}`, `iifname ${uplink}`],
@@ -124,7 +124,7 @@ need() {
   done
 }
 ${raw(
-  listNeeds(names, subnet)
+  listRequiredRules(names, subnet)
     .map(need => sh`need ${need}`)
     .join('\n'),
 )}`

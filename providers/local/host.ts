@@ -46,7 +46,7 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
   return {
     kind: 'local-host',
     id: spec.host,
-    probe: onOperator(() => look(lab, spec.host)),
+    probe: onOperator(() => readState(lab, spec.host)),
     diff: current =>
       current.is === 'present' && current.state.running ? [] : [{ attribute: 'running', before: false, after: true }],
     async apply() {
@@ -70,9 +70,9 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
           ...(spec.userData ? { userData: await spec.userData() } : {}),
         }),
       )
-      await runHere(`plugging in ${spec.host}`, sh`${site.enter} sh -euc ${plugIn(spec)}`)
+      await runHere(`plugging in ${spec.host}`, sh`${site.enter} sh -euc ${addVethScript(spec)}`)
       startHost(kernel, spec, layout, site)
-      await untilItAnswers(spec, address, lab)
+      await waitForBoot(spec, address, lab)
     },
   }
 }
@@ -92,7 +92,7 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
   return {
     kind: 'local-host',
     id: host,
-    probe: onOperator(() => look(lab, host)),
+    probe: onOperator(() => readState(lab, host)),
     diff: current =>
       current.is === 'present' && current.state.running ? [{ attribute: 'running', before: true, after: false }] : [],
     async apply() {
@@ -112,7 +112,7 @@ async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Pr
   if (found.is !== 'running') return
   const { connectSsh } = await import('../../engine/connection/ssh.ts')
   const connection = await connectSsh(host, found.endpoint, { retrySeconds: 30, ...(signal && { signal }) })
-  // The connection may end before the answer arrives.
+  // The connection may end before the response arrives.
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()
   emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
@@ -128,7 +128,7 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
   return {
     kind: 'local-host',
     id: spec.host,
-    probe: onOperator(() => look(lab, spec.host)),
+    probe: onOperator(() => readState(lab, spec.host)),
     diff: current =>
       current.is === 'absent' ? [] : [{ attribute: 'running', before: current.state.running, after: null }],
     apply: () => cutPower(spec, lab),
@@ -136,57 +136,57 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
 }
 
 async function cutPower(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout): Promise<void> {
-  // Only after it has ended: a running host without its veth pair would look alive but not answer.
+  // Runs only after the host has exited: without its veth pair, a running host would seem alive but be unreachable.
   async function clear(): Promise<void> {
     const site = await findSite(lab)
-    if (site) await runHere(`unplugging ${spec.host}`, sh`${site.enter} sh -euc ${unplug(spec)}`)
+    if (site) await runHere(`unplugging ${spec.host}`, sh`${site.enter} sh -euc ${deleteVethScript(spec)}`)
   }
   await endHost(spec.lab, spec.host, lab.host(spec.host), clear, (await findSite(lab)) ?? null)
 }
 
-async function look(lab: LabLayout, host: string): Promise<Answer<HostState>> {
+async function readState(lab: LabLayout, host: string): Promise<Answer<HostState>> {
   const layout = lab.host(host)
   if (!(await recordedProcess(layout))) return absent
   return present({ running: await hostRuns(layout) })
 }
 
-/** Connects the host's network card to the switch with a new cable. An old one is deleted first. */
-function plugIn({ lab, host }: Machine): string {
+/** Connects the host to the lab's bridge with a new veth pair. An old pair is deleted first. */
+function addVethScript({ lab, host }: Machine): string {
   const { namespace } = labNames(lab)
-  const { card, port } = hostLinks(host)
+  const { card: nic, port } = hostLinks(host)
   return sh`
-${raw(unplug({ lab, host }))}
-ip -n ${namespace} link add ${card} type veth peer name ${port}
-${offloadsOff([card, port], namespace)}
+${raw(deleteVethScript({ lab, host }))}
+ip -n ${namespace} link add ${nic} type veth peer name ${port}
+${offloadsOff([nic, port], namespace)}
 ip -n ${namespace} link set ${port} master switch up
-ip -n ${namespace} link set ${card} up
+ip -n ${namespace} link set ${nic} up
 `
 }
 
-function unplug({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
+function deleteVethScript({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
   const { namespace } = labNames(lab)
-  const { card } = hostLinks(host)
-  return sh`if ip -n ${namespace} link show ${card} >/dev/null 2>&1; then ip -n ${namespace} link delete ${card}; fi`
+  const { card: nic } = hostLinks(host)
+  return sh`if ip -n ${namespace} link show ${nic} >/dev/null 2>&1; then ip -n ${namespace} link delete ${nic}; fi`
 }
 
-async function untilItAnswers(spec: HostSpec, inside: string, lab: LabLayout): Promise<void> {
+async function waitForBoot(spec: HostSpec, labAddress: string, lab: LabLayout): Promise<void> {
   const { host, emit, signal } = spec
-  const { address, port } = await findSshPort(inside, lab)
+  const { address, port } = await findSshPort(labAddress, lab)
   const layout = lab.host(host)
-  const began = performance.now()
-  const seconds = () => Math.round((performance.now() - began) / 100) / 10
+  const startedAt = performance.now()
+  const seconds = () => Math.round((performance.now() - startedAt) / 100) / 10
   const wait = { host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds }
   emit({ type: 'wait', ...wait, seconds: 0 })
   const throwIfHostFailed = async () => {
     // The host writes its own record within milliseconds. Until then its state is unknown.
     if (seconds() > 2 && !(await hostRuns(layout)))
-      throw await didNotBoot(spec, layout.console, 'its process has ended')
+      throw await bootFailure(spec, layout.console, 'its process has ended')
   }
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
-  throw await didNotBoot(spec, layout.console, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
+  throw await bootFailure(spec, layout.console, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 }
 
-async function didNotBoot({ host, recreate }: HostSpec, console: string, cause: string): Promise<AndamioError> {
+async function bootFailure({ host, recreate }: HostSpec, console: string, cause: string): Promise<AndamioError> {
   const text = await readFile(console, 'utf8').catch(() => '')
   return new AndamioError({
     code: 'host-did-not-boot',
@@ -198,7 +198,7 @@ async function didNotBoot({ host, recreate }: HostSpec, console: string, cause: 
   })
 }
 
-/** Where this machine reaches a host's sshd. Throws if a user's lab has no uplink. */
+/** Where this machine reaches a host's sshd. Throws if a rootless lab has no uplink. */
 async function findSshPort(address: string, lab: LabLayout) {
   if (!(await exists(lab.uplink))) return { address, port: sshPort }
   const published = await findPublished(lab, address)

@@ -120,7 +120,7 @@ export const originalValue = (setting: MachineSetting): Promise<number> =>
   readFile(join(setting.ledger, before), 'utf8').then(Number, () => currentValue(setting))
 
 /** Raises the setting if it is too low, and records the lab as a user. The caller holds the machine's lock. */
-export async function raiseSetting(lab: string, wanted: number, setting: MachineSetting): Promise<void> {
+export async function raiseSetting(lab: string, desired: number, setting: MachineSetting): Promise<void> {
   const { file, ledger } = setting
   await mkdir(ledger, { recursive: true })
   const old = await currentValue(setting)
@@ -129,7 +129,7 @@ export async function raiseSetting(lab: string, wanted: number, setting: Machine
     if (error.code !== 'EEXIST') throw error
   })
   await writeFile(join(ledger, lab), '')
-  if (old < wanted) await writeFile(file, String(wanted))
+  if (old < desired) await writeFile(file, String(desired))
 }
 
 /** Restores the setting after the last lab. The caller holds the machine's lock. */
@@ -146,11 +146,11 @@ export async function releaseSetting(lab: string, { file, ledger }: MachineSetti
  * Explains why local hosts cannot run here: a setting is too low and, as in many containers, cannot be changed. Reads
  * only.
  */
-export async function findSettingBlocker(wanted: number, setting: MachineSetting): Promise<Failure | undefined> {
+export async function findSettingBlocker(desired: number, setting: MachineSetting): Promise<Failure | undefined> {
   // For other users, an administrator sets it (setup.ts).
   if (process.platform !== 'linux' || !isRoot()) return undefined
   const value = await currentValue(setting)
-  if (value >= wanted) return undefined
+  if (value >= desired) return undefined
   const isWritable = await access(setting.file, constants.W_OK).then(
     () => true,
     () => false,
@@ -160,8 +160,8 @@ export async function findSettingBlocker(wanted: number, setting: MachineSetting
     code: 'local-hosts-impossible',
     message: 'Local hosts cannot run on this machine',
     place: setting.file,
-    cause: `${setting.name} is ${value}, they need ${wanted}, and this machine does not permit changing it`,
-    next: `In a container, set it on the machine that runs the container: sysctl -w ${setting.name}=${wanted}`,
+    cause: `${setting.name} is ${value}, they need ${desired}, and this machine does not permit changing it`,
+    next: `In a container, set it on the machine that runs the container: sysctl -w ${setting.name}=${desired}`,
   }
 }
 
@@ -169,20 +169,24 @@ type SettingState = { readonly value: number; readonly labs: readonly string[]; 
 type Spec = Pick<NetworkSpec, 'lab' | 'signal' | 'waiting'>
 
 /** The setting, raised for as long as the lab exists. */
-export function machineSetting(spec: Spec, wanted: number, setting: MachineSetting): Resource<SettingState, undefined> {
+export function machineSetting(
+  spec: Spec,
+  desired: number,
+  setting: MachineSetting,
+): Resource<SettingState, undefined> {
   return {
     kind: 'machine-setting',
     id: setting.name,
     probe: onOperator(() => readState(setting)),
     diff(current) {
-      if (current.is === 'absent') return [{ attribute: 'value', before: null, after: wanted }]
+      if (current.is === 'absent') return [{ attribute: 'value', before: null, after: desired }]
       const { value, labs, before } = current.state
-      if (value < wanted) return [{ attribute: 'value', before: value, after: wanted }]
+      if (value < desired) return [{ attribute: 'value', before: value, after: desired }]
       // If the value was high enough before any lab, nothing has to be recorded.
-      if (before === null || before >= wanted || labs.includes(spec.lab)) return []
+      if (before === null || before >= desired || labs.includes(spec.lab)) return []
       return [{ attribute: `kept for ${spec.lab}`, before: false, after: true }]
     },
-    apply: () => withMachineLock(() => raiseSetting(spec.lab, wanted, setting), spec),
+    apply: () => withMachineLock(() => raiseSetting(spec.lab, desired, setting), spec),
   }
 }
 

@@ -1,4 +1,4 @@
-// The namespaces of an ordinary user's lab. In them the user is root, and they stand in for the machine of root's lab.
+// The namespaces of a rootless lab. Inside them the user is root, so the network is set up as for a lab of root.
 import { existsSync } from 'node:fs'
 import { readlink, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
 import { runHere } from './command.ts'
 
-/** A lab stays a user's when root looks at it. */
+/** A rootless lab counts as rootless even when root inspects it. */
 export const isRootless = (lab: LabLayout): boolean => !isRoot() || existsSync(lab.uplink)
 
 export interface UserNamespace extends Namespace {
@@ -17,7 +17,7 @@ export interface UserNamespace extends Namespace {
   readonly pid: number
 }
 
-/** A process that does nothing, so that the namespaces exist while no host runs. */
+/** Records the keeper: an idle process that keeps the namespaces alive while no host runs. */
 const keeperFile = (lab: LabLayout): string => join(lab.uplink, 'keeper.json')
 
 async function findAlive(file: string): Promise<number | undefined> {
@@ -36,7 +36,7 @@ async function findParentInNamespace(processFile: string): Promise<number | unde
   return (await readNamespace(parent, 'user')) === (await readNamespace('self', 'user')) ? undefined : parent
 }
 
-/** Undefined if nothing of the lab runs, or if it is root's. */
+/** Undefined if no process of the lab runs, or if the lab is not rootless. */
 export async function findNamespace(lab: LabLayout): Promise<UserNamespace | undefined> {
   if (!isRootless(lab)) return undefined
   let pid = await findAlive(keeperFile(lab))
@@ -70,7 +70,7 @@ export async function closeNamespace(lab: LabLayout): Promise<void> {
   await rm(lab.uplink, { recursive: true, force: true })
 }
 
-/** Where the lab's switch is: on this machine, or in a user's namespaces. */
+/** Where the lab's bridge is: on this machine, or in a user's namespaces. */
 export interface Site {
   /** Prefix of a command that runs there as root. */
   readonly enter: readonly string[]
@@ -80,7 +80,7 @@ export interface Site {
 
 export const machineSite: Site = { enter: [], namespaces: '/run/netns' }
 
-/** Undefined for a user's lab of which nothing runs. */
+/** Undefined for a rootless lab without running processes. */
 export async function findSite(lab: LabLayout): Promise<Site | undefined> {
   if (!isRootless(lab)) return machineSite
   const namespace = await findNamespace(lab)

@@ -48,12 +48,12 @@ export function whyUnsupported({ platform, arch }: { platform: string; arch: str
 
 export async function missingPackages(): Promise<string[]> {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin', '/usr/bin', '/bin']
-  const there = (path: string) =>
+  const isExecutable = (path: string) =>
     access(path, constants.X_OK)
       .then(() => true)
       .catch(() => false)
   const missing = Object.entries({ ...programs, ...(!isRoot() && programsOfUsers) }).map(async ([program, name]) => {
-    const found = await Promise.all(folders.map(folder => there(join(folder, program))))
+    const found = await Promise.all(folders.map(folder => isExecutable(join(folder, program))))
     return found.includes(true) ? [] : [name]
   })
   return (await Promise.all(missing)).flat()
@@ -72,10 +72,10 @@ const lockLimitSeconds = 300
 /** Installs Debian packages on this machine, and reports it. Does nothing for an empty list. Needs root. */
 export async function installHere(packages: readonly string[], emit: Emit): Promise<void> {
   if (packages.length === 0) return
-  const began = performance.now()
+  const startedAt = performance.now()
   const task = `Installing on this machine: ${packages.join(', ')}`
   const progress = (ended?: 'ok' | 'failed') =>
-    emit({ type: 'progress', task, seconds: (performance.now() - began) / 1000, ...(ended ? { ended } : {}) })
+    emit({ type: 'progress', task, seconds: (performance.now() - startedAt) / 1000, ...(ended ? { ended } : {}) })
   progress()
   try {
     const script = sh`export DEBIAN_FRONTEND=noninteractive
@@ -90,12 +90,12 @@ install || { apt-get update -qq || :; install; }`
 }
 
 /** Free bytes of the resources that hosts use. */
-interface Room {
+interface Capacity {
   readonly memory: number
   readonly disk: number
 }
 
-interface Lack {
+interface Shortage {
   readonly what: string
   readonly has: number
   readonly needs: number
@@ -114,14 +114,14 @@ export const neededFor = (hosts: readonly number[]): { readonly memory: number; 
   disk: hosts.length * diskPerHost,
 })
 
-/** Lists what is missing to run hosts of these sizes, in bytes, of which `withDisk` exist; empty if they fit. */
-export function shortOf(hosts: readonly number[], { memory, disk }: Room, withDisk = 0): Lack[] {
+/** Lists the resources that are too low. `hosts` are memory sizes in bytes; `withDisk` of them have a disk already. */
+export function shortOf(hosts: readonly number[], { memory, disk }: Capacity, withDisk = 0): Shortage[] {
   const needed = { ...neededFor(hosts), disk: (hosts.length - withDisk) * diskPerHost + withDisk * diskPerStart }
-  const wants: Lack[] = [
+  const requirements: Shortage[] = [
     { what: 'memory', has: memory, needs: needed.memory },
     { what: 'disk', has: disk, needs: needed.disk },
   ]
-  return wants.filter(({ has, needs }) => has < needs)
+  return requirements.filter(({ has, needs }) => has < needs)
 }
 
 /** Returns `no-room` if this machine has too little space for hosts of these sizes. Reads only. */
@@ -147,7 +147,7 @@ async function availableMemory(): Promise<number> {
   return Number(text.match(/^MemAvailable:\s+(\d+) kB$/m)?.[1] ?? 0) * 1024
 }
 
-const noRoom = (lacking: readonly Lack[], stateFolder: string): Failure => ({
+const noRoom = (lacking: readonly Shortage[], stateFolder: string): Failure => ({
   code: 'no-room',
   message: "This machine has no room for the lab's hosts",
   place: 'this machine',
@@ -174,35 +174,37 @@ interface SizeSpec {
 }
 
 /**
- * Describes how a host's size differs from the inventory, and how to change it: one sentence each. Memory and
- * processors are those of the running kernel; a stopped host gets the new ones at its next start, and a larger disk
- * too.
+ * Describes how a host's size differs from the inventory, and how to change it: one sentence each. Memory and CPUs are
+ * those of the running kernel; a stopped host gets the new ones at its next start, and a larger disk too.
  */
 export async function sizeDiffers(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
-  return [...(await asStarted(spec, layout)), ...(await asMade(spec, layout))]
+  return [...(await describeRuntimeDrift(spec, layout)), ...(await describeDiskDrift(spec, layout))]
 }
 
-async function asStarted({ name, memory, cpus, restart }: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+async function describeRuntimeDrift(
+  { name, memory, cpus, restart }: SizeSpec,
+  layout: HostLayout,
+): Promise<readonly string[]> {
   const recorded = await recordedProcess(layout)
   if (recorded === undefined || !(await hostRuns(layout))) return []
-  const words = (await readFile(`/proc/${recorded.pid}/cmdline`, 'utf8').catch(() => '')).split('\0')
-  const given = (key: string) => words.find(word => word.startsWith(`${key}=`))?.slice(key.length + 1)
-  const [hasMemory, hasCpus] = [given('mem'), given('ncpus')]
-  if (hasMemory === undefined || hasCpus === undefined) return []
-  if (inBytes(hasMemory) === inBytes(memory) && Number(hasCpus) === cpus) return []
-  const has = `memory: ${hasMemory}, cpus: ${hasCpus}`
+  const args = (await readFile(`/proc/${recorded.pid}/cmdline`, 'utf8').catch(() => '')).split('\0')
+  const given = (key: string) => args.find(arg => arg.startsWith(`${key}=`))?.slice(key.length + 1)
+  const [actualMemory, actualCpus] = [given('mem'), given('ncpus')]
+  if (actualMemory === undefined || actualCpus === undefined) return []
+  if (inBytes(actualMemory) === inBytes(memory) && Number(actualCpus) === cpus) return []
+  const has = `memory: ${actualMemory}, cpus: ${actualCpus}`
   return [
     `${name} was started with ${has}; the inventory's memory: ${memory}, cpus: ${cpus} apply from its next start. ` +
       `To apply them now: ${restart}`,
   ]
 }
 
-async function asMade(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+async function describeDiskDrift(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
   const { name, disk, release, restart, recreate } = spec
-  const made = await stat(layout.disk).catch(() => undefined)
-  if (made === undefined) return []
+  const stats = await stat(layout.disk).catch(() => undefined)
+  if (stats === undefined) return []
   const has = await releaseOf(layout.disk)
-  const [size, growth] = [formatGiB(made.size), disk === undefined ? 0 : inBytes(disk) - made.size]
+  const [size, growth] = [formatGiB(stats.size), disk === undefined ? 0 : inBytes(disk) - stats.size]
   const fixed = [
     ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory's is ${disk}`] : []),
     ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
@@ -215,7 +217,7 @@ async function asMade(spec: SizeSpec, layout: HostLayout): Promise<readonly stri
   ]
 }
 
-const labelAt = 1024 + 120
+const labelOffset = 1024 + 120
 const labelBytes = 16
 
 /**
@@ -224,7 +226,7 @@ const labelBytes = 16
 async function releaseOf(disk: string): Promise<DebianRelease> {
   const file = await open(disk)
   try {
-    const { buffer } = await file.read(Buffer.alloc(labelBytes), 0, labelBytes, labelAt)
+    const { buffer } = await file.read(Buffer.alloc(labelBytes), 0, labelBytes, labelOffset)
     const label = buffer.toString('latin1').replace(/\0.*$/s, '')
     return label in debianReleases ? (label as DebianRelease) : 'bookworm'
   } finally {

@@ -7,14 +7,14 @@ import { keyOf, withName, withoutName } from '../shared/image-record.ts'
 export type Recorded = Readonly<Record<string, Answer<Json>>>
 
 const files = { base: 'pristine.json', lab: 'pristine-lab.json' } as const
-/** Images whose answers are recorded: a plain Debian, and one with the packages that a lab's roles install. */
+/** Images whose probe results are recorded: a plain Debian, and one with the packages that a lab's roles install. */
 export type RecordedImage = keyof typeof files
 export const recordFile = (image: RecordedImage): URL => new URL(`./${files[image]}`, import.meta.url)
 
 const records: Partial<Record<RecordedImage, Recorded>> = {}
 
 /**
- * Probe answers on an image's first boot, recorded by `npm run e2e -- pristine`. With them `--check` can predict the
+ * Probe results on an image's first boot, recorded by `npm run e2e -- pristine`. With them `--check` can predict the
  * changes on a host that does not exist yet. They are the same for Debian 12 and 13.
  */
 export function pristineAnswer(
@@ -32,7 +32,7 @@ export function pristineAnswer(
 /** Folders recorded in full, as `folder PATH`: a file that is not listed does not exist. */
 export const listedFolders = ['/', '/home', '/media', '/mnt', '/opt', '/srv', '/var'] as const
 
-/** Answers for paths that were not recorded, because the inventory chooses them. */
+/** Probe results for paths that were not recorded, because the inventory chooses them. */
 function answerOfPath(kind: string, path: string, recorded: Recorded): Answer<Json> | undefined {
   if (!['directory', 'file', 'symlink', 'nfs-export'].includes(kind) || !isMissing(path, recorded)) return undefined
   const folder = dirname(path)

@@ -42,12 +42,12 @@ export interface Boots {
 export interface HostImage {
   /** Path of an ext4 file system. */
   readonly path: Eventual<string>
-  /** `cloud` has cloud-init; the answers of the others on their first boot are recorded in pristine.ts. */
+  /** `cloud` has cloud-init. For the others, pristine.ts has the probe results of the first boot. */
   readonly flavour: RecordedImage | 'cloud'
 }
 
 interface Needs {
-  /** Groups whose hosts get a larger share of the processors on a busy machine. */
+  /** Groups whose hosts get a larger CPU share on a busy machine. */
   readonly urgent?: readonly string[]
   /** For each group, the ports beside SSH that a lab without root publishes on loopback. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
@@ -121,24 +121,26 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
       const found = await find()
       await Promise.all(hosts.map(({ name, userData }) => readUserData(name, userData, lab.file)))
       // Running hosts have their memory already, and unselected ones are not started.
-      const isComing = (name: string) => ['absent', 'stopped'].includes(found.get(name)?.is ?? 'absent')
-      const coming = hosts.filter(({ name }) => lab.selected.includes(name) && isComing(name))
-      const lacks = [
+      const needsStart = (name: string) => ['absent', 'stopped'].includes(found.get(name)?.is ?? 'absent')
+      const starting = hosts.filter(({ name }) => lab.selected.includes(name) && needsStart(name))
+      const blockers = [
         await findSettingBlocker(1, forwarding),
         await findSettingBlocker(mappingsFor(hosts), mappings),
         await findNetworkBlocker(network),
         rootless ? findRootlessBlocker(clients) : undefined,
         setup && describeSetup(setup),
         await lackOfRoom(
-          coming.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
+          starting.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
           stateFolder,
         ),
       ]
-      return [...(why ? [notHere(why)] : []), ...lacks.filter(lack => lack !== undefined)]
+      return [...(why ? [notHere(why)] : []), ...blockers.filter(blocker => blocker !== undefined)]
     },
     async unappliedDifferences() {
-      const there = hosts.filter(({ name }) => lab.selected.includes(name))
-      const differs = there.map(host => sizeDiffers({ ...host, ...commands(lab, host.name) }, layout.host(host.name)))
+      const selected = hosts.filter(({ name }) => lab.selected.includes(name))
+      const differs = selected.map(host =>
+        sizeDiffers({ ...host, ...commands(lab, host.name) }, layout.host(host.name)),
+      )
       return (await Promise.all(differs)).flat()
     },
     findNameConflict: () => findNameConflict(network),

@@ -8,11 +8,11 @@ import { sh } from '../../engine/shell/sh.ts'
 export interface SetupNeeds {
   /** Debian packages that are not installed. */
   readonly packages: readonly string[]
-  /** Least value of vm.max_map_count. */
+  /** Minimum value of vm.max_map_count. */
   readonly mappings: number
 }
 
-/** Tests describe other machines. */
+/** What the setup reads from this machine; replaced in tests. */
 export interface UserMachine {
   readonly user: string
   readonly uid: number
@@ -30,10 +30,10 @@ const profile = 'abi <abi/4.0>, profile rootlesskit /usr/bin/rootlesskit flags=(
 /** Undefined if nothing is missing. */
 export function findSetup({ packages, mappings }: SetupNeeds, machine: UserMachine = thisMachine()): Setup | undefined {
   const readSysctl = (name: string) => Number(machine.read(`/proc/sys/${name.replaceAll('.', '/')}`) ?? Number.NaN)
-  const wanted = { 'vm.max_map_count': mappings, 'user.max_user_namespaces': 1, 'kernel.unprivileged_userns_clone': 1 }
-  const settings = Object.entries(wanted)
-    .filter(([name, least]) => readSysctl(name) < least)
-    .map(([name, least]) => ({ name, value: name === 'user.max_user_namespaces' ? 15000 : least }))
+  const minima = { 'vm.max_map_count': mappings, 'user.max_user_namespaces': 1, 'kernel.unprivileged_userns_clone': 1 }
+  const settings = Object.entries(minima)
+    .filter(([name, minimum]) => readSysctl(name) < minimum)
+    .map(([name, minimum]) => ({ name, value: name === 'user.max_user_namespaces' ? 15000 : minimum }))
   const isRestricted = readSysctl('kernel.apparmor_restrict_unprivileged_userns') === 1
   const tasks = [
     packages.length > 0 && [
@@ -62,7 +62,7 @@ function findMissingIds(kind: 'uid' | 'gid', { user, uid, read }: UserMachine): 
   const own = ranges.filter(([, owner]) => owner === user || owner === String(uid))
   if (own.reduce((sum, [, , , count]) => sum + Number(count), 0) >= idsPerUser) return false
   const first = Math.max(100000, ...ranges.map(([, , start, count]) => Number(start) + Number(count)))
-  // usermod refuses accounts of a campus directory, and RootlessKit counts a range twice if a uid names its owner.
+  // Appends by name: usermod refuses LDAP accounts, and RootlessKit counts a range twice if a uid names its owner.
   return [`${user} has no subordinate ${kind}s`, `${sh`echo ${`${user}:${first}:${idsPerUser}`}`} >>/etc/sub${kind}`]
 }
 

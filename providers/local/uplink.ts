@@ -1,4 +1,4 @@
-// The way out of an ordinary user's lab and into it: slirp4netns, with some ports of the hosts on this machine's loopback.
+// The uplink of a rootless lab: slirp4netns carries outbound traffic, and publishes some host ports on loopback.
 import { randomInt } from 'node:crypto'
 import { open } from 'node:fs/promises'
 import { connect } from 'node:net'
@@ -20,10 +20,10 @@ const uplinkSubnet = '198.19.255.0/24'
 /** The source of connections from this machine, as the lab sees it. */
 export const uplinkGateway = addressIn(uplinkSubnet, 2)
 
-/** Ports on loopback by what they lead to: `10.55.0.10:22`. */
+/** Loopback ports by their target, such as `10.55.0.10:22`. */
 type Published = Readonly<Record<string, number>>
 
-const named = (lab: LabLayout) => ({ name: 'slirp4netns', folder: lab.uplink })
+const daemonId = (lab: LabLayout) => ({ name: 'slirp4netns', folder: lab.uplink })
 const portsFile = (lab: LabLayout): string => join(lab.uplink, 'ports.json')
 const readPorts = (lab: LabLayout): Published => readJson<Published>(portsFile(lab)) ?? {}
 
@@ -33,7 +33,7 @@ function daemonOf(lab: LabLayout, { pid, id }: UserNamespace): Daemon {
     '--disable-host-loopback',
   ]
   return {
-    ...named(lab),
+    ...daemonId(lab),
     title: "The lab's uplink",
     command: ['env', `--chdir=${lab.uplink}`, 'slirp4netns', ...options, '--api-socket=api', String(pid), 'tap0'],
     settings: [id],
@@ -61,7 +61,7 @@ async function listPorts(lab: LabLayout): Promise<Published> {
   return Object.fromEntries(entries.map(one => [`${one.guest_addr}:${one.guest_port}`, one.host_port]))
 }
 
-/** Whether it runs for these namespaces, and has published these targets as recorded. Reads only. */
+/** Whether slirp4netns runs for these namespaces, and has published these targets as recorded. Reads only. */
 export async function hasUplink(
   lab: LabLayout,
   namespace: UserNamespace,
@@ -72,7 +72,7 @@ export async function hasUplink(
   return targets.every(target => target in listed && listed[target] === recorded[target])
 }
 
-/** Starts it unless it runs, and publishes the targets. Each keeps its port for as long as that is free. */
+/** Starts slirp4netns unless it runs, and publishes the targets. Each keeps its port for as long as that is free. */
 export async function startUplink(
   lab: LabLayout,
   namespace: UserNamespace,
@@ -80,7 +80,8 @@ export async function startUplink(
   signal: AbortSignal,
 ): Promise<void> {
   await startDaemon(daemonOf(lab, namespace), signal)
-  // slirp4netns takes the hosts for its neighbours. Its name server leads to this machine's loopback.
+  // slirp4netns expects the hosts on its own link, hence proxy ARP. Its DNS address is blocked, because it forwards to
+  // this machine's loopback.
   const script = sh`${namespace.enter} sysctl -qw net.ipv4.conf.tap0.proxy_arp=1
 ${namespace.enter} ip route replace prohibit ${addressIn(uplinkSubnet, 3)}`
   await runHere('routing the uplink', script)
@@ -108,11 +109,11 @@ async function publish(lab: LabLayout, target: string, previous = choosePort()):
   })
 }
 
-export const stopUplink = (lab: LabLayout): Promise<void> => stopDaemon(named(lab))
+export const stopUplink = (lab: LabLayout): Promise<void> => stopDaemon(daemonId(lab))
 
 /** The loopback ports of a host, by its own ports. Undefined if the uplink does not run. */
 export async function findPublished(lab: LabLayout, address: string): Promise<ReadonlyMap<number, number> | undefined> {
-  if (!(await daemonLives(named(lab)))) return undefined
+  if (!(await daemonLives(daemonId(lab)))) return undefined
   const own = Object.entries(readPorts(lab)).filter(([target]) => target.startsWith(`${address}:`))
   return new Map(own.map(([target, port]) => [Number(target.split(':')[1]), port]))
 }

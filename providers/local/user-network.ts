@@ -1,4 +1,4 @@
-// The network of an ordinary user's lab: that of root's lab, inside the user's namespaces. This machine's does not change.
+// The network of a rootless lab: the same as root's, but in the user's namespaces. This machine's network is unchanged.
 import { absent, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
@@ -18,7 +18,7 @@ export function userWiring(spec: NetworkSpec, lab: LabLayout, portsOf: (host: st
       const record = readRecord(spec.record)
       if (!record) return absent
       const namespace = await findNamespace(lab)
-      // The uplink is started last, so it stands for the parts that are made before it.
+      // The uplink is started last, so if it runs, the other parts exist.
       const uplink = namespace !== undefined && (await hasUplink(lab, namespace, listTargets(record)))
       return present({ ...record, namespace: !!namespace, uplink, firewall: true, forwarding: true, clients: [] })
     },

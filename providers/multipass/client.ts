@@ -38,7 +38,7 @@ export class MultipassClient {
     this.#signal = signal
     this.#call = call
     this.#fetchInstances = inFlight(async () =>
-      readInstances(await this.#ask(['list', '--format', 'json'], limits.query)),
+      readInstances(await this.#run(['list', '--format', 'json'], limits.query)),
     )
   }
 
@@ -56,15 +56,15 @@ export class MultipassClient {
    * the option; then the call is repeated without it.
    */
   async version(): Promise<string> {
-    const ask = (...args: string[]) =>
+    const runVersion = (...args: string[]) =>
       this.#call(multipass, { args: ['version', ...args], limitSeconds: limits.query, signal: this.#signal })
-    const output = await ask('--format', 'json')
+    const output = await runVersion('--format', 'json')
     const text = output.stdout.toString('utf8')
     // The client may print its version and still fail, because the daemon does not respond.
     const known = parseTableVersion(text) ?? (output.code === 0 ? undefined : parseJsonVersion(text))
     if (known !== undefined) return known
     if (output.code === 0) return parseToolOutput(multipass, ['version'], text, versionShape).multipass
-    const table = parseTableVersion((await ask()).stdout.toString('utf8'))
+    const table = parseTableVersion((await runVersion()).stdout.toString('utf8'))
     if (table === undefined) throw toolFailed(multipass, ['version'], output)
     return table
   }
@@ -75,7 +75,7 @@ export class MultipassClient {
     const { info } = parseToolOutput(
       multipass,
       ['info'],
-      await this.#ask(['info', '--format', 'json', ...names], limits.query),
+      await this.#run(['info', '--format', 'json', ...names], limits.query),
       infoShape,
     )
     return new Map(
@@ -122,13 +122,13 @@ export class MultipassClient {
 
   async #act(args: readonly string[], limitSeconds: number, stdin?: string): Promise<void> {
     try {
-      await this.#ask(args, limitSeconds, stdin)
+      await this.#run(args, limitSeconds, stdin)
     } finally {
       this.#cachedInstances = undefined
     }
   }
 
-  #ask(args: readonly string[], limitSeconds: number, stdin?: string): Promise<string> {
+  #run(args: readonly string[], limitSeconds: number, stdin?: string): Promise<string> {
     const call = { args, limitSeconds, signal: this.#signal, ...(stdin ? { stdin } : {}) }
     return readToolOutput(multipass, call, this.#call)
   }

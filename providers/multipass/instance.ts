@@ -61,21 +61,21 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
           login: readPublicKey(lab.loginKey),
           hostKey: { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) },
         })
-      await untilItRuns(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
+      await ensureRunning(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
       if (current.is === 'absent') spec.made?.()
     },
   }
 
-  async function untilItRuns({ emit, signal, polling }: InstanceSpec, name: string, launch: () => Promise<void>) {
+  async function ensureRunning({ emit, signal, polling }: InstanceSpec, name: string, launch: () => Promise<void>) {
     const { limit, every } = polling ?? { limit: 900, every: 2 }
-    /** The commands that were run, each with its error. The instance's state decides, since the service may go on. */
+    /** Errors of the commands run so far. Only the instance's state counts: the daemon may continue after an error. */
     const results = new Map<string, unknown>()
     const onWait = ({ why }: Pending, seconds: number) => {
       // Show the errors of earlier commands: they may explain why the wait takes long.
-      const complaints = [...results].flatMap(([what, error]) =>
+      const errors = [...results].flatMap(([what, error]) =>
         error instanceof AndamioError ? [`multipass ${what}: ${error.failure.cause ?? error.message}`] : [],
       )
-      const detail = [why, ...complaints].join('; ')
+      const detail = [why, ...errors].join('; ')
       emit({ type: 'wait', host, what: `instance ${name} to run`, detail, limitSeconds: limit, seconds })
     }
     const timeoutError = (status: Pending) =>
@@ -177,7 +177,7 @@ interface CloudSpec {
 }
 
 /**
- * User data for cloud-init: the login key, and the host key, which is made here so that the first answer can be
+ * User data for cloud-init: the login key, and the host key, which is made here so that the first connection can be
  * verified. Multipass's own settings are vendor data, which user data overrides one by one; its login key remains.
  */
 const cloudConfig = ({ host, login, hostKey }: CloudSpec): string =>

@@ -49,10 +49,10 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
     },
     async unappliedDifferences() {
       const up = commandFor(lab, 'up')
-      const there = hosts.filter(({ name }) => lab.selected.includes(name))
+      const candidates = hosts.filter(({ name }) => lab.selected.includes(name))
       return sizeDiffers(
         client,
-        there.flatMap(({ name, memory, cpus, disk = defaults.disk }) => {
+        candidates.flatMap(({ name, memory, cpus, disk = defaults.disk }) => {
           const instance = recordedName(layout.host(name))
           return instance === undefined ? [] : [{ host: name, instance, memory, cpus, disk, up }]
         }),
@@ -91,7 +91,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
     }),
     ...knownImage({
       record: new ImageRecord(join(cacheFolder, 'multipass', 'releases'), clockAssertion),
-      // Images of a release are updated every few weeks, but these answers stay the same.
+      // Images of a release are updated every few weeks, but the probe results stay the same.
       image: host => `${release} ${process.arch} ${diskOf.get(host) ?? defaults.disk}`,
       fresh,
       sure: release === defaults.release ? pristineGuest : pristineCustomGuest,
@@ -143,9 +143,9 @@ const tolerance = { least: 0.8, most: 1.02 }
 /** Describes how an instance's size differs from the inventory, and how to change it: one sentence each. */
 export async function sizeDiffers(client: MultipassClient, specs: readonly SizeSpec[]): Promise<readonly string[]> {
   const listed = specs.length === 0 ? new Map() : await client.list()
-  const there = specs.filter(({ instance }) => listed.get(instance)?.state === 'running')
-  const sizes = await client.sizes(there.map(({ instance }) => instance))
-  return there.flatMap(({ host, instance, memory, cpus, disk, up }) => {
+  const candidates = specs.filter(({ instance }) => listed.get(instance)?.state === 'running')
+  const sizes = await client.sizes(candidates.map(({ instance }) => instance))
+  return candidates.flatMap(({ host, instance, memory, cpus, disk, up }) => {
     const size = sizes.get(instance)
     const differs = [
       ...(size?.cpus !== undefined && size.cpus !== cpus ? [`cpus: ${size.cpus}, not ${cpus}`] : []),

@@ -206,19 +206,19 @@ export const toolTooOld = ({ name, oldest, install }: Tool, version: string): Fa
 })
 
 /** All callers share one request. */
-export function once<T>(ask: () => Promise<T>): () => Promise<T> {
+export function once<T>(request: () => Promise<T>): () => Promise<T> {
   let promise: Promise<T> | undefined
   return () => {
-    promise ??= ask()
+    promise ??= request()
     return promise
   }
 }
 
 /** Concurrent callers share one request; later callers start a new one. */
-export function inFlight<T>(ask: () => Promise<T>): () => Promise<T> {
+export function inFlight<T>(request: () => Promise<T>): () => Promise<T> {
   let promise: Promise<T> | undefined
   return () => {
-    promise ??= ask().finally(() => {
+    promise ??= request().finally(() => {
       promise = undefined
     })
     return promise

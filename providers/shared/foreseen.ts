@@ -35,7 +35,7 @@ const imageDependent =
   /^(nfs-common|open-iscsi|rpcbind\.service|nfs-mountd\.service|\/etc\/nfs\.conf\.d(\/.*)?|\/(home|opt|root)(\/.*)?)$/
 
 /**
- * Predicts probe answers for a new machine from a published Debian 12 or Ubuntu 24.04 image, without a recording: the
+ * Predicts probe results for a new machine from a published Debian 12 or Ubuntu 24.04 image, without a recording: the
  * lab's files, packages and package sources are absent. The rest (packages in some images, swap, modules, settings,
  * names) stays unknown until the first machine with that image exists.
  */

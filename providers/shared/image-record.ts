@@ -6,14 +6,14 @@ import type { Answer } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 
-/** Probe answers for one image, by `kind id`; null if its hosts disagree. */
+/** Probe results for one image, by `kind id`; null if its hosts disagree. */
 type Recorded = Record<string, Answer<Json> | null>
 
 /** Stands in for content that differs on every host. No role ever wants such content. */
 const anyHash = 'sha256:another on every host'
 
 /**
- * First-boot answers of hosts, by image name, in a folder of the cache. An image never changes, so `--check` can
+ * First-boot probe results of hosts, by image name, in a folder of the cache. An image never changes, so `--check` can
  * predict the next host from the first one.
  */
 export class ImageRecord {
@@ -131,8 +131,8 @@ interface KnownImage {
 }
 
 /**
- * Predicts for `--check` how hosts that do not exist yet will answer: certain answers first, then those recorded from
- * the first hosts of their image.
+ * Predicts probe results of hosts that do not exist yet, for `--check`: from `sure` if possible, otherwise from those
+ * recorded on earlier hosts with the same image.
  */
 export const knownImage = ({
   record,

@@ -48,7 +48,7 @@ export function configOf({ settings, file }: LabHosts): SshConfig | undefined {
 export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: SshConfig | undefined): SshEndpoint {
   const host = { ...(lab.settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
   const { port, user, agent } = host
-  const asked = {
+  const request = {
     host: host.address ?? name,
     port,
     user,
@@ -57,7 +57,7 @@ export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: Ss
     // The inventory has validated them.
     jump: host.jump?.map(text => readJump(text) ?? { address: text }),
   }
-  const endpoint = endpointOf(asked, config, 'root')
+  const endpoint = endpointOf(request, config, 'root')
   const { sudoPassword } = host
   if (sudoPassword === undefined || endpoint.user === 'root') return endpoint
   return { ...endpoint, sudoPassword: sudoPassword === 'ask' ? sudoPassword : besideInventory(sudoPassword, lab.file) }
@@ -72,11 +72,11 @@ async function findHost(host: InventoryHost, lab: LabHosts, config: SshConfig | 
 /** Resolves the address that other hosts use. Keeps a name that cannot be resolved here, as behind a jump host. */
 async function resolveAddress(address: string): Promise<string> {
   if (isIP(address) !== 0) return address
-  const asked = lookup(address, { family: 4 }).then(
+  const request = lookup(address, { family: 4 }).then(
     ({ address }) => address,
     () => address,
   )
-  return Promise.race([asked, setTimeout(lookupSeconds * 1000, address, { ref: false })])
+  return Promise.race([request, setTimeout(lookupSeconds * 1000, address, { ref: false })])
 }
 
 /** Paths in an inventory are relative to its file; `~` is the operator's home. */

@@ -32,7 +32,7 @@ export class VagrantClient {
       ...(hypervisor ? { VAGRANT_DEFAULT_PROVIDER: hypervisor } : {}),
     }
     this.#fetchStatus = inFlight(async () =>
-      readStatus(await this.#ask(['status', '--machine-readable'], limits.query)),
+      readStatus(await this.#run(['status', '--machine-readable'], limits.query)),
     )
   }
 
@@ -49,17 +49,17 @@ export class VagrantClient {
   async logins(names: readonly string[]): Promise<ReadonlyMap<string, Login | Error>> {
     const unknown = names.filter(name => !this.#logins.has(name))
     if (unknown.length > 0) {
-      const together = await this.#askLogins(unknown)
+      const together = await this.#fetchLogins(unknown)
       const alone = together instanceof Error && unknown.length > 1 ? unknown : []
       for (const name of unknown) this.#logins.set(name, pickLogin(name, together))
-      for (const name of alone) this.#logins.set(name, pickLogin(name, await this.#askLogins([name])))
+      for (const name of alone) this.#logins.set(name, pickLogin(name, await this.#fetchLogins([name])))
     }
     return this.#logins
   }
 
-  async #askLogins(names: readonly string[]): Promise<ReadonlyMap<string, Login> | Error> {
+  async #fetchLogins(names: readonly string[]): Promise<ReadonlyMap<string, Login> | Error> {
     try {
-      return readSshConfig(await this.#ask(['ssh-config', ...names], limits.query))
+      return readSshConfig(await this.#run(['ssh-config', ...names], limits.query))
     } catch (error) {
       this.#signal?.throwIfAborted()
       return error as Error
@@ -67,7 +67,7 @@ export class VagrantClient {
   }
 
   async version(): Promise<string> {
-    const output = await this.#ask(['--version'], limits.query)
+    const output = await this.#run(['--version'], limits.query)
     return /^Vagrant (\S+)/m.exec(output)?.[1] ?? output.trim()
   }
 
@@ -96,7 +96,7 @@ export class VagrantClient {
 
   async #upTogether(names: readonly string[]): Promise<boolean> {
     try {
-      await this.#ask(['up', ...names, '--machine-readable'], limits.up, output => this.#removeNewDisks(output))
+      await this.#run(['up', ...names, '--machine-readable'], limits.up, output => this.#removeNewDisks(output))
       return true
     } catch (error) {
       this.#signal?.throwIfAborted()
@@ -113,21 +113,21 @@ export class VagrantClient {
     for (const { target, data } of readLines(output)) {
       if (!data[1]?.includes('Creating domain with the following settings')) continue
       if ((await this.machines(true)).get(target)?.state !== 'not_created') continue
-      await this.#ask(['destroy', '--force', target, '--machine-readable'], limits.destroy)
+      await this.#run(['destroy', '--force', target, '--machine-readable'], limits.destroy)
     }
   }
 
   async halt(name: string): Promise<void> {
-    await this.#enqueue(() => this.#ask(['halt', name, '--machine-readable'], limits.halt))
+    await this.#enqueue(() => this.#run(['halt', name, '--machine-readable'], limits.halt))
   }
 
   async destroy(name: string): Promise<void> {
-    await this.#enqueue(() => this.#ask(['destroy', '--force', name, '--machine-readable'], limits.destroy))
+    await this.#enqueue(() => this.#run(['destroy', '--force', name, '--machine-readable'], limits.destroy))
   }
 
   /** Facts that a machine reports through Vagrant's own SSH connection. */
   async guest(name: string): Promise<GuestFacts> {
-    return readGuest(name, await this.#ask(['ssh', name, '--no-tty', '-c', guestScript], limits.query))
+    return readGuest(name, await this.#run(['ssh', name, '--no-tty', '-c', guestScript], limits.query))
   }
 
   async #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -141,7 +141,7 @@ export class VagrantClient {
     }
   }
 
-  async #ask(
+  async #run(
     args: readonly string[],
     limitSeconds: number,
     cleanUp?: (output: string) => Promise<void>,

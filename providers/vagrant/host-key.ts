@@ -93,5 +93,5 @@ const noAddress = (host: string, cause: string): AndamioError =>
     message: `${host} has no address that the other hosts can certainly reach`,
     place: host,
     cause,
-    next: 'Give the machine a card in a private network of the hosts (in its Vagrantfile: config.vm.network "private_network", ip: ...), or say which address it is: vagrant: { network: 192.168.56.0/24 } in the inventory.',
+    next: 'Give the machine a NIC in a private network of the hosts (in its Vagrantfile: config.vm.network "private_network", ip: ...), or say which address it is: vagrant: { network: 192.168.56.0/24 } in the inventory.',
   })

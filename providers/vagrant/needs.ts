@@ -61,14 +61,15 @@ export function validateVagrantInventory({ provider, settings, hosts, file }: La
 }
 
 /** Host addresses run from .10 to .254. */
-const narrowest = 24
+const maxPrefixLength = 24
 
 function validateNetwork(network: string | undefined, refuse: RefuseHost): void {
   if (network === undefined) return
   const [, prefix] = network.split('/')
   const canonical = `${addressIn(network, 0)}/${prefix}`
   if (canonical !== network) refuse(undefined, 'is an address, not a network', `write ${canonical}`, 'network')
-  if (Number(prefix) > narrowest) refuse(undefined, 'is too small a network', `use a /${narrowest} or wider`, 'network')
+  if (Number(prefix) > maxPrefixLength)
+    refuse(undefined, 'is too small a network', `use a /${maxPrefixLength} or wider`, 'network')
 }
 
 function validateAddress(host: string, address: string, network: string | undefined, refuse: RefuseHost): void {
@@ -78,8 +79,8 @@ function validateAddress(host: string, address: string, network: string | undefi
     return
   }
   const last = 2 ** (32 - Number(network.split('/')[1])) - 1
-  const reserved = { 0: 'the name of the network', 1: "this machine's own there", [last]: 'that of all in the network' }
-  for (const [number, whose] of Object.entries(reserved))
+  const reserved = { 0: 'the network address', 1: 'reserved for this machine', [last]: 'the broadcast address' }
+  for (const [number, purpose] of Object.entries(reserved))
     if (addressIn(network, Number(number)) === address)
-      refuse(host, `is ${whose}`, `such as ${addressIn(network, 10)}`, 'address')
+      refuse(host, `is ${purpose}`, `such as ${addressIn(network, 10)}`, 'address')
 }

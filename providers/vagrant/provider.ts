@@ -86,10 +86,10 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
       troubles(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
     ),
     async unappliedDifferences() {
-      const there = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
+      const selected = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
       return sizeDiffers(
         folder,
-        there.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
+        selected.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
       )
     },
     find: (also = []) =>
@@ -192,9 +192,9 @@ export async function troubles(
     ])
     if (isOlder(version, vagrant.oldest.version)) return [toolTooOld(vagrant, version)]
     if (machines.length === 0) return blocker ? [blocker] : []
-    const there = await client.machines()
-    const missing = machines.find(({ machine }) => !there.has(machine))
-    return missing ? [noSuchMachine(missing.host, missing.machine, [...there.keys()]).failure] : []
+    const defined = await client.machines()
+    const missing = machines.find(({ machine }) => !defined.has(machine))
+    return missing ? [noSuchMachine(missing.host, missing.machine, [...defined.keys()]).failure] : []
   } catch (error) {
     if (error instanceof AndamioError) return [explainMissingHypervisor(error.failure)]
     throw error

@@ -33,7 +33,7 @@ export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettin
   }
 }
 
-/** Does not predict again what `kubeProxyObjects` creates. */
+/** The plan does not list the objects again that `kubeProxyObjects` creates. */
 export function kubeProxy(apiAddress: Late<string>, settings: AddonSettings): Addon {
   const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
   const becomesReady = [{ attribute: 'ready', before: false, after: true }]

@@ -20,7 +20,7 @@ const daemons = ['systemd-timesyncd', 'chrony', 'chronyd', 'ntpsec', 'ntp', 'ntp
 export function timeSync(): AnyResource {
   const start = 'systemctl enable --now systemd-timesyncd'
   const id = 'keep the time in step'
-  const kept = command({
+  const resource = command({
     id,
     reason: 'any of several daemons will do; containers and User Mode Linux guests have the clock of their machine',
     done: `grep -q 'User Mode Linux' /proc/cpuinfo && exit 0
@@ -30,7 +30,7 @@ systemctl is-active --quiet ${daemons.join(' ')} && exit 0
     run: start,
   })
   return {
-    ...kept,
+    ...resource,
     apply: async on => {
       const findUnit = 'systemctl cat systemd-timesyncd >/dev/null 2>&1 || echo missing'
       const found = await on.run(findUnit, { what: 'look for systemd-timesyncd' })
@@ -43,26 +43,26 @@ systemctl is-active --quiet ${daemons.join(' ')} && exit 0
 /** True for virtual machines that andamio has created on this machine. Their clocks stand still while it sleeps. */
 export const setsClocksFact = defineFact<boolean>('sets clocks')
 
-/** No sleep puts a host ahead. Beyond a wrong time zone, it is this machine's clock that has been reset. */
-const mostSecondsAhead = 24 * 3600
-/** Longer than a summer's sleep, and shorter than a mistyped year. */
-const mostSecondsBehind = 200 * 24 * 3600
+/** Suspending never puts a host ahead. A lead of more than a time zone means that this machine's clock is wrong. */
+const maxSecondsAhead = 24 * 3600
+/** Allows for a machine that was suspended for months, but not for a mistyped year. */
+const maxSecondsBehind = 200 * 24 * 3600
 
 /**
  * The host's clock must agree with this machine's: otherwise certificates made here would be "not yet valid" there. The
- * duration of the round trip is taken into account. While `keeper`, which synchronises the time, is not active yet, a
- * difference is not an error. With `maySet`, it is corrected.
+ * duration of the round trip is taken into account. While `timeDaemon`, which synchronises the time, is not active yet,
+ * a difference is not an error. With `maySet`, it is corrected.
  */
-export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false): Resource<string> {
+export function clockAgrees(withinSeconds: number, timeDaemon: Ref, maySet = false): Resource<string> {
   const probe = clockProbe(withinSeconds)
   const isImplausible = (state: string): boolean =>
-    Number.parseInt(state, 10) > (state.endsWith('ahead') ? mostSecondsAhead : mostSecondsBehind)
+    Number.parseInt(state, 10) > (state.endsWith('ahead') ? maxSecondsAhead : maxSecondsBehind)
   const canSet = (current: Present<string> | Absent): boolean =>
     maySet && !(current.is === 'present' && isImplausible(current.state))
   return {
     kind: 'assertion',
     id: `clock within ${withinSeconds} s of the operator's`,
-    after: [keeper],
+    after: [timeDaemon],
     probe,
     health: {
       probe,
@@ -76,7 +76,7 @@ export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false):
       return before === agrees ? [] : [{ attribute: 'clock', before, after: agrees }]
     },
     refuse(current, will) {
-      if (will.change(keeper) || canSet(current)) return undefined
+      if (will.change(timeDaemon) || canSet(current)) return undefined
       return {
         code: 'clock-differs',
         message: "The host's clock differs from this machine's",
@@ -92,28 +92,28 @@ export function clockAgrees(withinSeconds: number, keeper: Ref, maySet = false):
 }
 
 function clockProbe(withinSeconds: number): HostProbe<string> {
-  let asked = Date.now()
+  let requestedAt = Date.now()
   return {
     of: 'host',
     keys: [],
     script: () => {
-      asked = Date.now()
+      requestedAt = Date.now()
       return 'date +%s'
     },
     parse: output => {
       const seconds = Number(output)
       if (output === '' || !Number.isInteger(seconds)) throw new Error(`not a time: ${output}`)
-      return present(verdict(seconds - asked / 1000, seconds - Date.now() / 1000, withinSeconds))
+      return present(describeSkew(seconds - requestedAt / 1000, seconds - Date.now() / 1000, withinSeconds))
     },
   }
 }
 
 const agrees = 'right'
 
-/** The host's clock was read between the question and the answer: only a time outside that interval is a difference. */
-function verdict(sinceAsked: number, sinceAnswer: number, within: number): string {
+/** The host's clock was read between request and response: only a time outside that interval is a difference. */
+function describeSkew(sinceRequest: number, sinceResponse: number, within: number): string {
   // The host reports whole seconds: 12:00:00 means any time up to 12:00:01.
-  if (sinceAnswer > within) return `${Math.round(sinceAnswer)} s ahead`
-  if (sinceAsked + 1 < -within) return `${Math.round(-sinceAsked)} s behind`
+  if (sinceResponse > within) return `${Math.round(sinceResponse)} s ahead`
+  if (sinceRequest + 1 < -within) return `${Math.round(-sinceRequest)} s behind`
   return agrees
 }

@@ -25,7 +25,7 @@ export function fileSet(
   // Any of the files may have held a password, so no plain hash is reported.
   const hidden = isPublic ? '' : new Secret('')
   const list = `${settingsFolder}/${id}.list`
-  /** Listed during an apply, and never written. */
+  /** Marks an interrupted apply: this path is in the list during an apply, but the file is never created. */
   const unfinished = `${settingsFolder}/${id}.unfinished`
   const paths = files.map(({ path }) => path)
   const listOf = (listed: readonly string[]): FilePart => rootFile(list, `${listed.join('\n')}\n`)

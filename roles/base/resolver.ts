@@ -1,4 +1,4 @@
-// A laptop changes its network, and the name server of the previous one is then out of reach.
+// When a laptop changes networks, the hosts can no longer reach the previous network's name server.
 import { defineFact } from '../../engine/play/fact.ts'
 import { seedDate } from '../../engine/provider/apt-sources.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'

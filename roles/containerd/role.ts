@@ -60,7 +60,7 @@ export const containerd = defineRole({
       unit,
       assertion({
         id: 'containerd, runc and their configuration belong together',
-        script: installed(exact),
+        script: installedScript(exact),
         expect: `containerd.io ${exact ? version : minorOf(version)}: /usr/bin/containerd /usr/bin/runc, schema ${schemaOf(version)}`,
         next: 'Remove the containerd or runc that comes before the packaged one in the PATH, then run again.',
         after: [packages, config, unit],
@@ -74,7 +74,7 @@ const openFiles = '[Service]\nLimitNOFILE=1048576\n'
 
 const limitsFile = '/etc/systemd/system/containerd.service.d/limits.conf'
 
-/** Running pods go on while containerd restarts, and keep the limit that they have. */
+/** Pods keep running while containerd restarts, and keep their old limit. */
 const reload = `systemctl daemon-reload
 if systemctl is-active --quiet containerd; then systemctl restart containerd; fi`
 
@@ -82,15 +82,15 @@ if systemctl is-active --quiet containerd; then systemctl restart containerd; fi
  * Reads dpkg and the file itself, because starting containerd to get its version takes half a second on a small host.
  * Prints the whole version, `2.3.7`, or its minor.
  */
-function installed(exact: boolean): string {
-  const uncounted = exact ? '%%-*' : '%.*-*'
+function installedScript(exact: boolean): string {
+  const stripSuffix = exact ? '%%-*' : '%.*-*'
   return `
 version=$(dpkg-query -Wf '\${Version}' containerd.io 2>/dev/null) || version=none
 schema=none
 if [ -e ${configFile} ]; then
   while read -r key _ value _; do if [ "$key" = version ]; then schema=$value; break; fi; done <${configFile}
 fi
-echo "containerd.io \${version${uncounted}}: $(command -v containerd || echo -) $(command -v runc || echo -), schema $schema"`
+echo "containerd.io \${version${stripSuffix}}: $(command -v containerd || echo -) $(command -v runc || echo -), schema $schema"`
 }
 
 /** Contains a folder for each registry name that says where its images come from; containerd reads it at every pull. */
@@ -123,7 +123,7 @@ interface Endpoint extends Omit<PullSettings, 'mirror'> {
   readonly url: string
 }
 
-/** The kubelet brings the login of a registry itself, but knows nothing of a mirror. */
+/** The kubelet passes a registry's credentials itself, but not those of a mirror. */
 const endpointOf = (name: string, { mirror, login, ca }: PullSettings): Endpoint =>
   mirror ? { url: mirror, login, ca } : { url: registryUrl(name), ca }
 

@@ -70,7 +70,7 @@ function listResources(given: Vars, view: RoleView): ResourceList {
   return [first, { ...init, alters: [...pods, ...later] }, pods, later]
 }
 
-/** What the probes have found before the reset no longer counts. */
+/** Treats the resources as absent after kubeadm reset, because their earlier probe results are stale. */
 function afterReset(host: string, list: ResourceList): ResourceList {
   const reset = kubeadmReset(host)
   const alters = flatResources(list, name).map((resource): AnyResource => {

@@ -43,7 +43,7 @@ export function keyOf(
   return encrypts ? identity : undefined
 }
 
-/** Until a control plane is upgraded, its static pods follow its kubeadm. */
+/** Until a control plane is upgraded, its static pods keep the version of its installed kubeadm. */
 export function settingsOf(
   given: Vars,
   view: RoleView,

@@ -47,7 +47,7 @@ export const etcdSnapshots = defineRole({
   },
 })
 
-/** A timer does nothing on a host without etcd, so it need not be known which of the two groups has it. */
+/** The timer does nothing on a host without etcd, so both groups get it, whether etcd is stacked or external. */
 const timerHosts = ({ lab }: Pick<RoleView, 'lab'>): readonly string[] => [
   ...lab.hostsOf(controlPlaneGroup),
   ...externalEtcdHostsOf(lab),

@@ -48,14 +48,14 @@ export const etcdJoin = defineRole({
   },
 })
 
-/** Until a member is upgraded, its static pod follows its kubeadm. */
+/** Until a member is upgraded, its static pod keeps the version of its installed kubeadm. */
 export function etcdSettingsOf(view: RoleView, version = installedVersion(view, view.host, 'kubeadm')): WantedSettings {
   const [first = ''] = view.lab.hostsOf(controlPlaneGroup)
   return {
     ...nodeSettingsOf(view, version),
     isEtcdHost: true,
     etcdVersion: interimEtcd(view, version),
-    // Also for a single member, which must not found an empty cluster when it has lost its data.
+    // Also for a single member, which must not bootstrap an empty cluster when it has lost its data.
     isHighlyAvailable: true,
     flags: { etcd: view.lab.varsOf(first, controlPlane).etcdFlags },
   }

@@ -48,7 +48,7 @@ async function build(run: Run, image: ImageContext, to: Destination, target: str
   const on = await writerOn(run, host)
   const work = () =>
     withProgress(run.emit, `${image.name} on ${host}`, onStep => buildOnHost({ on, memoryMiB, onStep }, image, to))
-  // Builds take turns with the host's plays, so that none slows kubeadm down. A play on that host has the turn already.
+  // Builds queue behind the host's plays, so that they do not slow kubeadm down. A play on that host need not queue.
   await (host === target ? work() : run.inTurn(host, work))
 }
 
@@ -66,7 +66,7 @@ function candidatesOf(run: Run): Promise<readonly Candidate[]> {
 const oldestRelease: Readonly<Record<string, number>> = { debian: 12, ubuntu: 24.04 }
 
 /** Enough to compile Go's standard library. */
-const leastMiB = 512
+const minMemoryMiB = 512
 
 /** The host with the most memory to spare, and the memory limit of its builds. Throws `builder-unfit`. */
 export function chooseBuilder(candidates: readonly Candidate[], platform: string): { host: string; memoryMiB: number } {
@@ -74,7 +74,7 @@ export function chooseBuilder(candidates: readonly Candidate[], platform: string
     .filter(({ facts: { arch } }) => platform.startsWith(platformFor(arch)))
     .filter(({ facts: { os } }) => !(Number.parseFloat(os.version) < (oldestRelease[os.id] ?? 0)))
     .sort((one, other) => spareMiB(other) - spareMiB(one))
-  if (best) return { host: best.name, memoryMiB: Math.max(leastMiB, spareMiB(best)) }
+  if (best) return { host: best.name, memoryMiB: Math.max(minMemoryMiB, spareMiB(best)) }
   const found = candidates.map(({ name, facts }) => `${name} has ${facts.os.name} on ${facts.arch}`)
   throw new AndamioError({
     code: 'builder-unfit',

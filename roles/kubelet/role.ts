@@ -24,7 +24,7 @@ export const kubelet = defineRole({
   resources: ({ labels, taints }, view): readonly AnyResource[] => {
     // Reports a mistake before any host is created.
     parseMarks(labels, taints)
-    // A control plane's own role has it, also if the host is a worker too.
+    // The role control-plane configures the kubelet of its hosts, even if they are workers too.
     return view.groups.includes(controlPlaneGroup) ? [] : kubeletOf(view)
   },
 })

@@ -38,6 +38,6 @@ function packagesOf(view: RoleView): AnyResource {
   const plugins = packageOf(view, 'cniPlugins', 'kubernetes-cni')
   const pinned = pinnedVersion(view)
   if (pinned === undefined) return aptPackages([...programs.map(name => packageOf(view, 'kubernetes', name)), plugins])
-  // A node that is being upgraded gets its programs when it is its turn.
+  // During an upgrade, the upgrade play installs these packages, node by node.
   return upgradeOf(view)?.outdated[view.host] ? aptPackages([plugins]) : pinnedPackages(pinned, plugins)
 }

@@ -9,10 +9,10 @@ import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { haproxyPackage } from '../api-proxy/package.ts'
 import { ingressVars } from './ingress-vars.ts'
 
-/** Port of the page that shows which nodes answer. */
+/** Port of HAProxy's stats page. */
 export const statePort = 8404
 
-/** Ports at which every node leads to the ingress controller. */
+/** NodePorts of the ingress controller. */
 export const nodePorts = (view: RoleView): { readonly http: number; readonly https: number } => ({
   http: view.varsOf({ name: 'ingress', vars: ingressVars }).nodePort,
   https: 30443,
@@ -27,7 +27,7 @@ export function balancerOf({ lab }: RoleView): string | undefined {
 const folder = '/etc/haproxy'
 const config = `${folder}/haproxy.cfg`
 /** Shows that the lab has installed HAProxy: one that others have installed is not removed. */
-const mark = `${folder}/lab`
+const markerFile = `${folder}/lab`
 
 export const loadBalancer = defineRole({
   name: 'load-balancer',
@@ -48,10 +48,10 @@ function haproxy(view: RoleView): readonly AnyResource[] {
     }),
   })
   return [
-    // Before the package, so that its first start already has them.
+    // The configuration precedes the package, so that HAProxy's first start already uses it.
     directory({ path: folder }),
     file({
-      path: mark,
+      path: markerFile,
       content: `The lab ${lab.name} has installed HAProxy, and removes it with \`installed: false\`.\n`,
     }),
     settings,
@@ -68,9 +68,9 @@ function haproxy(view: RoleView): readonly AnyResource[] {
   ]
 }
 
-/** The API proxy of a node is the same program. */
+/** Keeps the package on a node whose API proxy also runs HAProxy. */
 const noHaproxy = ({ groups, lab }: RoleView): AnyResource => ({
-  ...fileAbsent(mark),
+  ...fileAbsent(markerFile),
   async apply(on) {
     if (groups.includes('cluster') && isHighlyAvailable(lab))
       await on.run('systemctl disable --now haproxy', { what: 'stop the load balancer' })

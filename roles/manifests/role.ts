@@ -91,7 +91,7 @@ function readCatalog(
     (byName.get(name)?.requires ?? []).flatMap(required => [required, ...requiredBy(required)])
 
   const ofVariable = folders.map((name): Bundle => {
-    // `probe` is both a folder of the variable and a system.
+    // `probe` is both an entry of `folders` and a system.
     const system = byName.get(name)?.name
     return { ...readFolder(name, { ...data, image: imagesOf(system).image }), system }
   })

@@ -16,7 +16,7 @@ export const nameServer = defineRole({
     const { lab, host } = view
     const [worker = host] = lab.hostsOf('workers')
     return [
-      // The program without a service of its own, which would answer for this host's network, too.
+      // Not the package dnsmasq, whose own service would also serve DNS on this host's network.
       aptPackages(['dnsmasq-base']),
       systemdUnit({
         name: unit,

@@ -43,7 +43,8 @@ export const nfsServer = defineRole({
       ...[...new Set([...folders, ...shared])].map(folder =>
         directory({ path: `${path}/${folder}`, owner: uid, mode: '0770' }),
       ),
-      // Pods on leaving nodes use the export until they are drained; `narrowed` removes these nodes afterwards.
+      // Pods on leaving nodes use the export until they are drained; `nfsServerNarrowed` removes these nodes
+      // afterwards.
       nfsExport({ path, to: nodes, options: exportOptions(uid), others: lab.fact(leavingNodesFact) }),
       systemdUnit({ name: 'rpcbind', enabled: true, running: true }),
       systemdUnit({ name: 'nfs-server', enabled: true, running: true }),
@@ -65,7 +66,7 @@ export const nfsServerNarrowed = defineRole({
 
 const systemFolders = ['/boot', '/dev', '/etc', '/run', '/usr/bin', '/var/lib', '/var/log']
 
-/** Other paths get no assertion, which a plan could not answer for a host that does not exist yet. */
+/** Only risky paths get the assertion, because a plan cannot evaluate it on a host that does not exist yet. */
 const mayLockOut = (path: string): boolean =>
   /^\/(root|home(\/[^/]+)?)(\/\.ssh)?$/.test(path) || systemFolders.some(folder => isWithin(folder, path))
 

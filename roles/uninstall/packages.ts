@@ -11,7 +11,7 @@ interface LabPackages {
   readonly inUse: string
 }
 
-type Verdict = { readonly leaving: readonly string[]; readonly staying: readonly string[] }
+type RemovalPlan = { readonly leaving: readonly string[]; readonly staying: readonly string[] }
 
 /**
  * Purges the lab's packages and the dependencies that came with them, except those that another package needs. `then`
@@ -20,7 +20,7 @@ type Verdict = { readonly leaving: readonly string[]; readonly staying: readonly
 export function packagesRemoved(
   packages: LabPackages,
   then: (staying: readonly string[]) => readonly AnyResource[],
-): Resource<Verdict> {
+): Resource<RemovalPlan> {
   return {
     kind: 'apt-packages',
     id: 'of the lab',
@@ -28,8 +28,8 @@ export function packagesRemoved(
       of: 'host',
       keys: [],
       timeoutSeconds: 60,
-      script: () => `${survey}\n${heading('in use')}\n${packages.inUse}\n:`,
-      parse: output => present(parseVerdict(output, packages)),
+      script: () => `${listPackagesScript}\n${heading('in use')}\n${packages.inUse}\n:`,
+      parse: output => present(planRemoval(output, packages)),
     },
     diff: current =>
       current.is === 'present'
@@ -43,26 +43,26 @@ export function packagesRemoved(
   }
 }
 
-const survey = `${heading('history')}
+const listPackagesScript = `${heading('history')}
 ls -tr /var/log/apt/history.log* 2>/dev/null | xargs -r zcat -f | grep -E '^(Start-Date|Commandline|Install):'
 ${heading('packages')}
 dpkg-query -Wf '\${db:Status-Status};\${Package};\${Provides};\${Pre-Depends},\${Depends}\\n' || exit
 ${heading('automatic')}
 apt-mark showauto || exit`
 
-/** Options that tell our calls of apt-get from those of other people. */
+/** Options that distinguish andamio's apt-get calls from all others. */
 const ourCommand = /^Commandline: .*DPkg::Lock::Timeout=0 .*Dpkg::Use-Pty=0/m
 
-function parseVerdict(output: string, { ifOurs, always }: LabPackages): Verdict {
+function planRemoval(output: string, { ifOurs, always }: LabPackages): RemovalPlan {
   const automatic = section(output, 'automatic').split('\n')
   const inUse = section(output, 'in use').split('\n')
-  const brought = broughtWith([...ifOurs, ...always], section(output, 'history'))
+  const brought = installedWith([...ifOurs, ...always], section(output, 'history'))
   const ours = brought.filter(name => ifOurs.includes(name) || automatic.includes(name))
   const leaving = new Set([...always, ...ours].filter(name => !inUse.includes(name)))
 
   const installed = readPackages(section(output, 'packages'))
   const staying = installed.filter(({ name }) => !leaving.has(name))
-  // The list grows while it is read.
+  // `staying` grows during the loop, so transitive dependencies stay too.
   for (const { needs } of staying)
     for (const other of installed)
       if (other.provides.some(name => needs.includes(name)) && leaving.delete(other.name)) staying.push(other)
@@ -73,7 +73,7 @@ function parseVerdict(output: string, { ifOurs, always }: LabPackages): Verdict 
 }
 
 /** Packages that were last installed by one of our commands, together with one of `names`. */
-function broughtWith(names: readonly string[], history: string): readonly string[] {
+function installedWith(names: readonly string[], history: string): readonly string[] {
   const brought = new Set<string>()
   for (const entry of history.split(/^Start-Date:/m)) {
     const installed = namesIn(/^Install: (.*)$/m.exec(entry)?.[1])

@@ -12,7 +12,10 @@ import { settingsOf } from '../control-plane/vars.ts'
 import { etcdSettingsOf } from '../etcd/role.ts'
 import { kubeletOf } from '../kubelet/role.ts'
 
-/** Both roles are one list for all hosts, so that hosts take turns and a failure leaves the others untouched. */
+/**
+ * The view of another host. Each upgrade role is a single list for all hosts, so that they are upgraded one at a time
+ * and a failure leaves the rest untouched.
+ */
 const viewOf = (view: RoleView, host: string): RoleView => ({
   ...view,
   host,
@@ -29,7 +32,7 @@ export const controlPlanesUpgrade = defineRole({
     if (!upgrade) return []
     const { version } = upgrade
     const { members, holders, etcd } = surveyOf(view)
-    const ofEtcd = etcd?.members.map(host => {
+    const etcdUpgrades = etcd?.members.map(host => {
       const installed = upgrade.outdated[host]
       const settings = staticPods({
         settings: etcdSettingsOf(viewOf(view, host), version),
@@ -39,7 +42,7 @@ export const controlPlanesUpgrade = defineRole({
       return installed && etcdUpgrade({ host, version, settings }, installed, interimEtcd(view, installed.kubeadm))
     })
     const settingsOn = (host: string) => settingsOf(view.lab.varsOf(host, controlPlane), viewOf(view, host), version)
-    const turns = members.map(host => {
+    const controlPlaneUpgrades = members.map(host => {
       const running = installedVersion(view, host, 'kubeadm')
       const settings = staticPods({ settings: settingsOn(host), is: 'member', holders })
       return running === undefined
@@ -53,11 +56,11 @@ export const controlPlanesUpgrade = defineRole({
     })
     const [lead = ''] = members
     const settings = clusterSettings(settingsOn(lead), view.lab.varsOf(lead, addons))
-    return [ofEtcd, turns, from !== undefined && addonsUpgrade({ version, settings }, from)]
+    return [etcdUpgrades, controlPlaneUpgrades, from !== undefined && addonsUpgrade({ version, settings }, from)]
   },
 })
 
-/** The pods of the only worker have nowhere to go. */
+/** The only worker is not drained, because no other node could run its pods. */
 export const isDrained = ({ lab }: Pick<RoleView, 'lab'>, host: string): boolean =>
   lab.hostsOf('workers').some(other => other !== host)
 

@@ -30,7 +30,7 @@ export const joinOf = (view: RoleView): KubeadmJoin => ({
 export function joined(view: RoleView, join: AnyResource, others: readonly AnyResource[] = []): readonly AnyResource[] {
   const { host } = view
   const pods = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
-  // Until a control plane's node is replaced, the API shows the pods of the machine before it.
+  // Until a control plane's node is replaced, the API shows the pods of the previous machine.
   const isReplaced = (will: WillChange): boolean => view.groups.includes(controlPlaneGroup) && will.change(join)
   const connected: typeof pods = {
     ...pods,

@@ -38,7 +38,7 @@ export function checks(lab: CheckedLab): readonly Check[] {
   ]
   return [
     ...own.toSorted((a, b) => a.id.localeCompare(b.id, 'en')),
-    // It ends the pods of the checks above.
+    // Runs after the checks above, because it deletes their pods.
     workloads.namespaceDeletion(trialOf),
     ofSystem(run, 'metrics', { ...usage, id: 'S4-18' }),
     ofSystem(run, 'metrics', { ...autoscaler, id: 'S4-19' }),
@@ -49,7 +49,7 @@ export function checks(lab: CheckedLab): readonly Check[] {
   ]
 }
 
-/** The mildest come first: a lab that does not recover would fail all later ones. */
+/** The least disruptive checks come first: a lab that does not recover would fail all later ones. */
 export const disruptiveChecks = ({ run }: CheckedLab): readonly Check[] => [
   restore,
   lostDnsReplica,

@@ -14,17 +14,17 @@ const name = 'demo'
 const namespace = trialNamespace(name)
 
 /** Shows and runs a command of etcdctl, whatever its status. */
-async function onEtcd(run: Run, words: string): Promise<void> {
-  typed(run, `etcdctl ${words}`, firstEtcdHost(run))
+async function onEtcd(run: Run, args: string): Promise<void> {
+  typed(run, `etcdctl ${args}`, firstEtcdHost(run))
   // Lines in braces are the client's own log.
-  printed(run, await etcdctl(run, `${words} 2>&1 | sed '/^{/d'`))
+  printed(run, await etcdctl(run, `${args} 2>&1 | sed '/^{/d'`))
 }
 
 /** Follows one Deployment through the cluster. With several members or control planes, it then stops some. */
 export function demo(lab: CheckedLab): readonly Check[] {
   const { run } = lab
   const trialOf = trialUntilEnd(lab, name)
-  const kubectl = (words: string) => onMaster(run, `-n ${namespace} ${words}`)
+  const kubectl = (args: string) => onMaster(run, `-n ${namespace} ${args}`)
   const events = (selector: string) =>
     kubectl(`get events --field-selector ${selector} -o custom-columns=REASON:.reason,MESSAGE:.message`)
   const showLeases = () => onMaster(run, '-n kube-system get lease kube-scheduler kube-controller-manager')

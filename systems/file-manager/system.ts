@@ -41,7 +41,7 @@ export default defineSystem({
   demo: async lab => (await import('./checks/index.ts')).demo(lab),
 })
 
-/** Node that runs all servers, if they keep their files on a node. */
+/** `node` is set if the servers keep their files on one node, which must then run them all. */
 function templateData({ replicas, claim, storage, shared }: Variant, { lab }: RoleView) {
   const node = storage && 'firstWorker' in storage ? lab.hostsOf('workers')[0] : undefined
   return { replicas, claim, node, folder: localFolder, subPath: shared && sharedFolder }

@@ -43,15 +43,15 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
         await notebook.exec(run, 'deployment/redis', 'valkey-cli', 'flushall')
         const third = await read(run, text)
         const sources = [first, second, third].map(({ from }) => from).join(', ')
-        const alike = new Set([first, second, third].map(({ entries }) => JSON.stringify(entries))).size === 1
+        const areEqual = new Set([first, second, third].map(({ entries }) => JSON.stringify(entries))).size === 1
         expect(
-          alike && sources === 'database, cache, database',
-          `read from ${sources}, ${alike ? 'same' : 'different'} entries`,
+          areEqual && sources === 'database, cache, database',
+          `read from ${sources}, ${areEqual ? 'same' : 'different'} entries`,
         )
         return `read from ${sources}; three times the same entry`
       }),
   },
-  { id: 'S5-F4', title: 'The password of the database is in its Secret only', look: passwordHidden },
+  { id: 'S5-F4', title: 'The password of the database is in its Secret only', look: checkPasswordHidden },
   {
     id: 'S5-F5',
     title: 'Pods of other namespaces cannot reach the database',
@@ -59,10 +59,13 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
       inTrial(run, 'fullstack', async trial => {
         await trial.pod('foreign')
         await trial.untilReady('foreign')
-        const saw = await trial.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
+        const summary = await trial.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
         // The address shows that the name was resolved; a NetworkPolicy drops packets instead of refusing them.
-        expect(/dial tcp [\d.]+:5432: i\/o timeout/.test(saw), `Expected a timeout in ${trial.namespace}, got: ${saw}`)
-        return withEntry(run, async () => `the API writes to it; from a pod in ${trial.namespace}: ${saw}`)
+        expect(
+          /dial tcp [\d.]+:5432: i\/o timeout/.test(summary),
+          `Expected a timeout in ${trial.namespace}, got: ${summary}`,
+        )
+        return withEntry(run, async () => `the API writes to it; from a pod in ${trial.namespace}: ${summary}`)
       }),
   },
   {
@@ -81,18 +84,18 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     id: 'S5-G1',
     title: 'Requests are spread over the replicas',
     async look(run) {
-      const answers = new Map<string, number>()
+      const responseCounts = new Map<string, number>()
       await until(run, 'answers of all replicas', 120, async () => {
         for (let count = 0; count < 10; count++) {
           const { servedBy } = await read(run, '')
-          answers.set(servedBy, (answers.get(servedBy) ?? 0) + 1)
+          responseCounts.set(servedBy, (responseCounts.get(servedBy) ?? 0) + 1)
         }
-        return answers.size >= replicas ? true : `${answers.size} of ${replicas} replicas have answered`
+        return responseCounts.size >= replicas ? true : `${responseCounts.size} of ${replicas} replicas have answered`
       })
-      return [...answers].map(([pod, count]) => `${pod}: ${count}`).join(', ')
+      return [...responseCounts].map(([pod, count]) => `${pod}: ${count}`).join(', ')
     },
   },
-  { id: 'S5-G2', title: 'A backup is restored into an empty database', look: backupRestored },
+  { id: 'S5-G2', title: 'A backup is restored into an empty database', look: checkBackupRestore },
 ]
 
 export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
@@ -136,9 +139,9 @@ const powerFailure: Check = {
 /** Writes entries through a worker during a fault. The check fails unless the database has all acknowledged ones. */
 async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
   const text = `verify ${new Date().toISOString()}`
-  const { url, ...way } = await siteOf(run, 'fullstack', worker)
-  const request = { ...way, url: `${url}api/entries`, body: JSON.stringify({ text }), rate: 5, limitMs: 60_000 }
-  const load = await underWrites(run, { ...request, idOf: answer => String(JSON.parse(answer).number) }, fault)
+  const { url, ...endpoint } = await siteOf(run, 'fullstack', worker)
+  const request = { ...endpoint, url: `${url}api/entries`, body: JSON.stringify({ text }), rate: 5, limitMs: 60_000 }
+  const load = await underWrites(run, { ...request, idOf: response => String(JSON.parse(response).number) }, fault)
   const kept = await sql(run, 'notebook', `DELETE FROM entries WHERE text = '${text}' RETURNING number`)
   await notebook.exec(run, 'deployment/redis', 'valkey-cli', 'flushall')
   return noneLost(load, kept.split('\n'))
@@ -149,10 +152,10 @@ const rolledOut: Check = {
   title: 'All replicas are replaced under load, and no request fails',
   async look(run) {
     const writer = await writerOf(run)
-    const { url, ...way } = await siteOf(run, 'fullstack')
+    const { url, ...endpoint } = await siteOf(run, 'fullstack')
     const before = new Set((await notebook.pods(run, 'api')).map(({ metadata }) => metadata.name))
-    // An answer that takes long is none that fails: the hosts of a lab are small.
-    const load = await underLoad(run, { url, ...way, limitMs: 60_000 }, async () => {
+    // A long timeout, because slow responses are normal on a lab's small hosts.
+    const load = await underLoad(run, { url, ...endpoint, limitMs: 60_000 }, async () => {
       const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() }
       await writer.patch(notebook.ref('Deployment', 'api'), { spec: { template: { metadata: { annotations } } } })
       await until(run, 'new replicas', limitSeconds, async () => {
@@ -177,7 +180,7 @@ const scaledUp: Check = {
 }
 
 /** F4: looks for the password wherever people or programs without access to Secrets could read it. */
-async function passwordHidden(run: Run): Promise<string> {
+async function checkPasswordHidden(run: Run): Promise<string> {
   const reader = await clusterOf(run)
   const secret = (await reader.get(notebook.ref('Secret', 'db-credentials'))) as
     | { data?: Record<string, string> }
@@ -198,46 +201,46 @@ async function passwordHidden(run: Run): Promise<string> {
 }
 
 /** G2: runs the nightly job now, and then the one that restores its newest file. */
-async function backupRestored(run: Run): Promise<string> {
+async function checkBackupRestore(run: Run): Promise<string> {
   return withEntry(run, async ({ number, text }) => {
-    const saw: string[] = []
-    for (const job of ['backup', 'restore']) saw.push((await notebook.runJob(run, `verify-${job}`, job)).log)
+    const summary: string[] = []
+    for (const job of ['backup', 'restore']) summary.push((await notebook.runJob(run, `verify-${job}`, job)).log)
     const restored = await sql(run, 'restored', `SELECT text FROM entries WHERE number = ${number}`)
     await sql(run, 'notebook', 'DROP DATABASE restored')
     expect(restored === text, `entry ${number} is ${JSON.stringify(restored)} in the restored database`)
-    return saw.join('; ')
+    return summary.join('; ')
   })
 }
 
-/** Calls `look` with a new entry, and deletes it afterwards. */
-async function withEntry(run: Run, look: (entry: Entry) => Promise<string>): Promise<string> {
+/** Calls `work` with a new entry, and deletes it afterwards. */
+async function withEntry(run: Run, work: (entry: Entry) => Promise<string>): Promise<string> {
   const text = `verify ${new Date().toISOString()}`
-  const { url, ...way } = await siteOf(run, 'fullstack')
-  const options = { ...way, limitMs: 30_000, run }
-  const answer = await sendRequest('POST', `${url}api/entries`, {
+  const { url, ...endpoint } = await siteOf(run, 'fullstack')
+  const options = { ...endpoint, limitMs: 30_000, run }
+  const response = await sendRequest('POST', `${url}api/entries`, {
     ...options,
     body: [Buffer.from(JSON.stringify({ text }))],
   })
-  const words = await readBodyPrefix(answer)
-  expect(answer.statusCode === 201, `POST ${url}api/entries: ${answer.statusCode} ${words}`)
-  const entry = JSON.parse(words) as Entry
+  const body = await readBodyPrefix(response)
+  expect(response.statusCode === 201, `POST ${url}api/entries: ${response.statusCode} ${body}`)
+  const entry = JSON.parse(body) as Entry
   try {
-    return await look(entry)
+    return await work(entry)
   } finally {
     await readBodyPrefix(await sendRequest('POST', `${url}entries/${entry.number}/delete`, options))
   }
 }
 
-/** Entries that contain these words, by the JSON interface. */
-async function read(run: Run, words: string) {
-  const { url, ...way } = await siteOf(run, 'fullstack')
-  const query = new URLSearchParams({ q: words })
-  const answer = await sendRequest('GET', `${url}api/entries?${query}`, { ...way, limitMs: 30_000, run })
+/** Searches the entries through the JSON API. */
+async function read(run: Run, search: string) {
+  const { url, ...endpoint } = await siteOf(run, 'fullstack')
+  const query = new URLSearchParams({ q: search })
+  const response = await sendRequest('GET', `${url}api/entries?${query}`, { ...endpoint, limitMs: 30_000, run })
   let text = ''
-  for await (const chunk of answer) text += chunk
-  expect(answer.statusCode === 200, `GET ${url}api/entries?${query}: ${answer.statusCode} ${text.slice(0, 200)}`)
+  for await (const chunk of response) text += chunk
+  expect(response.statusCode === 200, `GET ${url}api/entries?${query}: ${response.statusCode} ${text.slice(0, 200)}`)
   const { entries } = JSON.parse(text) as { readonly entries: readonly Entry[] }
-  return { entries, from: answer.headers['x-read-from'], servedBy: String(answer.headers['x-served-by']) }
+  return { entries, from: response.headers['x-read-from'], servedBy: String(response.headers['x-served-by']) }
 }
 
 const sql = (run: Run, database: string, command: string): Promise<string> =>

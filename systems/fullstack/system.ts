@@ -3,8 +3,8 @@ import { defineSystem } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
-/** Of the HorizontalPodAutoscaler. */
-const most = 5
+/** `maxReplicas` of the HorizontalPodAutoscaler. */
+const maxReplicas = 5
 
 export default defineSystem({
   name: 'fullstack',
@@ -16,11 +16,11 @@ export default defineSystem({
   requires: ['volumes', 'ingress', 'metrics', 'policies'],
   use({ replicas }, view) {
     if (replicas === 0) return undefined
-    if (!Number.isInteger(replicas) || replicas < 0 || replicas > most) throw wrongReplicas(replicas)
+    if (!Number.isInteger(replicas) || replicas < 0 || replicas > maxReplicas) throw wrongReplicas(replicas)
     return {
       images: ['fullstack/api', 'fullstack/postgres', 'fullstack/redis'],
       manifests: ['fullstack'],
-      data: { replicas, most },
+      data: { replicas, most: maxReplicas },
       credentials: { certificate: [], tokens: ['database'] },
       needs: { workers: 1, storage: true },
       disturbs:
@@ -39,5 +39,5 @@ const wrongReplicas = (replicas: number) =>
     code: 'fullstack-replicas',
     message: `The notebook cannot have ${replicas} replicas`,
     place: 'vars: { fullstack: { replicas } }',
-    next: `Use 1 to ${most}, or 0 for no notebook.`,
+    next: `Use 1 to ${maxReplicas}, or 0 for no notebook.`,
   })

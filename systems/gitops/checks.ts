@@ -18,10 +18,10 @@ export const checks = (): readonly Check[] => [
       const writer = await writerOf(run)
       const metadata = { name: 'verify', namespace: 'gitops' }
       const note = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { text: 'first' } }
-      const untilText = async (wanted: string): Promise<number> => {
-        const seconds = await until(run, `the text "${wanted}"`, limitSeconds, async () => {
+      const untilText = async (expected: string): Promise<number> => {
+        const seconds = await until(run, `the text "${expected}"`, limitSeconds, async () => {
           const text = (await writer.get<ConfigMap>(refOf(note)))?.data?.text
-          return text === wanted ? true : `the text is "${text}"`
+          return text === expected ? true : `the text is "${text}"`
         })
         return Math.round(seconds)
       }
@@ -74,7 +74,7 @@ export async function withRepository<T>(
     for (const object of [applied, source]) await untilGone(run, refOf(object))
     await inGitPod(run, `rm -rf /srv/git/${name}.git ${folder}`)
   }
-  // An interrupted check may have left it.
+  // An interrupted check may have left the repository behind.
   await remove()
   try {
     await inGitPod(

@@ -1,7 +1,7 @@
 import { defineSystem } from '../../kube/systems/system.ts'
 import { checks, urlOf } from './checks.ts'
 
-/** Git's transport through any command: `%S` is the program that git wants to run beside the repository. */
+/** Git's `ext::` transport runs a command; `%S` expands to the remote service, such as git-upload-pack. */
 const address = 'ext::kubectl -n gitops exec -i deploy/git -- %S /srv/git/lab.git'
 
 export default defineSystem({

@@ -8,13 +8,13 @@ import type { CheckedLab } from '../../kube/systems/system.ts'
 import fullstack from '../fullstack/system.ts'
 
 const release = 'verify'
-const patience = ['--wait', '--timeout', '4m']
+const waitFlags = ['--wait', '--timeout', '4m']
 
 /** Output of a command of Helm in its pod; the check fails if the command does. */
-export const helm = (run: Run, ...words: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...words], 300)
+export const helm = (run: Run, ...args: readonly string[]): Promise<string> =>
+  kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...args], 300)
 
-/** Makes the lab's charts known as `lab/NAME`. */
+/** Adds the lab's chart repository under the name `lab`. */
 export async function addCharts(run: Run): Promise<void> {
   await helm(run, 'repo', 'add', 'lab', 'http://charts')
   await helm(run, 'repo', 'update')
@@ -30,9 +30,11 @@ const twoEnvironments: Check = {
     withReleases(run, ['dev', 'prod'], async () => {
       for (const environment of ['dev', 'prod'])
         await install(run, 'page', environment, '-f', `/charts/page/values-${environment}.yaml`)
-      const [dev, prod] = [await pageIn(run, 'dev'), await pageIn(run, 'prod')]
+      const [dev, prod] = [await describePage(run, 'dev'), await describePage(run, 'prod')]
       expect(dev !== prod, `both environments have ${dev}`)
-      const history = await upgradedAndBack(run, 'page', 'prod', ['title=Upgraded'], async () => pageIn(run, 'prod'))
+      const history = await upgradeAndRollBack(run, 'page', 'prod', ['title=Upgraded'], async () =>
+        describePage(run, 'prod'),
+      )
       return `dev has ${dev}, prod ${prod}; prod: ${history}`
     }),
 }
@@ -46,7 +48,7 @@ const secondStack: Check = {
       const address = `/api/v1/namespaces/fullstack/services/${release}:80/proxy/api/entries`
       const { entries } = JSON.parse(await kubectlOf(run, ['get', '--raw', address])) as { entries: readonly object[] }
       const replicas = async () => `${(await deploymentIn(run, 'fullstack')).spec.replicas} replicas`
-      const history = await upgradedAndBack(run, 'fullstack-app', 'fullstack', ['replicas=2'], replicas)
+      const history = await upgradeAndRollBack(run, 'fullstack-app', 'fullstack', ['replicas=2'], replicas)
       return `it reads ${entries.length} entries of the same database; ${history}`
     }),
 }
@@ -55,7 +57,7 @@ const secondStack: Check = {
 async function withReleases(run: Run, namespaces: readonly string[], work: () => Promise<string>): Promise<string> {
   const uninstall = async () => {
     for (const namespace of namespaces)
-      await helm(run, 'uninstall', release, '-n', namespace, '--ignore-not-found', ...patience)
+      await helm(run, 'uninstall', release, '-n', namespace, '--ignore-not-found', ...waitFlags)
   }
   await uninstall()
   try {
@@ -67,31 +69,31 @@ async function withReleases(run: Run, namespaces: readonly string[], work: () =>
 }
 
 const install = (run: Run, chart: string, namespace: string, ...values: readonly string[]): Promise<string> =>
-  helm(run, 'install', release, `lab/${chart}`, '-n', namespace, ...values, ...patience)
+  helm(run, 'install', release, `lab/${chart}`, '-n', namespace, ...values, ...waitFlags)
 
-/** Changes a release, then restores its first revision. `look` describes what the values have made. */
-async function upgradedAndBack(
+/** Upgrades a release, then rolls it back to its first revision. `describe` returns the deployed state. */
+async function upgradeAndRollBack(
   run: Run,
   chart: string,
   namespace: string,
   values: readonly string[],
-  look: () => Promise<string>,
+  describe: () => Promise<string>,
 ): Promise<string> {
-  const before = await look()
+  const before = await describe()
   const changes = values.flatMap(value => ['--set', value])
-  await helm(run, 'upgrade', release, `lab/${chart}`, '-n', namespace, ...changes, ...patience)
-  const upgraded = await look()
+  await helm(run, 'upgrade', release, `lab/${chart}`, '-n', namespace, ...changes, ...waitFlags)
+  const upgraded = await describe()
   expect(upgraded !== before, `after the upgrade there is still ${before}`)
-  await helm(run, 'rollback', release, '1', '-n', namespace, ...patience)
-  const restored = await look()
+  await helm(run, 'rollback', release, '1', '-n', namespace, ...waitFlags)
+  const restored = await describe()
   expect(restored === before, `before the upgrade: ${before}; after the rollback: ${restored}`)
   const history = JSON.parse(await helm(run, 'history', release, '-n', namespace, '-o', 'json')) as readonly object[]
   expect(history.length === 3, `the history has ${history.length} revisions`)
   return `${upgraded} after an upgrade, ${restored} after the rollback, ${history.length} revisions`
 }
 
-/** `2 of "Production"`. */
-async function pageIn(run: Run, namespace: string): Promise<string> {
+/** Replicas and title, such as `2 of "Production"`. */
+async function describePage(run: Run, namespace: string): Promise<string> {
   const { replicas, template } = (await deploymentIn(run, namespace)).spec
   return `${replicas} of "${template.spec?.containers[0]?.args?.[0]}"`
 }
@@ -104,7 +106,7 @@ async function deploymentIn(run: Run, namespace: string): Promise<Deployment> {
 }
 
 export const demo = ({ run }: CheckedLab): readonly Check[] => {
-  const inPod = (words: string) => onMaster(run, `exec deploy/helm -- helm ${words}`)
+  const inPod = (args: string) => onMaster(run, `exec deploy/helm -- helm ${args}`)
   return [
     scene('S5-13', 'A chart is installed, upgraded and rolled back', async () => {
       await inPod('repo add lab http://charts')

@@ -12,14 +12,14 @@ import type { Access } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 
-/** Certificate of the lab's authority, for browsers on this machine. */
-const authorityFile = (lab: string): string => join(configFolder(lab), 'ca.crt')
+/** Certificate of the lab's CA, for browsers on this machine. */
+const caFile = (lab: string): string => join(configFolder(lab), 'ca.crt')
 
-/** Gives browsers on this machine the lab's authority, and the names of its applications. */
+/** Writes the lab's CA certificate and its applications' hostnames for browsers on this machine. */
 export const browserAccess: Access = {
   grant: view => [
     operatorFile(
-      authorityFile(labKey(view.lab)),
+      caFile(labKey(view.lab)),
       view.lab.fact(credentialsFact('ingress')).map(({ ca }) => ca),
     ),
     hostNames({
@@ -29,10 +29,10 @@ export const browserAccess: Access = {
       keep: view.asked.limited,
     }),
   ],
-  revoke: lab => [operatorFileAbsent(authorityFile(lab), [configsFolder()]), hostNamesAbsent(lab)],
+  revoke: lab => [operatorFileAbsent(caFile(lab), [configsFolder()]), hostNamesAbsent(lab)],
 }
 
-/** The addresses of all Ingress objects and routes below the lab's domain: others are not the lab's to redirect. */
+/** The hosts of all Ingress objects and routes in the lab's domain. Other domains must not be redirected. */
 function listPages(view: RoleView) {
   const domain = domainOf(view)
   const objects = manifestObjects(view)
@@ -47,7 +47,7 @@ function listPages(view: RoleView) {
 const namesOf = (pages: readonly { readonly host: string }[]): readonly string[] =>
   [...new Set(pages.map(({ host }) => host))].sort()
 
-/** Says how to open the lab's applications, and what this user must add to the hosts file if the run may not. */
+/** Says how to open the lab's applications, and what this user must add to the hosts file if it is not writable. */
 export function describeAccess(view: RoleView, node?: string): string {
   const all = listPages(view)
   const names = namesOf(all)
@@ -60,7 +60,7 @@ export function describeAccess(view: RoleView, node?: string): string {
   const pages =
     secure.length === 0 ? 'an Ingress object for a name' : secure.map(name => `https://${name}${port}`).join(', ')
   return [
-    `${pages}, in a browser that trusts ${authorityFile(labKey(view.lab))} (docs/systems/platform.md)`,
+    `${pages}, in a browser that trusts ${caFile(labKey(view.lab))} (docs/systems/platform.md)`,
     ...(missing.length === 0
       ? []
       : [`add this line to ${hostsFile}: ${forwarded ? loopback : address} ${missing.join(' ')}`]),

@@ -16,9 +16,9 @@ export const checks = (): readonly Check[] => [
         .flatMap(object => listAttachments(object, objects))
         .some(({ scheme, host }) => scheme === 'http' && host.startsWith('*'))
       const seen = workers.map(async worker => {
-        const { url, ...way } = await siteOf(run, 'verify', worker)
-        const options = { ...way, limitMs: 20_000, run }
-        // No Ingress has this name: the answer is 404, by a connection that had to be valid first.
+        const { url, ...endpoint } = await siteOf(run, 'verify', worker)
+        const options = { ...endpoint, limitMs: 20_000, run }
+        // No Ingress has this host, so the response is 404; it still proves that the TLS handshake succeeded.
         const secure = await sendRequest('GET', url, options)
         secure.destroy()
         const plain = await sendRequest('GET', url.replace('https:', 'http:'), options)

@@ -15,7 +15,7 @@ import { inTrial, type Trial } from '../trial.ts'
 
 const limitMs = 20_000
 
-/** The ways to the ingress controller, from any node to the name of an application. */
+/** Checks each path to the ingress controller: NodePorts, iptables rules, DNS and HAProxy. */
 export const checks = (run: Run): readonly Check[] => [everyNode, netfilter, needsDnsAndHaproxy(run, newApplication)]
 
 export const disruptiveChecks = (run: Run): readonly Check[] => [
@@ -51,25 +51,25 @@ const everyNode: Check = {
 
 const withPort = (url: string, port: number): string => url.replace(/\/$/, `:${port}/`)
 
-/** What a new Ingress object gets without any further work. */
+/** A new Ingress gets DNS and TLS without further configuration. */
 const newApplication: Check = {
   id: 'S3-12',
   title: 'A new application has a name and a valid certificate at once',
   look: run =>
     inTrial(run, 'names', async trial => {
-      const { saw, ...way } = await publish(trial)
-      const answer = await sendRequest('GET', way.url, { ...way, limitMs, run })
-      return `${saw}, ${way.url} answers with ${answer.statusCode}: ${await readBodyPrefix(answer)}`
+      const { summary, ...endpoint } = await publish(trial)
+      const response = await sendRequest('GET', endpoint.url, { ...endpoint, limitMs, run })
+      return `${summary}, ${endpoint.url} answers with ${response.statusCode}: ${await readBodyPrefix(response)}`
     }),
 }
 
 type Site = Way & { readonly url: string }
 
-/** Starts a pod with a Service and an Ingress, and finds the way to it as a client on the company's network does. */
-async function publish(trial: Trial, worker?: string): Promise<Site & { readonly saw: string }> {
+/** Starts a pod with a Service and an Ingress, and resolves its hostname by DNS, as an external client does. */
+async function publish(trial: Trial, worker?: string): Promise<Site & { readonly summary: string }> {
   const host = new URL((await siteOf(trial.run, `${trial.namespace}-${Date.now()}`)).url).hostname
   const address = await addressOf(trial.run, host)
-  return { ...(await publishAt(trial, { host, address, worker })), saw: `${host} is ${address}` }
+  return { ...(await publishAt(trial, { host, address, worker })), summary: `${host} is ${address}` }
 }
 
 /** Starts a pod with a Service and an Ingress, and waits until it answers at this address. */
@@ -92,16 +92,16 @@ export async function publishAt(
     },
   })
   await trial.untilReady('app')
-  const way = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
-  await trial.until(way.url, async () => {
-    const answer = await sendRequest('GET', way.url, { ...way, limitMs, run })
-    answer.destroy()
-    return answer.statusCode === 200 ? true : `status ${answer.statusCode}`
+  const endpoint = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
+  await trial.until(endpoint.url, async () => {
+    const response = await sendRequest('GET', endpoint.url, { ...endpoint, limitMs, run })
+    response.destroy()
+    return response.statusCode === 200 ? true : `status ${response.statusCode}`
   })
-  return way
+  return endpoint
 }
 
-/** Asks the lab's name server. */
+/** Resolves a hostname with the lab's DNS server. */
 async function addressOf(run: Run, host: string): Promise<string> {
   const balancer = balancerOf(run.view(sharedTarget)) ?? ''
   const server = run.ports.addressOf(balancer)
@@ -121,13 +121,13 @@ const lostNode: Check = {
     inTrial(run, 'names', async trial => {
       const [worker, victim] = run.lab.groups.get('workers') ?? []
       expect(victim !== undefined, 'this check needs two workers')
-      const way = await publish(trial, worker)
-      return withoutNode(trial, victim, way, 10)
+      const endpoint = await publish(trial, worker)
+      return withoutNode(trial, victim, endpoint, 10)
     }),
 }
 
-/** Powers a node off under load until the cluster counts it as lost, and starts it again. */
-export async function withoutNode(trial: Trial, victim: string, site: Site, mostPause: number): Promise<string> {
+/** Powers a node off under load until it is NotReady, and starts it again. */
+export async function withoutNode(trial: Trial, victim: string, site: Site, maxPauseSeconds: number): Promise<string> {
   const { run } = trial
   try {
     const load = await underLoad(run, site, async () => {
@@ -137,16 +137,16 @@ export async function withoutNode(trial: Trial, victim: string, site: Site, most
         return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : true
       })
     })
-    const saw = `${victim} powered off: ${describeLoad(load)}`
-    expect(load.pauseSeconds < mostPause, saw)
-    return saw
+    const summary = `${victim} powered off: ${describeLoad(load)}`
+    expect(load.pauseSeconds < maxPauseSeconds, summary)
+    return summary
   } finally {
     await startHosts(run)
     await settled(run)
   }
 }
 
-/** Rules are read as people would read them: with the program in kube-proxy's pods. */
+/** Reads the rules as a user would: with iptables-save in kube-proxy's pods. */
 const netfilter: Check = {
   id: 'S3-17',
   title: 'Every node has the iptables rules that route a Service to its pods, and they follow its replicas',
@@ -169,32 +169,32 @@ const netfilter: Check = {
     }),
 }
 
-/** Waits until the rules of every node name exactly the pods of the Service `web`, which are of this number. */
+/** Waits until the Service `web` has `replicas` pods, and every node's rules route to exactly those. */
 export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
   trial.until(`rules for ${replicas} pods`, async () => {
     const pods = await trial.writer.list<Pod>(
       { apiVersion: 'v1', kind: 'Pod' },
       { namespace: trial.namespace, labelSelector: 'app=web' },
     )
-    const wanted = pods.flatMap(({ status }) => (status.podIP ? `${status.podIP}:8080` : []))
-    if (wanted.length !== replicas) return `${wanted.length} of ${replicas} pods have an address`
+    const expected = pods.flatMap(({ status }) => (status.podIP ? `${status.podIP}:8080` : []))
+    if (expected.length !== replicas) return `${expected.length} of ${replicas} pods have an address`
     const target = new RegExp(`"${trial.namespace}/web -> ([\\d.:]+)"`)
     for (const [node, rules] of await rulesOf(trial.run)) {
       const targets = new Set(rules.flatMap(rule => target.exec(rule)?.[1] ?? []))
-      if (targets.size !== replicas || !wanted.every(address => targets.has(address)))
-        return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${wanted.join(', ')}`
+      if (targets.size !== replicas || !expected.every(address => targets.has(address)))
+        return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${expected.join(', ')}`
     }
     return true
   })
 
-/** Address translation of every node. */
+/** The iptables NAT rules of every node. */
 async function rulesOf(run: Run): Promise<ReadonlyMap<string, readonly string[]>> {
   const reader = await clusterOf(run)
   const where = { namespace: 'kube-system', labelSelector: 'k8s-app=kube-proxy' }
   const proxies = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
   const read = proxies.map(async ({ metadata: { name }, spec: { nodeName = '' } }) => {
-    const words = ['-n', 'kube-system', 'exec', name, '--', 'iptables-save', '-t', 'nat']
-    return [nodeName, (await kubectlOf(run, words)).split('\n')] as const
+    const args = ['-n', 'kube-system', 'exec', name, '--', 'iptables-save', '-t', 'nat']
+    return [nodeName, (await kubectlOf(run, args)).split('\n')] as const
   })
   return new Map(await Promise.all(read))
 }

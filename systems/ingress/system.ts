@@ -7,7 +7,7 @@ import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { browserAccess, describeAccess } from './browser.ts'
 import { checks } from './checks.ts'
-import * as ways from './load-balancer-checks.ts'
+import * as loadBalancerChecks from './load-balancer-checks.ts'
 import { nginxClass } from './nginx.ts'
 
 export default defineSystem({
@@ -47,9 +47,9 @@ export default defineSystem({
     }
   },
   access: browserAccess,
-  checks: ({ run }) => [...checks(), ...ways.checks(run)],
-  disruptiveChecks: ({ run }) => ways.disruptiveChecks(run),
-  demo: ({ run }) => ways.checks(run),
+  checks: ({ run }) => [...checks(), ...loadBalancerChecks.checks(run)],
+  disruptiveChecks: ({ run }) => loadBalancerChecks.disruptiveChecks(run),
+  demo: ({ run }) => loadBalancerChecks.checks(run),
 })
 
 export const servesGatewayApi = (view: RoleView): boolean =>

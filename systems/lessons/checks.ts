@@ -19,11 +19,11 @@ export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
   async function begin(): Promise<Trial> {
     const trial = new Trial(run, await writerOf(run), trialNamespace(namespace))
     atEnd(async () => void (await removeAll(trial)))
-    // An interrupted run may have left some.
+    // An interrupted run may have left the namespace or volumes behind.
     await removeAll(trial)
     await trial.begin()
     await trial.create(kinds.configMap, 'web', { data: { greeting: 'hello' } })
-    // For several checks: each pod takes a small lab seconds to start.
+    // Several checks share this pod, because a pod takes seconds to start on a small lab.
     await podLike(trial, 'web', 'page')
     return trial
   }

@@ -12,7 +12,7 @@ import { inTrial } from '../trial.ts'
 
 const limitSeconds = 120
 
-/** MetalLB's note of the node that answers for a Service. */
+/** MetalLB's ServiceL2Status, which names the node that announces a Service. */
 interface Announcement extends KubeObject {
   readonly status?: { readonly node?: string; readonly serviceName?: string }
 }
@@ -24,13 +24,13 @@ interface AddressPool extends KubeObject {
 const service = { apiVersion: 'v1', kind: 'Service' }
 const showService = ({ metadata: { namespace, name } }: KubeObject): string => `${namespace}/${name}`
 
-export const checks = (): readonly Check[] => [hasAddress, census]
+export const checks = (): readonly Check[] => [hasAddress, exposedServices]
 export const disruptiveChecks = ({ run }: { readonly run: Run }): readonly Check[] => [
   needsSpareWorker(run, addressMoves),
 ]
 
-/** Address of the ingress controller's Service, and the node that answers for it. */
-async function announced(run: Run): Promise<{ readonly address: string; readonly node: string }> {
+/** Address of the ingress controller's Service, and the node that announces it. */
+async function untilAnnounced(run: Run): Promise<{ readonly address: string; readonly node: string }> {
   const reader = await clusterOf(run)
   let found = { address: '', node: '' }
   await until(run, 'the address of the load balancer', limitSeconds, async () => {
@@ -51,7 +51,7 @@ const hasAddress: Check = {
   title: 'The load balancer of the cluster has an address from its pool, and answers there',
   look: run =>
     inTrial(run, 'address', async trial => {
-      const { address, node } = await announced(run)
+      const { address, node } = await untilAnnounced(run)
       const pools = await trial.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
       const ranges = pools.flatMap(({ spec }) => spec.addresses)
       expect(isInRanges(address, ranges), `${address} is not in ${ranges.join(', ') || 'any pool'}`)
@@ -77,7 +77,7 @@ const addressMoves: Check = {
   title: 'The node with that address is lost, and another one takes it over',
   look: run =>
     inTrial(run, 'address', async trial => {
-      const { address, node } = await announced(run)
+      const { address, node } = await untilAnnounced(run)
       const worker = run.lab.groups.get('workers')?.find(name => name !== node)
       expect(worker !== undefined, 'there is no other worker')
       const host = new URL((await siteOf(run, `${trial.namespace}-${Date.now()}`)).url).hostname
@@ -86,19 +86,19 @@ const addressMoves: Check = {
     }),
 }
 
-const census: Check = {
+const exposedServices: Check = {
   id: 'S3-13',
   title: 'The only Service that is open to the outside is the load balancer of the ingress controller',
   async look(run) {
     const reader = await clusterOf(run)
     const services = await reader.list<Service>(service)
-    const of = (type: string) => services.filter(({ spec }) => spec.type === type).map(showService)
+    const servicesOfType = (type: string) => services.filter(({ spec }) => spec.type === type).map(showService)
     // Some applications of a lab are there to show a NodePort.
     const declared = manifestObjects(run.view(sharedTarget)) as readonly KubeObject[] as readonly Service[]
     const known = declared.filter(({ kind, spec }) => kind === 'Service' && spec.type === 'NodePort').map(showService)
-    const [balancers, nodePorts] = [of('LoadBalancer'), of('NodePort')]
-    const saw = `${of('ClusterIP').length} of type ClusterIP, ${nodePorts.length} NodePort${nodePorts.length > 0 ? ` (${nodePorts.join(', ')})` : ''}, ${balancers.length} LoadBalancer (${balancers.join(', ')})`
-    expect(balancers.join() === 'ingress/ingress' && nodePorts.every(name => known.includes(name)), saw)
-    return saw
+    const [balancers, nodePorts] = [servicesOfType('LoadBalancer'), servicesOfType('NodePort')]
+    const summary = `${servicesOfType('ClusterIP').length} of type ClusterIP, ${nodePorts.length} NodePort${nodePorts.length > 0 ? ` (${nodePorts.join(', ')})` : ''}, ${balancers.length} LoadBalancer (${balancers.join(', ')})`
+    expect(balancers.join() === 'ingress/ingress' && nodePorts.every(name => known.includes(name)), summary)
+    return summary
   },
 }

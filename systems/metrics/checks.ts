@@ -8,9 +8,9 @@ interface Usage extends KubeObject {
   readonly usage: { readonly cpu: string; readonly memory: string }
 }
 
-/** Seconds until figures of new nodes and pods arrive. */
-const figuresSeconds = 120
-const most = 3
+/** Seconds until metrics of new nodes and pods arrive. */
+const metricsTimeoutSeconds = 120
+const maxReplicas = 3
 
 /** What `kubectl top nodes` and `kubectl top pods` show. */
 export const usage: Check = {
@@ -19,42 +19,42 @@ export const usage: Check = {
   async look(run) {
     const reader = await clusterOf(run)
     const nodes = run.lab.groups.get('cluster') ?? []
-    let figures: readonly Usage[] = []
+    let metrics: readonly Usage[] = []
     let pods: readonly KubeObject[] = []
-    await until(run, 'metrics of all nodes', figuresSeconds, async () => {
-      figures = await reader.list<Usage>({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'NodeMetrics' })
-      const silent = nodes.filter(node => !figures.some(({ metadata }) => metadata.name === node))
-      if (silent.length > 0) return `no metrics of ${silent.join(', ')}`
+    await until(run, 'metrics of all nodes', metricsTimeoutSeconds, async () => {
+      metrics = await reader.list<Usage>({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'NodeMetrics' })
+      const missing = nodes.filter(node => !metrics.some(({ metadata }) => metadata.name === node))
+      if (missing.length > 0) return `no metrics of ${missing.join(', ')}`
       pods = await reader.list({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'PodMetrics' })
       return pods.length > 0 ? true : 'no metrics of any pod'
     })
-    return `${figures.map(({ metadata, usage }) => `${metadata.name} ${shown(usage)}`).join(', ')}; ${pods.length} pods`
+    return `${metrics.map(({ metadata, usage }) => `${metadata.name} ${formatUsage(usage)}`).join(', ')}; ${pods.length} pods`
   },
 }
 
-/** Figures come as `123456789n` and `2097152Ki`. */
-const shown = ({ cpu, memory }: Usage['usage']): string =>
+/** Metrics come as `123456789n` and `2097152Ki`. */
+const formatUsage = ({ cpu, memory }: Usage['usage']): string =>
   `${Math.round(Number.parseInt(cpu, 10) / 1e6)}m ${Math.round(Number.parseInt(memory, 10) / 1024)}Mi`
 
 export const autoscaler: Check = {
   id: 'S5-08',
   title: 'An autoscaler adds replicas under load, and removes them afterwards',
-  look: oncePerRun(run => grownAndShrunk(run)),
+  look: oncePerRun(run => scaleUpAndDown(run)),
 }
 
 export const autoscaling = (): readonly Check[] => [autoscaler, { ...autoscaler, id: 'S3-34' }]
 
 /** A Deployment grows under load, up to the limit of its autoscaler, and shrinks afterwards. */
-const grownAndShrunk = (run: Run): Promise<string> =>
+const scaleUpAndDown = (run: Run): Promise<string> =>
   inTrial(run, 'metrics', async trial => {
     await deploy(trial)
-    // Small, as the lab may have work to do: a twentieth of a processor is several times what the pods ask for.
+    // A light load, because the lab may be busy. It is still several times the pods' CPU request.
     const load = trial.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
     await trial.create(pod, 'load', { spec: load.spec })
-    const grown = await untilReplicas(trial, most)
+    const grown = await untilReplicas(trial, maxReplicas)
     await trial.deletePod('load')
     const shrunk = await untilReplicas(trial, 1)
-    return `1 -> ${most} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
+    return `1 -> ${maxReplicas} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
   })
 
 async function deploy(trial: Trial): Promise<void> {
@@ -71,21 +71,21 @@ async function deploy(trial: Trial): Promise<void> {
     spec: {
       scaleTargetRef: { ...deployment, name: 'busy' },
       minReplicas: 1,
-      maxReplicas: most,
+      maxReplicas,
       metrics: [
         { type: 'Resource', resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization: 50 } } },
       ],
-      // By default it waits for five minutes before it removes any.
+      // By default the autoscaler waits five minutes before it scales down.
       behavior: { scaleDown: { stabilizationWindowSeconds: 0 } },
     },
   })
 }
 
-async function untilReplicas(trial: Trial, wanted: number): Promise<number> {
-  return trial.until(`${wanted} replicas`, async () => {
+async function untilReplicas(trial: Trial, expected: number): Promise<number> {
+  return trial.until(`${expected} replicas`, async () => {
     const found = await trial.writer.get(trial.ref(deployment, 'busy'))
     const { readyReplicas = 0 } = (found?.status ?? {}) as { readonly readyReplicas?: number }
-    return readyReplicas === wanted ? true : `${readyReplicas} of ${wanted} replicas are ready`
+    return readyReplicas === expected ? true : `${readyReplicas} of ${expected} replicas are ready`
   })
 }
 

@@ -11,7 +11,7 @@ export default defineSystem({
           images: ['metrics', 'toolbox'],
           manifests: ['metrics'],
           credentials: { certificate: ['metrics-server.kube-system.svc'], tokens: [] },
-          // The stacks show their own autoscalers.
+          // Systems that only require metrics have their own autoscaling demos.
           ...(installed && { shows: 'The demo sends load to a Deployment of its own until it grows.' }),
           next: (_, commandFor) => `\`${commandFor('kubectl')} top nodes\` for CPU and memory usage`,
         }

@@ -16,7 +16,7 @@ type Lab = CheckedLab<{ readonly replicas: number; readonly workers: number }>
 const namespace = 'microservicios'
 const bakery = new Namespace(namespace)
 
-/** An order, as the shop answers. */
+/** An order, as the order service returns it. */
 interface Order {
   readonly id: string
   readonly state: 'waiting' | 'baking' | 'ready'
@@ -25,18 +25,18 @@ interface Order {
   readonly tries?: number
 }
 
-type Shelves = { readonly [state in Order['state']]: { readonly count: number } }
+type OrderCounts = { readonly [state in Order['state']]: { readonly count: number } }
 
 export const checks = (): readonly Check[] => [
   {
     id: 'S5-M1',
     title: 'An order is accepted at once, and a worker makes it later',
     async look(run) {
-      const began = performance.now()
+      const startedAt = performance.now()
       const { id } = await order(run, 'croissant')
-      const accepted = Math.round(performance.now() - began)
+      const accepted = Math.round(performance.now() - startedAt)
       const [{ worker = '' } = {}] = await untilReady(run, [id])
-      const seconds = ((performance.now() - began) / 1000).toFixed(1)
+      const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
       const log = await (await clusterOf(run)).logs(namespace, worker, 'worker', 1000)
       expect(log.includes(`order ${id}: ready`), `the log of ${worker} does not have the order ${id}`)
       return `order ${id} accepted after ${accepted} ms, ready after ${seconds} s by ${worker}, whose log has it`
@@ -58,11 +58,11 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
       const { id } = await order(run, 'cake')
       const victim = await untilBaking(run, id)
       await bakery.kill(run, victim)
-      const [made] = await untilReady(run, [id])
-      expect((made?.tries ?? 0) > 1, `order ${id} was ready before ${victim} was killed`)
+      const [finished] = await untilReady(run, [id])
+      expect((finished?.tries ?? 0) > 1, `order ${id} was ready before ${victim} was killed`)
       const added = (await countOrders(run)) - before
       expect(added === 1, `one order was placed, and the shop counts ${added}`)
-      return `${victim} killed with order ${id}; begun ${made?.tries} times, counted once, by ${made?.worker}`
+      return `${victim} killed with order ${id}; begun ${finished?.tries} times, counted once, by ${finished?.worker}`
     },
   },
   {
@@ -76,15 +76,15 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
     async look(run) {
       const before = await bakery.pods(run, 'order-service')
       const orders = await Promise.all(Array.from({ length: 30 }, () => order(run, 'cake')))
-      let most = 0
+      let workerCount = 0
       await until(run, 'more workers', limitSeconds, async () => {
-        most = (await bakery.pods(run, 'worker')).length
-        return most > workers ? true : `${most} workers`
+        workerCount = (await bakery.pods(run, 'worker')).length
+        return workerCount > workers ? true : `${workerCount} workers`
       })
       await untilReady(run, orders.map(idOf))
       const after = await bakery.pods(run, 'order-service')
-      expect(after.length < most, `${after.length} pods take orders, ${most} bake`)
-      return `${orders.length} orders: ${most} workers instead of ${workers}; ${before.length} pods take orders, then ${after.length}`
+      expect(after.length < workerCount, `${after.length} pods take orders, ${workerCount} bake`)
+      return `${orders.length} orders: ${workerCount} workers instead of ${workers}; ${before.length} pods take orders, then ${after.length}`
     },
   },
   {
@@ -93,8 +93,8 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
     async look(run) {
       const summary: string[] = []
       for (const app of ['worker', 'order-service', 'rabbitmq']) {
-        const saw = await whileOrdering(run, () => killWithOrderInFlight(run, app))
-        summary.push(`${app}: ${saw}`)
+        const observed = await whileOrdering(run, () => killWithOrderInFlight(run, app))
+        summary.push(`${app}: ${observed}`)
       }
       return summary.join('; ')
     },
@@ -108,29 +108,29 @@ const powerFailure: Check = {
   look: async run => underPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
 }
 
-/** The load is light, so a kill at any moment might find nothing to lose. On a slow host, the cake may be ready first. */
+/** Places an order first: under this light load, none might be in flight. Retries if it finishes before the kill. */
 async function killWithOrderInFlight(run: Run, app: string, attemptsLeft = 3): Promise<void> {
   expect(attemptsLeft > 0, `no order was in flight when ${app} was killed`)
   const pod = (await bakery.pods(run, app)).find(pod => podReadiness(pod).ready)
   expect(pod !== undefined, `there is no pod ${app}`)
   const { id } = await order(run, 'cake')
   const baker = await untilBaking(run, id)
-  const { state } = await shop<Order>(run, 'GET', `orders/${id}`)
+  const { state } = await requestShop<Order>(run, 'GET', `orders/${id}`)
   await bakery.kill(run, app === 'worker' ? baker : pod.metadata.name)
   const [{ tries = 0 } = {}] = await untilReady(run, [id])
   const wasInFlight = app === 'worker' ? tries > 1 : state === 'baking'
   if (!wasInFlight) await killWithOrderInFlight(run, app, attemptsLeft - 1)
 }
 
-/** Orders through a worker during a fault. The check fails unless all accepted orders get ready. */
+/** Places orders through a worker node during a fault. The check fails unless all accepted orders become ready. */
 async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
-  const { url, ...way } = await siteOf(run, 'orders', worker)
-  // The shop itself gives up after 10 s. The rate is one that the least number of workers can bake on slow hosts.
-  const request = { ...way, url: `${url}orders`, body: '{"item":"croissant"}', rate: 1, limitMs: 15_000 }
-  const load = await underWrites(run, { ...request, idOf: answer => idOf(JSON.parse(answer)) }, fault)
-  const made = await untilReady(run, load.acknowledged)
-  const again = made.filter(({ tries = 0 }) => tries > 1).length
-  return `${describeLoad(load)}, all ${made.length} accepted orders are ready, ${again} were begun again`
+  const { url, ...endpoint } = await siteOf(run, 'orders', worker)
+  // The order service times out after 10 s. The minimum number of workers can sustain this rate on slow hosts.
+  const request = { ...endpoint, url: `${url}orders`, body: '{"item":"croissant"}', rate: 1, limitMs: 15_000 }
+  const load = await underWrites(run, { ...request, idOf: response => idOf(JSON.parse(response)) }, fault)
+  const finished = await untilReady(run, load.acknowledged)
+  const again = finished.filter(({ tries = 0 }) => tries > 1).length
+  return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${again} were begun again`
 }
 
 export const demo = ({ run }: Lab): readonly Check[] => [
@@ -139,15 +139,15 @@ export const demo = ({ run }: Lab): readonly Check[] => [
     typed(run, `curl --data '{"item": "cake"}' ${url}orders`)
     const placed = await order(run, 'cake')
     printed(run, JSON.stringify(placed))
-    const [made] = await untilReady(run, [placed.id])
+    const [finished] = await untilReady(run, [placed.id])
     typed(run, `curl ${url}orders/${placed.id}`)
-    printed(run, JSON.stringify(made))
+    printed(run, JSON.stringify(finished))
   }),
   scene('S5-M5', 'A rush: sixty orders at once, and more workers', async () => {
     const orders = await Promise.all(
       Array.from({ length: 60 }, (_, index) => order(run, index % 2 ? 'cake' : 'croissant')),
     )
-    await watched(run, orders)
+    await watchOrders(run, orders)
     await onMaster(run, `-n ${namespace} get deployments`)
   }),
   scene('S5-M3', 'A worker is killed with a cake in the oven', async () => {
@@ -155,12 +155,12 @@ export const demo = ({ run }: Lab): readonly Check[] => [
     const victim = await untilBaking(run, id)
     printed(run, `${victim} bakes order ${id}, and is killed`)
     await bakery.kill(run, victim)
-    const [made] = await untilReady(run, [id])
-    printed(run, JSON.stringify(made))
+    const [finished] = await untilReady(run, [id])
+    printed(run, JSON.stringify(finished))
   }),
   scene('S5-M4', 'The broker is killed while twenty orders wait', async () => {
     const orders = await Promise.all(Array.from({ length: 20 }, () => order(run, 'cake')))
-    await Promise.all([bakery.kill(run, 'rabbitmq-0'), watched(run, orders)])
+    await Promise.all([bakery.kill(run, 'rabbitmq-0'), watchOrders(run, orders)])
     printed(run, `all ${orders.length} orders are ready`)
   }),
 ]
@@ -174,23 +174,23 @@ async function withoutWorkers(run: Run, workers: number, act: () => Promise<void
     await act()
     // The replica that answers may not have read the last order from the stream yet.
     await until(run, 'the orders to be listed', 60, async () => {
-      const { waiting } = await shop<Shelves>(run, 'GET', 'orders')
+      const { waiting } = await requestShop<OrderCounts>(run, 'GET', 'orders')
       return waiting.count >= orders.length ? true : `${waiting.count} of ${orders.length} orders wait`
     })
   } finally {
     await scaleWorkers(run, workers)
   }
-  const began = performance.now()
-  const made = await untilReady(run, orders.map(idOf))
-  const seconds = Math.round((performance.now() - began) / 1000)
-  return `${made.length} orders waited; with ${workers} workers they were ready after ${seconds} s`
+  const startedAt = performance.now()
+  const finished = await untilReady(run, orders.map(idOf))
+  const seconds = Math.round((performance.now() - startedAt) / 1000)
+  return `${finished.length} orders waited; with ${workers} workers they were ready after ${seconds} s`
 }
 
 /** Prints how many orders have each state, until all of these are ready. */
-async function watched(run: Run, orders: readonly Order[]): Promise<void> {
+async function watchOrders(run: Run, orders: readonly Order[]): Promise<void> {
   let summary = ''
   await until(run, 'the orders', limitSeconds, async () => {
-    const { waiting, baking, ready } = await shop<Shelves>(run, 'GET', 'orders')
+    const { waiting, baking, ready } = await requestShop<OrderCounts>(run, 'GET', 'orders')
     const workers = (await bakery.pods(run, 'worker')).length
     const line = `${waiting.count} in the queue, ${baking.count} in the oven, ${ready.count} ready; ${workers} workers`
     if (line !== summary) printed(run, line)
@@ -201,43 +201,43 @@ async function watched(run: Run, orders: readonly Order[]): Promise<void> {
 }
 
 async function countOrders(run: Run): Promise<number> {
-  const { waiting, baking, ready } = await shop<Shelves>(run, 'GET', 'orders')
+  const { waiting, baking, ready } = await requestShop<OrderCounts>(run, 'GET', 'orders')
   return waiting.count + baking.count + ready.count
 }
 
 const idOf = ({ id }: Order): string => id
 
-const order = (run: Run, item: string): Promise<Order> => shop(run, 'POST', 'orders', { item })
+const order = (run: Run, item: string): Promise<Order> => requestShop(run, 'POST', 'orders', { item })
 
-/** The shop's answer to a request from this machine; the check fails if it refuses. */
-async function shop<T>(run: Run, method: 'GET' | 'POST', path: string, body?: object): Promise<T> {
-  const { url, ...way } = await siteOf(run, 'orders')
+/** Sends a request to the order service and returns its JSON. The check fails on an error status. */
+async function requestShop<T>(run: Run, method: 'GET' | 'POST', path: string, body?: object): Promise<T> {
+  const { url, ...endpoint } = await siteOf(run, 'orders')
   const sent = body && { body: [Buffer.from(JSON.stringify(body))] }
-  const answer = await sendRequest(method, `${url}${path}`, { ...way, ...sent, limitMs: 20_000, run })
-  const value = await json(answer)
-  expect((answer.statusCode ?? 0) < 300, `${method} ${url}${path}: ${answer.statusCode} ${JSON.stringify(value)}`)
+  const response = await sendRequest(method, `${url}${path}`, { ...endpoint, ...sent, limitMs: 20_000, run })
+  const value = await json(response)
+  expect((response.statusCode ?? 0) < 300, `${method} ${url}${path}: ${response.statusCode} ${JSON.stringify(value)}`)
   return value as T
 }
 
-/** Waits for these orders, in sequence: the shop answers for a few at a time as quickly as for one. */
+/** Polls these orders, one after the other, until all are ready. */
 async function untilReady(run: Run, ids: readonly string[]): Promise<readonly Order[]> {
-  const made: Order[] = []
+  const finished: Order[] = []
   await until(run, 'orders to be ready', limitSeconds, async () => {
-    for (const id of ids.slice(made.length)) {
-      const now = await shop<Order>(run, 'GET', `orders/${id}`)
-      if (now.state !== 'ready') return `order ${id} is ${now.state}, ${made.length} of ${ids.length} are ready`
-      made.push(now)
+    for (const id of ids.slice(finished.length)) {
+      const now = await requestShop<Order>(run, 'GET', `orders/${id}`)
+      if (now.state !== 'ready') return `order ${id} is ${now.state}, ${finished.length} of ${ids.length} are ready`
+      finished.push(now)
     }
     return true
   })
-  return made
+  return finished
 }
 
-/** Name of the pod that has an order in its oven, or has made it between two polls. */
+/** Name of the pod that is processing an order, or has finished it between two polls. */
 async function untilBaking(run: Run, id: string): Promise<string> {
   let worker = ''
   await until(run, 'a worker', limitSeconds, async () => {
-    const now = await shop<Order>(run, 'GET', `orders/${id}`)
+    const now = await requestShop<Order>(run, 'GET', `orders/${id}`)
     worker = now.worker ?? ''
     return now.state !== 'waiting' ? true : `order ${id} is ${now.state}`
   })

@@ -21,32 +21,32 @@ export const checks = (): readonly Check[] => [
     async look(run) {
       const writer = await writerOf(run)
       const extra = serving.ref('Pod', 'tf-serving-verify')
-      await writer.create(likeOthers(await deployment(run), extra.name))
+      await writer.create(standalonePod(await deployment(run), extra.name))
       try {
-        let lookedWhileLoading = 0
-        const loaded = () =>
+        let pollsWhileLoading = 0
+        const untilLoaded = () =>
           until(run, 'the model to be loaded', limitSeconds, async () => {
-            // First the traffic, then the pod: if it is not ready after that, it was not ready before.
+            // Reads the endpoints before the pod: if the pod is not ready afterwards, it was not ready before.
             const targets = await readyTargets(run)
             const pod = (await writer.get(extra)) as Pod | undefined
             const { ready, why } = pod ? podReadiness(pod) : { ready: false, why: 'it is not there' }
             if (ready) return true
             expect(!targets.includes(extra.name), `${extra.name} gets requests although it is not ready: ${why}`)
-            if (pod?.status.phase === 'Running') lookedWhileLoading++
+            if (pod?.status.phase === 'Running') pollsWhileLoading++
             return why
           })
-        const load = await underLoad(run, { ...(await predictions(run)), rate: 2 }, loaded)
+        const load = await underLoad(run, { ...(await predictions(run)), rate: 2 }, untilLoaded)
         expect(
-          load.failed === 0 && lookedWhileLoading > 0,
-          `${describeLoad(load)}, seen loading: ${lookedWhileLoading} x`,
+          load.failed === 0 && pollsWhileLoading > 0,
+          `${describeLoad(load)}, seen loading: ${pollsWhileLoading} x`,
         )
         const servers = new Set<string>()
-        const answers = () =>
+        const untilResponding = () =>
           until(run, 'the new server to answer', limitSeconds, async () =>
             servers.has(extra.name) ? true : `only ${[...servers].join(', ') || 'no server'} answered`,
           )
-        await underLoad(run, await predictions(run, server => servers.add(server)), answers)
-        return `loading, it was seen ${lookedWhileLoading} times without requests, and others answered: ${describeLoad(load)}; then it answered, too`
+        await underLoad(run, await predictions(run, server => servers.add(server)), untilResponding)
+        return `loading, it was seen ${pollsWhileLoading} times without requests, and others answered: ${describeLoad(load)}; then it answered, too`
       } finally {
         await writer.delete(extra)
       }
@@ -67,7 +67,7 @@ export const disruptiveChecks = (): readonly Check[] => [
     async look(run) {
       const writer = await writerOf(run)
       const lost: string[] = []
-      const replaced = async () => {
+      const replacePods = async () => {
         for (const app of ['tf-serving', 'gateway']) {
           const before = await podsOf(run, app)
           const [victim] = before
@@ -76,13 +76,13 @@ export const disruptiveChecks = (): readonly Check[] => [
           lost.push(victim.metadata.name)
           const old = new Set(before.map(({ metadata }) => metadata.uid))
           await until(run, `another pod of ${app}`, limitSeconds, async () => {
-            const news = (await podsOf(run, app)).filter(({ metadata }) => !old.has(metadata.uid))
-            return news.some(pod => podReadiness(pod).ready) ? true : `${news.length} are starting`
+            const newPods = (await podsOf(run, app)).filter(({ metadata }) => !old.has(metadata.uid))
+            return newPods.some(pod => podReadiness(pod).ready) ? true : `${newPods.length} are starting`
           })
         }
       }
-      const load = await underLoad(run, await predictions(run), replaced)
-      return fine(load, `${lost.join(' and ')} deleted and replaced`)
+      const load = await underLoad(run, await predictions(run), replacePods)
+      return expectNoFailures(load, `${lost.join(' and ')} deleted and replaced`)
     },
   },
   {
@@ -93,12 +93,12 @@ export const disruptiveChecks = (): readonly Check[] => [
       const target = serving.ref('Deployment', 'tf-serving')
       const before = await deployment(run)
       const old = new Set((await podsOf(run, 'tf-serving')).map(({ metadata }) => metadata.name))
-      const news = async () => (await podsOf(run, 'tf-serving')).filter(({ metadata }) => !old.has(metadata.name))
+      const newPods = async () => (await podsOf(run, 'tf-serving')).filter(({ metadata }) => !old.has(metadata.name))
       let why = ''
-      const refused = async () => {
+      const deployMissingModel = async () => {
         await writer.patch(target, withModel(before, 'missing'))
         await until(run, 'the new pod to fail', limitSeconds, async () => {
-          const [pod] = await news()
+          const [pod] = await newPods()
           if (!pod) return 'no new pod is there'
           const { ready, why: reason } = podReadiness(pod)
           expect(!ready, `${pod.metadata.name} is ready without a model`)
@@ -108,29 +108,29 @@ export const disruptiveChecks = (): readonly Check[] => [
       }
       let load: Load
       try {
-        load = await underLoad(run, await predictions(run), refused)
+        load = await underLoad(run, await predictions(run), deployMissingModel)
       } finally {
         await writer.patch(target, { spec: { template: before.spec.template } })
         await until(run, 'the old model servers alone', limitSeconds, async () => {
-          const left = await news()
+          const left = await newPods()
           return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} is still there`
         })
       }
-      return fine(load, `the new pod was never ready (${why})`)
+      return expectNoFailures(load, `the new pod was never ready (${why})`)
     },
   },
 ]
 
-function fine(load: Load, saw: string): string {
-  expect(load.requests > 0 && load.failed === 0, `${saw}; ${describeLoad(load)}`)
-  return `${saw}; ${describeLoad(load)}`
+function expectNoFailures(load: Load, summary: string): string {
+  expect(load.requests > 0 && load.failed === 0, `${summary}; ${describeLoad(load)}`)
+  return `${summary}; ${describeLoad(load)}`
 }
 
-/** Requests that draw a seven. An answer with another digit is a failure. */
+/** Prediction requests with an image of a seven. A response with another digit is a failure. */
 async function predictions(run: Run, answeredBy: (server: string) => void = () => undefined) {
-  const { url, ...way } = await siteOf(run, 'ml')
+  const { url, ...endpoint } = await siteOf(run, 'ml')
   return {
-    ...way,
+    ...endpoint,
     url: `${url}predict`,
     method: 'POST' as const,
     headers: { 'Content-Type': 'application/json' },
@@ -145,7 +145,7 @@ async function predictions(run: Run, answeredBy: (server: string) => void = () =
   }
 }
 
-/** Two lines, in pixels of 28 x 28. */
+/** The digit 7 as two strokes in a 28 x 28 image. */
 const seven = Array.from({ length: 28 }, (_, y) =>
   Array.from({ length: 28 }, (_, x) => {
     const isTop = Math.abs(y - 5) <= 1 && x >= 8 && x <= 19
@@ -165,7 +165,7 @@ const withModel = ({ spec: { template } }: Deployment, model: string) => {
 }
 
 /** A pod that the Service includes, and that belongs to no ReplicaSet. */
-const likeOthers = ({ spec: { template } }: Deployment, name: string): AnyObject =>
+const standalonePod = ({ spec: { template } }: Deployment, name: string): AnyObject =>
   ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -173,7 +173,7 @@ const likeOthers = ({ spec: { template } }: Deployment, name: string): AnyObject
     spec: template.spec,
   }) as unknown as AnyObject
 
-/** Without those that are ending. */
+/** Excludes terminating pods. */
 const podsOf = async (run: Run, app: string): Promise<readonly Pod[]> =>
   (await serving.pods(run, app)).filter(({ metadata }) => metadata.deletionTimestamp === undefined)
 

@@ -10,12 +10,12 @@ import { inTrial } from '../trial.ts'
 import { minTokenMinutes, viewer, viewerIsReadOnly } from './viewer.ts'
 
 export const checks = (): readonly Check[] => [
-  { id: 'S5-16', title: 'Prometheus scrapes every annotated pod and every kubelet', look: targetsAnswer },
+  { id: 'S5-16', title: 'Prometheus scrapes every annotated pod and every kubelet', look: checkTargets },
   {
     id: 'S5-16-page',
     title: 'The monitoring page is served by HTTPS',
     async look(run) {
-      const page = (await answerOf(run, '')).toString()
+      const page = (await fetchBody(run, '')).toString()
       const title = `<title>${run.lab.name}</title>`
       expect(page.includes(title), `the page does not have ${title}`)
       return `${(await siteOf(run, 'monitoring')).url} has ${page.length} bytes`
@@ -33,7 +33,7 @@ export const controlPlaneAlerts: Check = {
   look: watchesControlPlane,
 }
 
-/** Fields of Prometheus's answer that the check reads. */
+/** Fields of Prometheus's response that the check reads. */
 interface Targets {
   readonly data: {
     readonly activeTargets: readonly {
@@ -44,21 +44,21 @@ interface Targets {
   }
 }
 
-async function targetsAnswer(run: Run): Promise<string> {
-  let saw = ''
+async function checkTargets(run: Run): Promise<string> {
+  let summary = ''
   // New pods are scraped for the first time within a minute.
   await until(run, 'the metrics of all pods', 120, async () => {
-    const { activeTargets } = (await jsonOf<Targets>(run, 'prometheus/api/v1/targets?state=active')).data
+    const { activeTargets } = (await fetchJson<Targets>(run, 'prometheus/api/v1/targets?state=active')).data
     const scraped = activeTargets.map(({ labels }) => `${labels.namespace ?? labels.job}/${labels.instance}`)
     const missing = (await listExpectedTargets(run)).filter(target => !scraped.includes(target))
     if (missing.length > 0) return `no target for ${missing.join(', ')}`
     const sources = new Set(activeTargets.map(({ labels }) => labels.namespace ?? labels.job))
-    saw = `${activeTargets.length} targets are up: ${[...sources].sort().join(', ')}`
-    const silent = activeTargets.filter(({ health }) => health !== 'up')
-    const troubles = silent.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not scraped yet'}`)
-    return troubles.join('; ') || true
+    summary = `${activeTargets.length} targets are up: ${[...sources].sort().join(', ')}`
+    const down = activeTargets.filter(({ health }) => health !== 'up')
+    const problems = down.map(({ labels, lastError }) => `${labels.instance}: ${lastError || 'not scraped yet'}`)
+    return problems.join('; ') || true
   })
-  return saw
+  return summary
 }
 
 /** As `namespace/pod` or `job/instance`. */
@@ -82,13 +82,13 @@ async function watchesControlPlane(run: Run): Promise<string> {
   const query = encodeURIComponent('control_plane_up == 1 or etcd_server_has_leader == 1')
   await until(run, 'the metrics of the control plane', 120, async () => {
     type Result = { data: { result: { metric: { node: string; component?: string } }[] } }
-    const { result } = (await jsonOf<Result>(run, `prometheus/api/v1/query?query=${query}`)).data
+    const { result } = (await fetchJson<Result>(run, `prometheus/api/v1/query?query=${query}`)).data
     const healthy = result.map(({ metric: { node, component = 'etcd leader' } }) => `${component} on ${node}`)
     const missing = expected.filter(each => !healthy.includes(each))
     return missing.length === 0 ? true : `Prometheus sees no healthy ${missing.join(', ')}`
   })
   type Rules = { data: { groups: { name: string; rules: { name: string }[] }[] } }
-  const { groups } = (await jsonOf<Rules>(run, 'prometheus/api/v1/rules?type=alert')).data
+  const { groups } = (await fetchJson<Rules>(run, 'prometheus/api/v1/rules?type=alert')).data
   const alerts = groups.find(({ name }) => name === 'control-plane')?.rules.map(({ name }) => name) ?? []
   expect(alerts.includes('EtcdMemberDown'), 'Prometheus has no rule EtcdMemberDown')
   return `${components.join(', ')} are healthy on ${hosts.join(', ')}, and etcd has a leader; rules: ${alerts.join(', ')}`
@@ -124,7 +124,7 @@ const lineIsFound = (run: Run): Promise<string> =>
     const query = `{kubernetes.pod_namespace="${trial.namespace}", kubernetes.pod_name="printer"} "${line}"`
     const { token } = await trial.writer.createToken(viewer, 2 * minTokenMinutes * 60)
     const seconds = await trial.until('the line', async () => {
-      const found = await answerOf(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`, token)
+      const found = await fetchBody(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`, token)
       return found.includes(line) ? true : `no log of pod ${trial.namespace}/printer has the line`
     })
     return `found by namespace and pod ${Math.round(seconds)} s after the pod was created`
@@ -133,18 +133,19 @@ const lineIsFound = (run: Run): Promise<string> =>
 /** Whether Alertmanager has an alert for a pod in this namespace. */
 async function isFiring(run: Run, namespace: string): Promise<boolean> {
   const filter = encodeURIComponent(`namespace="${namespace}"`)
-  const alerts = await jsonOf<readonly unknown[]>(run, `alertmanager/api/v2/alerts?filter=${filter}`)
+  const alerts = await fetchJson<readonly unknown[]>(run, `alertmanager/api/v2/alerts?filter=${filter}`)
   return alerts.length > 0
 }
 
-/** Answer of the page's server, or of a program behind it. */
-async function answerOf(run: Run, path: string, token?: string): Promise<Buffer> {
-  const { url, ...way } = await siteOf(run, 'monitoring')
+/** Response body from the monitoring page's server, or from a service that it proxies. */
+async function fetchBody(run: Run, path: string, token?: string): Promise<Buffer> {
+  const { url, ...endpoint } = await siteOf(run, 'monitoring')
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const answer = await sendRequest('GET', url + path, { ...way, headers, limitMs: 20_000, run })
-  const text = Buffer.concat(await answer.toArray())
-  expect(answer.statusCode === 200, `GET ${url}${path}: ${answer.statusCode} ${text.toString().slice(0, 200)}`)
+  const response = await sendRequest('GET', url + path, { ...endpoint, headers, limitMs: 20_000, run })
+  const text = Buffer.concat(await response.toArray())
+  expect(response.statusCode === 200, `GET ${url}${path}: ${response.statusCode} ${text.toString().slice(0, 200)}`)
   return text
 }
 
-const jsonOf = async <T>(run: Run, path: string): Promise<T> => JSON.parse((await answerOf(run, path)).toString()) as T
+const fetchJson = async <T>(run: Run, path: string): Promise<T> =>
+  JSON.parse((await fetchBody(run, path)).toString()) as T

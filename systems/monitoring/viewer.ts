@@ -8,7 +8,7 @@ import { siteOf } from '../site-address.ts'
 /** The ServiceAccount of manifests/monitoring/50-viewer.yaml. */
 export const viewer = { apiVersion: 'v1', kind: 'ServiceAccount', namespace: 'monitoring', name: 'viewer' }
 
-/** The API issues no token with a shorter life. */
+/** The shortest token lifetime that the API allows. */
 export const minTokenMinutes = 10
 
 const pods = `api/v1/namespaces/${viewer.namespace}/pods`
@@ -21,7 +21,7 @@ export const viewerIsReadOnly: Check = {
     const { token } = await cluster.createToken(viewer, minTokenMinutes * 60)
     const site = await siteOf(run, 'monitoring')
     const page = clientOf(run, { ...site, url: `${site.url}cluster/` })
-    // The page passes on neither writes nor Secrets, so only the API itself shows the token's rights.
+    // The page proxies neither writes nor Secrets, so only the API itself shows the token's rights.
     const address = run.ports.addressOf(pickControlPlane(run))
     expect(address !== undefined, `${pickControlPlane(run)} is not running`)
     const api = clientOf(run, { url: `https://${serverName}:${apiPort}/`, address, ca: cluster.ca })
@@ -34,7 +34,7 @@ export const viewerIsReadOnly: Check = {
     // The positive control: the API accepts this token, so its refusals are about rights.
     await api('GET', pods, 200, token)
     await api('DELETE', `${pods}/${pod}?dryRun=All`, 403, token)
-    // RBAC decides before the object is looked up: with the right to get Secrets, the last answer would be 404.
+    // RBAC decides before the object is looked up: with the right to get Secrets, the last status would be 404.
     const inNamespace = `api/v1/namespaces/${viewer.namespace}/secrets`
     for (const path of ['api/v1/secrets', inNamespace, `${inNamespace}/any`]) await api('GET', path, 403, token)
     return `the page lists ${items.length} pods and a log with the token, and answers 401 without; the API lets it list pods, and answers 403 to deleting one and to reading Secrets`
@@ -43,10 +43,10 @@ export const viewerIsReadOnly: Check = {
 
 /** Returns a function that sends a request and returns the response's body. The check fails on any other status. */
 const clientOf =
-  (run: Run, { url, ...way }: Way & { readonly url: string }) =>
+  (run: Run, { url, ...endpoint }: Way & { readonly url: string }) =>
   async (method: 'GET' | 'DELETE', path: string, status: number, token?: string): Promise<string> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-    const response = await sendRequest(method, url + path, { ...way, headers, limitMs: 30_000, run })
+    const response = await sendRequest(method, url + path, { ...endpoint, headers, limitMs: 30_000, run })
     const body = Buffer.concat(await response.toArray()).toString()
     // The body of an unexpected success may hold Secrets.
     const reason = (response.statusCode ?? 0) < 400 ? '' : `: ${body.slice(0, 200)}`

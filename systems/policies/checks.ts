@@ -50,12 +50,12 @@ async function serve(trial: Trial, name: string): Promise<void> {
   await trial.untilReady(name)
 }
 
-/** Waits until exactly these connections are possible: nodes take a moment to learn of a policy. */
-const untilOnly = (trial: Trial, wanted: readonly string[]): Promise<number> =>
-  trial.until(`${wanted.length} of ${all.length} connections`, async () => {
+/** Waits until exactly these connections are possible: nodes take a moment to apply a policy. */
+const untilOnly = (trial: Trial, expected: readonly string[]): Promise<number> =>
+  trial.until(`${expected.length} of ${all.length} connections`, async () => {
     const found = (await Promise.all(names.map(from => reached(trial, from)))).flat()
-    const wrong = all.filter(pair => found.includes(pair) !== wanted.includes(pair))
-    return wrong.length === 0 ? true : `${wrong.join(', ')} ${wanted.length > 0 ? 'not as wanted' : 'possible'}`
+    const wrong = all.filter(pair => found.includes(pair) !== expected.includes(pair))
+    return wrong.length === 0 ? true : `${wrong.join(', ')} ${expected.length > 0 ? 'not as wanted' : 'possible'}`
   })
 
 /** The other pods that one can connect to. The check fails if it cannot resolve their names. */

@@ -5,7 +5,7 @@ import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
 import { settleSeconds, untilAllRespond } from '../../kube/checks/http.ts'
 import { probe } from './transfers.ts'
 
-/** As A5: the Service has a NodePort, and every node answers on it. */
+/** Like check S1-A5: the Service has a NodePort, and every node answers on it. */
 export const nodePorts: Check = {
   id: 'S1-A5-probe',
   title: "The probe's NodePort answers on every node",

@@ -5,7 +5,7 @@ import { manifests } from '../../roles/manifests/role.ts'
 import { nodePorts } from './node-port.ts'
 import { probe, transfers } from './transfers.ts'
 
-/** As A6: the volume on the NFS export is bound to its claim. */
+/** Like check S1-A6: the volume on the NFS export is bound to its claim. */
 const volumeBound: Check = {
   id: 'S1-A6-probe',
   title: "The probe's volume is bound",

@@ -38,7 +38,7 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
       removingFile(run, `verify-${megabytes}`, async () => {
         const addresses = nodeAddresses(run)
         const nodes = await nodesWithPods(run)
-        // As many as manifests/probe asks for.
+        // manifests/probe has at most three replicas.
         const expected = Math.min(3, run.lab.groups.get('workers')?.length ?? 0)
         expect(
           nodes.length >= expected && nodes.length > 0 && new Set(nodes).size === nodes.length,
@@ -49,9 +49,9 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
         const [writer = '', ...readers] = nodes
         const at = (node: string, port: number) => `http://${addresses.get(node)}:${port}/files/verify-${megabytes}`
         const [port, localPort] = [await nodePortOf(run, probe.service), await nodePortOf(run, probe.localService)]
-        const began = performance.now()
+        const startedAt = performance.now()
         await put(at(writer, localPort), bytes, sha256, run)
-        const wroteIn = (performance.now() - began) / 1000
+        const wroteIn = (performance.now() - startedAt) / 1000
         // Through each node's own pod, so that every pod is tested; then through every node, which forwards to any pod.
         const reads = [
           ...(bothWays ? readers : []).map(node => at(node, localPort)),
@@ -67,7 +67,7 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
   }
 }
 
-/** The probe cannot delete a file, and every later backup would have it. */
+/** Removes the test file afterwards: the probe cannot, and every later backup would include it. */
 async function removingFile(run: Run, name: string, work: () => Promise<string>): Promise<string> {
   try {
     return await work()
@@ -102,22 +102,22 @@ async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Pro
     'Content-Type': 'application/octet-stream',
     'Content-Length': bytes.length,
   }
-  const answer = await sendRequest('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
-  const words = await readBodyPrefix(answer)
-  expect(answer.statusCode === 201, `PUT ${url}: ${answer.statusCode} ${words}`)
+  const response = await sendRequest('PUT', url, { body: bytes.pieces(), headers, limitMs, run })
+  const body = await readBodyPrefix(response)
+  expect(response.statusCode === 201, `PUT ${url}: ${response.statusCode} ${body}`)
 }
 
 /** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
 export async function sameBytes(url: string, sha256: string, run: Run): Promise<void> {
-  const answer = await sendRequest('GET', url, { limitMs, run })
-  if (answer.statusCode !== 200) expect(false, `GET ${url}: ${answer.statusCode} ${await readBodyPrefix(answer)}`)
+  const response = await sendRequest('GET', url, { limitMs, run })
+  if (response.statusCode !== 200) expect(false, `GET ${url}: ${response.statusCode} ${await readBodyPrefix(response)}`)
   const hash = createHash('sha256')
   let bytes = 0
   try {
-    for await (const chunk of answer) {
+    for await (const chunk of response) {
       hash.update(chunk)
       bytes += chunk.length
-      doneWith(chunk.length)
+      collectGarbageIfDue(chunk.length)
     }
   } catch (error) {
     expect(false, `GET ${url}: cut after ${bytes} bytes: ${reason(error)}`)
@@ -127,7 +127,7 @@ export async function sameBytes(url: string, sha256: string, run: Run): Promise<
 }
 
 /** Bytes after which used buffers are collected: a compromise between memory and time. */
-const mostBytes = 4_000_000
+const gcIntervalBytes = 4_000_000
 
 let collect: (() => void) | undefined
 let left = 0
@@ -136,21 +136,21 @@ let left = 0
  * Called with each chunk after use. On its own, the runtime keeps some 60 MB of them before it collects garbage,
  * because it does not count the buffers behind its objects; that is half of all memory that a run may take.
  */
-function doneWith(bytes: number): void {
+function collectGarbageIfDue(bytes: number): void {
   left += bytes
-  if (left < mostBytes) return
+  if (left < gcIntervalBytes) return
   left = 0
-  collect ??= collector()
+  collect ??= exposeGc()
   collect()
 }
 
 /** `gc` exists only in contexts created after the flag is set. */
-function collector(): () => void {
+function exposeGc(): () => void {
   setFlagsFromString('--expose-gc')
   return runInNewContext('gc') as () => void
 }
 
-const pieceBytes = 65_536
+const chunkBytes = 65_536
 
 /**
  * Random bytes that no cache has seen and that do not compress, the same at every reading. Generated in chunks, twice
@@ -167,10 +167,10 @@ export class TestBytes {
 
   *pieces(): Generator<Buffer> {
     const stream = createCipheriv('aes-256-ctr', this.#key, Buffer.alloc(16))
-    const zeros = Buffer.alloc(pieceBytes)
-    for (let left = this.length; left > 0; left -= pieceBytes) {
+    const zeros = Buffer.alloc(chunkBytes)
+    for (let left = this.length; left > 0; left -= chunkBytes) {
       yield stream.update(zeros.subarray(0, left))
-      doneWith(pieceBytes)
+      collectGarbageIfDue(chunkBytes)
     }
   }
 

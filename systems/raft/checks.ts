@@ -18,8 +18,8 @@ const store = new Namespace(namespace)
 const replicaName = (index: number): string => `raft-${index}`
 /** Seconds until deleted replicas run again. */
 const limitSeconds = 300
-/** Longest time without an answered write while a leader is replaced, as on a lab of small hosts. */
-const mostPause = 10
+/** Longest accepted gap between acknowledged writes during a leader change; allows for small hosts. */
+const maxPauseSeconds = 10
 
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
@@ -27,10 +27,10 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     title: "Server and client run from the registry's images of the present sources",
     async look(run) {
       const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
-        const wanted = imageOf(run, folder)
+        const expected = imageOf(run, folder)
         const pod = await store.get<Pod>(run, 'Pod', name)
         const image = pod.spec.containers[0]?.image
-        expect(image === wanted, `${name} has ${image}, not ${wanted}`, 'Run up.')
+        expect(image === expected, `${name} has ${image}, not ${expected}`, 'Run up.')
         expect(pod.status.phase === 'Running', `${name} is ${pod.status.phase}`)
         return `${name}: ${image}`
       })
@@ -41,12 +41,12 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     id: 'S2-B2',
     title: 'The hosts of all nodes and of the registry run',
     async look({ lab, found, provider }) {
-      const saw = lab.hosts.map(({ name }) => `${name} ${found.get(name)?.is}`).join(', ')
+      const summary = lab.hosts.map(({ name }) => `${name} ${found.get(name)?.is}`).join(', ')
       expect(
         lab.hosts.every(({ name }) => found.get(name)?.is === 'running'),
-        saw,
+        summary,
       )
-      return `${provider.name}: ${saw}`
+      return `${provider.name}: ${summary}`
     },
   },
   { ...nodesAndPods, id: 'S2-B3' },
@@ -70,20 +70,20 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     title: 'The replicas have a headless Service',
     async look(run) {
       const { clusterIP, ports = [] } = (await store.get<Service>(run, 'Service', 'raft')).spec
-      const saw = `Service raft: address ${clusterIP}, port ${ports.map(({ port }) => port).join(', ')}`
-      expect(clusterIP === 'None' && ports.some(({ port }) => port === 6000), saw)
-      return saw
+      const summary = `Service raft: address ${clusterIP}, port ${ports.map(({ port }) => port).join(', ')}`
+      expect(clusterIP === 'None' && ports.some(({ port }) => port === 6000), summary)
+      return summary
     },
   },
   {
     id: 'S2-B6',
     title: 'The client reaches each replica by its name, and all have the same data',
-    look: run => untilAlike(run, replicas),
+    look: run => untilConsistent(run, replicas),
   },
   {
     id: 'S2-B7',
     title: 'What the client writes, it reads again',
-    look: async run => (await ask(run, ['try'])).replaceAll('\n', '; '),
+    look: async run => (await runClient(run, ['try'])).replaceAll('\n', '; '),
   },
 ]
 
@@ -98,9 +98,9 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
 
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
-  const client = (words: string) => onMaster(run, `exec cliente -- cliente ${words}`)
+  const client = (args: string) => onMaster(run, `exec cliente -- cliente ${args}`)
   const pods = () => onMaster(run, 'get pods --selector app=raft -o wide --no-headers')
-  const [lost, most] = disruptiveChecks(lab).filter(({ skip }) => skip === undefined)
+  const [lost, majority] = disruptiveChecks(lab).filter(({ skip }) => skip === undefined)
   return [
     scene('S2-B4', 'One leader, and replicas that follow it', async () => {
       await pods()
@@ -111,7 +111,7 @@ export const demo = (lab: Lab): readonly Check[] => {
       await client('get greeting')
     }),
     ...(lost ? [followed(lost, () => client('status'), pods)] : []),
-    ...(most ? [followed(most, () => client('get greeting'))] : []),
+    ...(majority ? [followed(majority, () => client('get greeting'))] : []),
     scene('S2-B7-end', 'The value is removed', () => client('delete greeting')),
   ]
 }
@@ -123,22 +123,22 @@ const leaderLost = ({ vars: { replicas } }: Lab, how: 'deleted' | 'killed'): Che
   async look(run) {
     const writer = await writerOf(run)
     const leader = await leaderOf(run)
-    const load = ask(run, ['--json', 'load', '30'])
+    const load = runClient(run, ['--json', 'load', '30'])
     // Handled here too, so that a failure before `await load` is not an unhandled one.
     load.catch(() => undefined)
     await until(run, 'the first writes', limitSeconds, async () => {
-      const keys = await ask(run, ['list', 'load/'])
+      const keys = await runClient(run, ['list', 'load/'])
       return keys.startsWith('0 keys') ? 'nothing is written yet' : true
     })
     await (how === 'deleted' ? writer.delete(store.ref('Pod', leader)) : store.kill(run, leader))
     const { writes, pause, lost } = JSON.parse(await load) as { writes: number; pause: number; lost: number }
-    const saw = `${leader} ${how}; ${writes} writes, the longest pause ${pause.toFixed(1)} s, ${lost} lost`
-    expect(lost === 0 && pause <= mostPause, saw)
-    return `${saw}; then ${await untilAlike(run, replicas)}`
+    const summary = `${leader} ${how}; ${writes} writes, the longest pause ${pause.toFixed(1)} s, ${lost} lost`
+    expect(lost === 0 && pause <= maxPauseSeconds, summary)
+    return `${summary}; then ${await untilConsistent(run, replicas)}`
   },
 })
 
-/** B9: without a majority nothing is acknowledged; afterwards everything that was is there. */
+/** B9: without a majority no write is acknowledged, and no earlier write is lost. */
 const majorityLost = ({ vars: { replicas } }: Lab): Check => ({
   id: 'S2-B9',
   title: 'Without a majority no write is acknowledged, and none is lost',
@@ -147,11 +147,11 @@ const majorityLost = ({ vars: { replicas } }: Lab): Check => ({
     const [key, value] = ['verify/majority', new Date().toISOString()]
     // A write that timed out may still be committed, so it gets a key of its own.
     const refusedKey = 'verify/minority'
-    for (const written of [key, refusedKey]) await ask(run, ['put', written, value])
+    for (const written of [key, refusedKey]) await runClient(run, ['put', written, value])
     const left = (replicas - 1) / 2
     try {
       await scale(run, writer, left)
-      const outcome = await ask(run, ['-patience', '10s', 'put', refusedKey, value]).then(
+      const outcome = await runClient(run, ['-patience', '10s', 'put', refusedKey, value]).then(
         () => 'it was acknowledged',
         (error: Error) => error.message,
       )
@@ -162,11 +162,11 @@ const majorityLost = ({ vars: { replicas } }: Lab): Check => ({
     } finally {
       await scale(run, writer, replicas)
     }
-    const alike = await untilAlike(run, replicas)
-    const now = await ask(run, ['get', key])
+    const consistent = await untilConsistent(run, replicas)
+    const now = await runClient(run, ['get', key])
     expect(now.includes(value), `${key} was ${value} and is ${now}`)
-    for (const written of [key, refusedKey]) await ask(run, ['delete', written])
-    return `${left} of ${replicas} acknowledged nothing; then ${alike}`
+    for (const written of [key, refusedKey]) await runClient(run, ['delete', written])
+    return `${left} of ${replicas} acknowledged nothing; then ${consistent}`
   },
 })
 
@@ -177,50 +177,50 @@ const allReplaced = ({ vars: { replicas } }: Lab): Check => ({
   async look(run) {
     const writer = await writerOf(run)
     const [key, value] = ['verify/replaced', new Date().toISOString()]
-    await ask(run, ['put', key, value])
+    await runClient(run, ['put', key, value])
     const before = await podsOf(run, 'app=raft')
     for (const { metadata } of before) await writer.delete(store.ref('Pod', metadata.name), metadata.uid)
     await untilReady(run, replicas, before)
-    const alike = await untilAlike(run, replicas)
-    const now = await ask(run, ['get', key])
+    const consistent = await untilConsistent(run, replicas)
+    const now = await runClient(run, ['get', key])
     expect(now.includes(value), `${key} was ${value} and is ${now}`)
-    await ask(run, ['delete', key])
-    return `${before.length} pods replaced; ${alike}`
+    await runClient(run, ['delete', key])
+    return `${before.length} pods replaced; ${consistent}`
   },
 })
 
-/** A worker is stopped, that of the leader if the client does not run there: its replica catches up when it is back. */
+/** Stops a worker (the leader's, unless the client runs there). Its replica must catch up afterwards. */
 const workerLost = ({ vars: { replicas } }: Lab): Check => ({
   id: 'S2-node',
   title: 'A worker with a replica is stopped, and the others answer',
   async look(run) {
     const leader = await leaderOf(run)
     const pods = await podsOf(run)
-    const home = pods.find(({ metadata }) => metadata.name === 'cliente')?.spec.nodeName
-    const victims = pods.filter(({ spec }) => spec.nodeName !== undefined && spec.nodeName !== home)
+    const clientNode = pods.find(({ metadata }) => metadata.name === 'cliente')?.spec.nodeName
+    const victims = pods.filter(({ spec }) => spec.nodeName !== undefined && spec.nodeName !== clientNode)
     const victim = victims.find(({ metadata }) => metadata.name === leader) ?? victims[0]
     expect(victim?.spec.nodeName !== undefined, 'all replicas run on one worker')
     const [key, value] = ['verify/worker', new Date().toISOString()]
-    await ask(run, ['put', key, value])
-    let saw: string
+    await runClient(run, ['put', key, value])
+    let summary: string
     try {
       await stopHost(run, victim.spec.nodeName)
-      saw = await ask(run, ['-patience', '60s', 'get', key])
-      expect(saw.includes(value), `${key} was ${value} and is ${saw}`)
+      summary = await runClient(run, ['-patience', '60s', 'get', key])
+      expect(summary.includes(value), `${key} was ${value} and is ${summary}`)
     } finally {
       await startHosts(run)
     }
     await settled(run)
-    await ask(run, ['delete', key])
-    return `${victim.spec.nodeName} stopped with ${victim.metadata.name}; ${saw}; then ${await untilAlike(run, replicas)}`
+    await runClient(run, ['delete', key])
+    return `${victim.spec.nodeName} stopped with ${victim.metadata.name}; ${summary}; then ${await untilConsistent(run, replicas)}`
   },
 })
 
 /** Output of the client in its pod; the check fails if it does. */
-const ask = (run: Run, words: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['exec', 'cliente', '--', 'cliente', ...words])
+const runClient = (run: Run, args: readonly string[]): Promise<string> =>
+  kubectlOf(run, ['exec', 'cliente', '--', 'cliente', ...args])
 
-/** Fields of the client's answers to `status` that the checks use. */
+/** Fields of the client's output for `status` that the checks use. */
 interface ReplicaStatus {
   readonly server: string
   readonly answers: boolean
@@ -228,7 +228,7 @@ interface ReplicaStatus {
 }
 
 const statusOf = async (run: Run): Promise<readonly ReplicaStatus[]> =>
-  (await ask(run, ['--json', 'status'])).split('\n').map(line => JSON.parse(line) as ReplicaStatus)
+  (await runClient(run, ['--json', 'status'])).split('\n').map(line => JSON.parse(line) as ReplicaStatus)
 
 async function leaderOf(run: Run): Promise<string> {
   const leader = (await statusOf(run)).find(({ answers, status }) => answers && status.state === 'leader')
@@ -237,20 +237,20 @@ async function leaderOf(run: Run): Promise<string> {
 }
 
 /** Waits until each replica answers under its own name, and all have the same data. */
-async function untilAlike(run: Run, replicas: number): Promise<string> {
-  let saw = ''
+async function untilConsistent(run: Run, replicas: number): Promise<string> {
+  let summary = ''
   await until(run, 'the replicas to be consistent', limitSeconds, async () => {
     const all = await statusOf(run)
-    const silent = all.filter(({ server, answers, status }) => !answers || !server.startsWith(`${status.name}.`))
-    if (silent.length > 0) return `${silent.map(({ server }) => server).join(', ')} does not answer`
+    const unresponsive = all.filter(({ server, answers, status }) => !answers || !server.startsWith(`${status.name}.`))
+    if (unresponsive.length > 0) return `${unresponsive.map(({ server }) => server).join(', ')} does not answer`
     const leaders = all.filter(({ status }) => status.state === 'leader')
     if (leaders.length !== 1) return `there are ${leaders.length} leaders`
     const digests = new Set(all.map(({ status }) => status.digest))
     if (all.length !== replicas || digests.size > 1) return `${digests.size} different states of ${all.length} replicas`
-    saw = `${leaders[0]?.status.name} is the leader, ${replicas} replicas have the same ${all[0]?.status.keys} keys`
+    summary = `${leaders[0]?.status.name} is the leader, ${replicas} replicas have the same ${all[0]?.status.keys} keys`
     return true
   })
-  return saw
+  return summary
 }
 
 async function podsOf(run: Run, labelSelector = 'app in (raft, cliente)'): Promise<readonly Pod[]> {

@@ -2,7 +2,7 @@ import { usageError } from '../../engine/errors.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
-const most = 5
+const maxReplicas = 5
 const folder = '/srv/raft'
 
 export default defineSystem({
@@ -15,7 +15,7 @@ export default defineSystem({
   dataFolders: [folder],
   use({ replicas }, { lab }) {
     if (replicas === 0) return undefined
-    if (replicas % 2 !== 1 || replicas < 0 || replicas > most) throw oddReplicas(replicas)
+    if (replicas % 2 !== 1 || replicas < 0 || replicas > maxReplicas) throw invalidReplicas(replicas)
     const workers = lab.hostsOf('workers')
     return {
       images: ['raft/srvraft', 'raft/cltraft'],
@@ -34,11 +34,11 @@ export default defineSystem({
   demo,
 })
 
-const oddReplicas = (replicas: number) =>
+const invalidReplicas = (replicas: number) =>
   usageError({
     code: 'raft-replicas',
     message: `The Raft store cannot have ${replicas} replicas`,
     place: 'vars: { raft: { replicas } }',
     cause: 'More than half of them must agree: an even number survives no more failures than one replica less.',
-    next: `Use 1, 3 or ${most}, or 0 for no store.`,
+    next: `Use 1, 3 or ${maxReplicas}, or 0 for no store.`,
   })

@@ -17,7 +17,7 @@ const limitSeconds = 300
 /** Longest time without a successful search while a node is replaced. */
 const maxPauseSeconds = 60
 
-/** Members of the cluster that the variables ask for. */
+/** Desired number of OpenSearch nodes. */
 const sizeOf = ({ vars: { data, coordinators } }: Lab): number => masters + data + coordinators
 
 export const checks = (lab: Lab): readonly Check[] => [
@@ -33,14 +33,14 @@ export const checks = (lab: Lab): readonly Check[] => [
       inTrial(run, 'search', async trial => {
         await trial.pod('foreign')
         await trial.untilReady('foreign')
-        const nodes = await answerOf<readonly { readonly name: string; readonly ip: string }[]>(
+        const nodes = await fetchJson<readonly { readonly name: string; readonly ip: string }[]>(
           run,
           '_cat/nodes?format=json',
         )
         const others = nodes.filter(({ name }) => !name.startsWith('coordinador')).map(({ ip }) => `${ip}:9200`)
-        const saw = await trial.inPod('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
-        const answers = saw.split('\n').map(line => line.startsWith('yes'))
-        expect(answers[0] === true && !answers.includes(true, 1), saw.replaceAll('\n', '; '))
+        const summary = await trial.inPod('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
+        const reachable = summary.split('\n').map(line => line.startsWith('yes'))
+        expect(reachable[0] === true && !reachable.includes(true, 1), summary.replaceAll('\n', '; '))
         return `coordinadores-service:9200 answers, port 9200 of ${others.length} other nodes does not`
       }),
   },
@@ -63,7 +63,7 @@ export const checks = (lab: Lab): readonly Check[] => [
     async look(run) {
       const leader = await leaderOf(run)
       const name = leader === 'maestro-0' ? 'maestro-1' : 'maestro-0'
-      const seconds = await replaced(run, name)
+      const seconds = await replaceNode(run, name)
       return `${name} was back after ${Math.round(seconds)} s; ${await untilGreen(run, sizeOf(lab))}`
     },
   },
@@ -74,11 +74,11 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
     id,
     title,
     async look(run) {
-      const { url, ...way } = await siteOf(run, 'search')
+      const { url, ...endpoint } = await siteOf(run, 'search')
       const name = await nameOf(run)
       let seconds = 0
-      const load = await underLoad(run, { ...way, url: `${url}?q=worker`, rate: 2, limitMs: 20_000 }, async () => {
-        seconds = await replaced(run, name)
+      const load = await underLoad(run, { ...endpoint, url: `${url}?q=worker`, rate: 2, limitMs: 20_000 }, async () => {
+        seconds = await replaceNode(run, name)
       })
       const green = await untilGreen(run, sizeOf(lab))
       return `${name} was back after ${Math.round(seconds)} s; ${expectServed(load, maxPauseSeconds)}; ${green}`
@@ -96,12 +96,13 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
 
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
-  const ask = (path: string) => onMaster(run, `-n ${namespace} exec coordinador-0 -- curl -s 'localhost:9200/${path}'`)
-  const nodes = () => ask('_cat/nodes?v&h=name,node.roles,cluster_manager,heap.percent&s=name')
+  const query = (path: string) =>
+    onMaster(run, `-n ${namespace} exec coordinador-0 -- curl -s 'localhost:9200/${path}'`)
+  const nodes = () => query('_cat/nodes?v&h=name,node.roles,cluster_manager,heap.percent&s=name')
   return [
     scene('S3-29', 'Nodes of three kinds, and the parts of the manual on the data nodes', async () => {
       await nodes()
-      await ask('_cat/shards/manual?v')
+      await query('_cat/shards/manual?v')
     }),
     ...disruptiveChecks(lab)
       .slice(0, 1)
@@ -109,30 +110,33 @@ export const demo = (lab: Lab): readonly Check[] => {
   ]
 }
 
-/** Waits until the cluster has this number of nodes, and every document all of its copies. */
+/** Waits until the cluster has this number of nodes, and all shard replicas are allocated. */
 async function untilGreen(run: Run, size: number): Promise<string> {
-  let saw = ''
+  let summary = ''
   await until(run, 'the cluster to be green', limitSeconds, async () => {
-    const health = await answerOf<{ readonly status: string; readonly number_of_nodes: number }>(run, '_cluster/health')
-    saw = `${health.number_of_nodes} nodes, ${health.status}`
-    return health.status === 'green' && health.number_of_nodes === size ? true : `${saw}, of ${size} nodes`
+    const health = await fetchJson<{ readonly status: string; readonly number_of_nodes: number }>(
+      run,
+      '_cluster/health',
+    )
+    summary = `${health.number_of_nodes} nodes, ${health.status}`
+    return health.status === 'green' && health.number_of_nodes === size ? true : `${summary}, of ${size} nodes`
   })
-  return saw
+  return summary
 }
 
 async function leaderOf(run: Run): Promise<string> {
-  const [leader] = await answerOf<readonly { readonly node: string }[]>(run, '_cat/cluster_manager?format=json')
+  const [leader] = await fetchJson<readonly { readonly node: string }[]>(run, '_cat/cluster_manager?format=json')
   expect(leader !== undefined, 'no master is elected')
   return leader.node
 }
 
 /** Deletes the pod of a node, and returns the seconds until its successor is a member of the cluster. */
-async function replaced(run: Run, name: string): Promise<number> {
+async function replaceNode(run: Run, name: string): Promise<number> {
   const startOf = async () => {
-    type Answer = {
+    type NodesResponse = {
       readonly nodes: Readonly<Record<string, { readonly jvm: { readonly start_time_in_millis: number } }>>
     }
-    const { nodes } = await answerOf<Answer>(run, `_nodes/${name}/jvm`)
+    const { nodes } = await fetchJson<NodesResponse>(run, `_nodes/${name}/jvm`)
     return Object.values(nodes)[0]?.jvm.start_time_in_millis
   }
   const writer = await writerOf(run)
@@ -144,7 +148,7 @@ async function replaced(run: Run, name: string): Promise<number> {
   })
 }
 
-async function answerOf<T>(run: Run, path: string): Promise<T> {
+async function fetchJson<T>(run: Run, path: string): Promise<T> {
   return JSON.parse(await inPod(run, 'coordinador-0', 'curl', '-sS', '--fail-with-body', `localhost:9200/${path}`)) as T
 }
 

@@ -12,17 +12,17 @@ export interface Section {
 }
 
 const folder = fileURLToPath(new URL('../../docs', import.meta.url))
-/** The output of a whole run has all words and explains none. */
-const left = ['reference/transcript.md']
+/** The transcript of a run would match almost every search without explaining anything. */
+const excluded = ['reference/transcript.md']
 
 /** All sections of this project's manual. */
 export const readManual = (): readonly Section[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter(name => name.endsWith('.md') && !left.includes(name))
+    .filter(name => name.endsWith('.md') && !excluded.includes(name))
     .sort()
     .flatMap(name => sectionsOf(`docs/${name}`, readFileSync(join(folder, name), 'utf8')))
 
-/** Cuts a page at its headings. Those without a text of their own only group the next ones. */
+/** Splits a page at its headings, and drops sections without text. */
 export function sectionsOf(page: string, markdown: string): readonly Section[] {
   const sections: { page: string; title: string; text: string }[] = []
   let part = ''
@@ -45,6 +45,6 @@ const plain = (line: string): string =>
     .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
     .replace(/^\|(.*)\|$/, (_, row: string) => {
       const cells = row.split(/(?<!\\)\|/).map(cell => cell.trim())
-      const words = cells.filter(cell => !/^-*$/.test(cell))
-      return words.length === 0 ? '' : `- ${words.join(': ')}`
+      const filled = cells.filter(cell => !/^-*$/.test(cell))
+      return filled.length === 0 ? '' : `- ${filled.join(': ')}`
     })

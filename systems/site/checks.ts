@@ -21,15 +21,15 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S3-08',
     title: 'The DNS name of the database resolves to its Service, which maps port 3307 to 3306',
-    look: serviceFound,
+    look: checkServiceDns,
   },
-  { id: 'S3-15', title: 'The Ingress routes its hostname to WordPress, and no other hostname', look: onlyItsName },
-  { id: 'S3-22', title: 'A backup that fails at first is tried again, and restored', look: backupRestored },
-  { id: 'S3-23', title: 'A CronJob starts its Job on time', look: startedOnTime },
+  { id: 'S3-15', title: 'The Ingress routes its hostname to WordPress, and no other hostname', look: checkHostRouting },
+  { id: 'S3-22', title: 'A backup that fails at first is tried again, and restored', look: checkBackupRestore },
+  { id: 'S3-23', title: 'A CronJob starts its Job on time', look: checkSchedule },
   {
     id: 'site-uploads',
     title: 'A file that one pod has received is sent by all',
-    look: run => uploadShared(run, replicas),
+    look: run => checkSharedUpload(run, replicas),
   },
 ]
 
@@ -52,24 +52,24 @@ export const demo = (lab: Lab): readonly Check[] => {
   ]
 }
 
-/** S3-08. That the address stays when the pod is replaced is seen by S3-21. */
-async function serviceFound(run: Run): Promise<string> {
+/** S3-08. S3-21 checks that the address survives a replacement of the pod. */
+async function checkServiceDns(run: Run): Promise<string> {
   const address = await databaseAddress(run)
   const php = `echo gethostbyname('mariadb-service'), ' ', DB_HOST, ' ', $wpdb->get_var('SELECT @@port');`
-  const saw = await inWordPress(run, php)
-  expect(saw === `${address} mariadb-service:3307 3306`, `the Service has ${address}; WordPress sees ${saw}`)
+  const summary = await inWordPress(run, php)
+  expect(summary === `${address} mariadb-service:3307 3306`, `the Service has ${address}; WordPress sees ${summary}`)
   return `mariadb-service is ${address}; behind its port 3307, MariaDB listens on 3306`
 }
 
-async function onlyItsName(run: Run): Promise<string> {
-  const [own, other] = [await page(run, 'app1'), await page(run, 'verify')]
-  const saw = `${own.url} ${own.status}, ${other.url} ${other.status}`
-  expect(own.status === 200 && own.madeByWordPress && other.status === 404, saw)
-  return `${saw}; WordPress answers in ${own.pod}`
+async function checkHostRouting(run: Run): Promise<string> {
+  const [own, other] = [await fetchPage(run, 'app1'), await fetchPage(run, 'verify')]
+  const summary = `${own.url} ${own.status}, ${other.url} ${other.status}`
+  expect(own.status === 200 && own.madeByWordPress && other.status === 404, summary)
+  return `${summary}; WordPress answers in ${own.pod}`
 }
 
-/** S3-22: the entry that it restores is a new one. */
-async function backupRestored(run: Run): Promise<string> {
+/** S3-22: writes a new entry first, so that an old backup cannot pass. */
+async function checkBackupRestore(run: Run): Promise<string> {
   const title = `verify ${new Date().toISOString()}`
   const number = await inWordPress(run, `echo wp_insert_post(['post_title' => '${title}']);`)
   try {
@@ -90,7 +90,7 @@ async function backupRestored(run: Run): Promise<string> {
 }
 
 /** S3-23: a copy of the CronJob is due every minute. It writes no backup. */
-async function startedOnTime(run: Run): Promise<string> {
+async function checkSchedule(run: Run): Promise<string> {
   const { schedule, ...spec } = (await site.get<CronJob>(run, 'CronJob', 'cronjob-backup-mariadb')).spec
   expect(schedule === '0 2 * * *', `the schedule is ${schedule}`)
   const writer = await writerOf(run)
@@ -99,28 +99,28 @@ async function startedOnTime(run: Run): Promise<string> {
   const jobTemplate = { spec: withCommand(spec.jobTemplate.spec, ['date']) }
   const due = { ...spec, schedule: '* * * * *', jobTemplate }
   await writer.create({ ...kindOf('CronJob'), metadata: { name: copy.name, namespace }, spec: due })
-  let saw = ''
+  let summary = ''
   try {
     await until(run, 'a Job of the next minute', 180, async () => {
       const jobs = await writer.list<Job>(kindOf('Job'), { namespace })
       const job = jobs.find(({ metadata, status }) => metadata.name.startsWith(copy.name) && status?.startTime)
-      saw = `a copy for every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
+      summary = `a copy for every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
       return job ? true : 'there is none yet'
     })
   } finally {
     await writer.delete(copy)
   }
-  return `the backups have the schedule ${schedule}; ${saw}`
+  return `the backups have the schedule ${schedule}; ${summary}`
 }
 
-async function uploadShared(run: Run, replicas: number): Promise<string> {
+async function checkSharedUpload(run: Run, replicas: number): Promise<string> {
   const php = `$file = wp_upload_bits('verify.txt', null, 'shared'); echo gethostname(), wp_parse_url($file['url'], PHP_URL_PATH);`
   const [, writer, path] = /^([^/]+)\/(.*)$/.exec(await inWordPress(run, php)) ?? []
   expect(path !== undefined, 'the file was not stored')
   const pods = new Set<string>()
   try {
     await until(run, 'the file from all pods', 120, async () => {
-      const { url, status, pod } = await page(run, 'app1', path)
+      const { url, status, pod } = await fetchPage(run, 'app1', path)
       expect(status === 200, `${url} ${status} from ${pod}`)
       pods.add(pod)
       return pods.size >= replicas ? true : `${pods.size} of ${replicas} pods have sent it`
@@ -136,9 +136,9 @@ const databaseKilled: Check = {
   title: 'The database pod is killed while entries are written: a new one takes over, and none is lost',
   async look(run) {
     const address = await databaseAddress(run)
-    const saw = await whileWriting(run, () => site.replacePod(run, 'mariadb-0'))
+    const summary = await whileWriting(run, () => site.replacePod(run, 'mariadb-0'))
     expect((await databaseAddress(run)) === address, `the Service had the address ${address}, and has another one now`)
-    return `${saw}; mariadb-service is ${address} as before`
+    return `${summary}; mariadb-service is ${address} as before`
   },
 }
 
@@ -163,8 +163,8 @@ const balancerRestarted: Check = {
 /** Writes entries during a fault: through the load balancer if there is one, otherwise through a worker. */
 async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
   const title = `verify ${new Date().toISOString()}`
-  const { url, ...way } = await siteOf(run, 'app1', balancerOf(run.view(sharedTarget)) ?? worker)
-  // A password for programs, as people create it in their profile.
+  const { url, ...endpoint } = await siteOf(run, 'app1', balancerOf(run.view(sharedTarget)) ?? worker)
+  // A WordPress application password, for the REST API.
   const created = await inWordPress(
     run,
     `[$password, $item] = WP_Application_Passwords::create_new_application_password(1, ['name' => '${title}']);
@@ -172,17 +172,17 @@ async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: st
   )
   const [password, id] = created.split(' ')
   const request = {
-    ...way,
+    ...endpoint,
     url: `${url}wp-json/wp/v2/posts?_fields=id`,
     headers: {
       authorization: `Basic ${Buffer.from(`admin:${password}`).toString('base64')}`,
       'content-type': 'application/json',
     },
     body: JSON.stringify({ title, status: 'private' }),
-    // A page takes a second of a small host's processor while the lab is busy.
+    // A request takes a second of CPU time on a small, busy host.
     rate: 1,
     limitMs: 30_000,
-    idOf: (answer: string) => String(JSON.parse(answer).id),
+    idOf: (response: string) => String(JSON.parse(response).id),
   }
   const load = await underWrites(run, request, fault).finally(() =>
     inWordPress(run, `WP_Application_Passwords::delete_application_password(1, '${id}');`),
@@ -202,14 +202,14 @@ export const inWordPress = (run: Run, code: string): Promise<string> => {
   return site.exec(run, 'deploy/wordpress', 'php', '-r', php)
 }
 
-/** First answer of a name of the lab. */
-async function page(run: Run, name: string, path = '') {
-  const { url, ...way } = await siteOf(run, name)
-  const answer = await sendRequest('GET', url + path, { ...way, limitMs: 30_000, run })
-  answer.destroy()
-  const { link, 'x-served-by': pod } = answer.headers
+/** Requests a page of an application, without following redirects. */
+async function fetchPage(run: Run, name: string, path = '') {
+  const { url, ...endpoint } = await siteOf(run, name)
+  const response = await sendRequest('GET', url + path, { ...endpoint, limitMs: 30_000, run })
+  response.destroy()
+  const { link, 'x-served-by': pod } = response.headers
   const madeByWordPress = String(link).includes('wp-json')
-  return { url: url + path, status: answer.statusCode, pod: String(pod), madeByWordPress }
+  return { url: url + path, status: response.statusCode, pod: String(pod), madeByWordPress }
 }
 
 const databaseAddress = async (run: Run): Promise<string> =>

@@ -33,13 +33,13 @@ const byHelm: Check = {
       const values = ['--set', 'title=By Helm', '--wait', '--timeout', '4m']
       await helm(run, 'install', name, 'lab/wordpress', '-n', namespace, ...values)
       const release = JSON.parse(await helm(run, 'status', name, '-n', namespace, '-o', 'json'))
-      const shown = await title(run)
-      const saw = `the release is ${release.info.status}, the title of the site "${shown}"`
-      expect(release.info.status === 'deployed' && shown === 'By Helm', saw)
-      return saw
+      const shown = await readTitle(run)
+      const summary = `the release is ${release.info.status}, the title of the site "${shown}"`
+      expect(release.info.status === 'deployed' && shown === 'By Helm', summary)
+      return summary
     } finally {
       await uninstall()
-      await forget(run)
+      await deleteSiteData(run)
     }
   },
 }
@@ -55,27 +55,27 @@ const byCommit: Check = {
       await push(`sed -i 's/value: "First"/value: "Second"/' deploy/* && git commit -qam Second`)
       const second = await untilTitle(run, 'Second')
       return `the site answers ${first} s after the first commit, with another title ${second} s after the second`
-    }).finally(() => forget(run))
+    }).finally(() => deleteSiteData(run))
   },
 }
 
 /** Seconds until the site has this title. */
-async function untilTitle(run: Run, wanted: string): Promise<string> {
-  const seconds = await until(run, `the title "${wanted}"`, limitSeconds, async () => {
-    const now = await title(run).catch((error: Error) => error.message)
-    return now === wanted ? true : `the title is "${now}"`
+async function untilTitle(run: Run, expected: string): Promise<string> {
+  const seconds = await until(run, `the title "${expected}"`, limitSeconds, async () => {
+    const now = await readTitle(run).catch((error: Error) => error.message)
+    return now === expected ? true : `the title is "${now}"`
   })
   return seconds.toFixed(0)
 }
 
-/** The site's title, from its interface for programs. */
-async function title(run: Run): Promise<string> {
+/** The site's title, from its REST API. */
+async function readTitle(run: Run): Promise<string> {
   const address = `/api/v1/namespaces/${namespace}/services/${name}:80/proxy/wp-json/?_fields=name`
   return (JSON.parse(await kubectlOf(run, ['get', '--raw', address])) as { readonly name: string }).name
 }
 
 /** Deletes the tables of the second site and its folder for uploads. */
-const forget = (run: Run): Promise<string> =>
+const deleteSiteData = (run: Run): Promise<string> =>
   inWordPress(
     run,
     `foreach ($wpdb->get_col("SHOW TABLES LIKE 'verify_site_%'") as $table) $wpdb->query("DROP TABLE $table");

@@ -18,7 +18,7 @@ const limitSeconds = 120
 const namespace = 'ingress'
 const service: KindRef = { apiVersion: 'v1', kind: 'Service' }
 
-export const checks = (): readonly Check[] => [installed, sameAnswers]
+export const checks = (): readonly Check[] => [installed, sameResponses]
 export const disruptiveChecks = (): readonly Check[] => [swapped(false)]
 export const demo = (): readonly Check[] => [...checks(), swapped(true)]
 
@@ -45,14 +45,14 @@ export const installed: Check = {
       expect(before.statusCode === 404, `status ${before.statusCode} without a controller of that class`)
 
       const port = await install(trial)
-      const place = { url: `http://${host}:${port}/`, address: traefik.address }
-      let answer = ''
-      const seconds = await trial.until(place.url, async () => {
-        const after = await sendRequest('GET', place.url, { ...place, limitMs, run })
-        answer = `${after.statusCode}: ${await readBodyPrefix(after)}`
+      const target = { url: `http://${host}:${port}/`, address: traefik.address }
+      let response = ''
+      const seconds = await trial.until(target.url, async () => {
+        const after = await sendRequest('GET', target.url, { ...target, limitMs, run })
+        response = `${after.statusCode}: ${await readBodyPrefix(after)}`
         return after.statusCode === 200 ? true : `status ${after.statusCode}`
       })
-      return `404 before, ${answer} ${seconds.toFixed(0)} s after a controller of its class runs`
+      return `404 before, ${response} ${seconds.toFixed(0)} s after a controller of its class runs`
     }),
   ),
 }
@@ -61,9 +61,9 @@ export const installed: Check = {
 async function install(trial: Trial): Promise<number> {
   const reference = imageOf(trial.run, 'small-ingress')
   const name = trial.namespace
-  const rights = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
+  const roleBinding = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
   // With a RoleBinding, it sees the objects of this namespace alone.
-  await trial.create(rights, name, {
+  await trial.create(roleBinding, name, {
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'small-ingress' },
     subjects: [{ kind: 'ServiceAccount', namespace: name, name: 'default' }],
   })
@@ -72,18 +72,18 @@ async function install(trial: Trial): Promise<number> {
     container: { image: reference, args: [`-class=${name}`, `-namespace=${name}`, '-folder=/tmp'] },
   })
   await trial.untilReady('controller')
-  return exposed(trial.writer, { name: 'controller', namespace: name, app: 'controller', port: 8000 })
+  return exposeNodePort(trial.writer, { name: 'controller', namespace: name, app: 'controller', port: 8000 })
 }
 
 /** Opens a NodePort for pods, and returns its number. */
-async function exposed(
+async function exposeNodePort(
   writer: ClusterWriter,
   { name, namespace, app, port }: { name: string; namespace: string; app: string; port: number },
 ): Promise<number> {
   const spec = { type: 'NodePort', selector: { app }, ports: [{ port }] }
   await writer.create({ ...service, metadata: { name, namespace }, spec })
-  const made = await writer.get({ ...service, name, namespace })
-  return (made?.spec as { readonly ports: readonly { readonly nodePort: number }[] }).ports[0]?.nodePort ?? 0
+  const created = await writer.get({ ...service, name, namespace })
+  return (created?.spec as { readonly ports: readonly { readonly nodePort: number }[] }).ports[0]?.nodePort ?? 0
 }
 
 /** Addresses of all Ingress objects that both controllers serve. */
@@ -100,28 +100,28 @@ async function pagesOf(run: Run): Promise<readonly URL[]> {
   )
 }
 
-/** What stays the same between two requests for a page: status, kind and title. */
-async function pageAt(run: Run, url: URL, way: Way, port = 443): Promise<string> {
-  const place = new URL(url)
-  place.port = String(port)
-  const answer = await sendRequest('GET', place.href, { ...way, limitMs, run })
-  const title = /<title>(.*?)<\/title>/.exec(await readBodyPrefix(answer))?.[1]
-  return [answer.statusCode, answer.headers['content-type'], title].filter(Boolean).join(' ')
+/** What stays the same between two requests for a page: status, content type and title. */
+async function pageAt(run: Run, url: URL, endpoint: Way, port = 443): Promise<string> {
+  const target = new URL(url)
+  target.port = String(port)
+  const response = await sendRequest('GET', target.href, { ...endpoint, limitMs, run })
+  const title = /<title>(.*?)<\/title>/.exec(await readBodyPrefix(response))?.[1]
+  return [response.statusCode, response.headers['content-type'], title].filter(Boolean).join(' ')
 }
 
-const sameAnswers: Check = {
+const sameResponses: Check = {
   id: 'S3-16',
   title: 'Two ingress controllers give the same answers for the same Ingress objects',
   async look(run) {
     const writer = await writerOf(run)
-    const [pages, { url: _, ...way }] = [await pagesOf(run), await siteOf(run, 'verify')]
+    const [pages, { url: _, ...endpoint }] = [await pagesOf(run), await siteOf(run, 'verify')]
     expect(pages.length > 0, 'the lab has no Ingress')
     const own = { ...service, name: 'verify-small-ingress', namespace }
     await writer.delete(own)
     try {
-      const port = await exposed(writer, { ...own, app: 'small-ingress', port: 8443 })
+      const port = await exposeNodePort(writer, { ...own, app: 'small-ingress', port: 8443 })
       const compare = async (page: URL): Promise<string | undefined> => {
-        const [traefik, nginx] = [await pageAt(run, page, way), await pageAt(run, page, way, port)]
+        const [traefik, nginx] = [await pageAt(run, page, endpoint), await pageAt(run, page, endpoint, port)]
         return traefik === nginx ? undefined : `${page.href}: ${traefik} from Traefik, ${nginx} from nginx`
       }
       // Nodes learn of the new port within seconds; applications may be busy.
@@ -136,42 +136,42 @@ const sameAnswers: Check = {
   },
 }
 
-/** The Service behind the NodePorts leads to the other controller and back, under load. */
-const swapped = (shown: boolean): Check => ({
+/** Switches the NodePort Service to the other controller and back, under load. */
+const swapped = (isDemo: boolean): Check => ({
   id: 'S3-16-swap',
   title: 'The ingress controllers are swapped and swapped back, and no request fails',
   async look(run) {
-    const lead = async (app: string) => {
-      const words = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
-      if (shown) typed(run, `kubectl ${words.join(' ')}`, pickControlPlane(run))
-      const output = await kubectlOf(run, words)
-      if (shown) printed(run, output)
+    const selectController = async (app: string) => {
+      const args = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
+      if (isDemo) typed(run, `kubectl ${args.join(' ')}`, pickControlPlane(run))
+      const output = await kubectlOf(run, args)
+      if (isDemo) printed(run, output)
     }
     const [page] = await pagesOf(run)
     expect(page !== undefined, 'the lab has no Ingress')
-    const { url: _, ...way } = await siteOf(run, 'verify')
+    const { url: _, ...endpoint } = await siteOf(run, 'verify')
     const { http, https } = nodePorts(run.view(sharedTarget))
     /** Traefik redirects with 301, nginx with 308. */
     const untilRedirected = (by: string, status: number) =>
       until(run, `answers by ${by}`, limitSeconds, async () => {
-        const answer = await sendRequest('GET', `http://${page.host}:${http}/`, { ...way, limitMs, run })
-        answer.destroy()
-        return answer.statusCode === status ? true : `status ${answer.statusCode}`
+        const response = await sendRequest('GET', `http://${page.host}:${http}/`, { ...endpoint, limitMs, run })
+        response.destroy()
+        return response.statusCode === status ? true : `status ${response.statusCode}`
       })
-    const place = new URL(page)
-    place.port = String(https)
-    const load = await underLoad(run, { ...way, url: place.href }, async () => {
+    const target = new URL(page)
+    target.port = String(https)
+    const load = await underLoad(run, { ...endpoint, url: target.href }, async () => {
       try {
-        await lead('small-ingress')
+        await selectController('small-ingress')
         await untilRedirected('nginx', 308)
       } finally {
-        await lead('traefik')
+        await selectController('traefik')
       }
       await untilRedirected('Traefik', 301)
     })
-    const saw = `${place.href}: ${describeLoad(load)}`
-    if (shown) printed(run, saw)
-    expect(load.failed === 0, saw)
-    return saw
+    const summary = `${target.href}: ${describeLoad(load)}`
+    if (isDemo) printed(run, summary)
+    expect(load.failed === 0, summary)
+    return summary
   },
 })

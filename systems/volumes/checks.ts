@@ -6,22 +6,22 @@ import { inTrial, type Trial, trialNamespace } from '../trial.ts'
 
 const text = 'kept'
 
-/** A claim alone gives storage, which outlives its pod and goes with the claim. */
+/** A PVC gets a volume dynamically. The volume outlives its pod and is deleted with the PVC. */
 export const volumesFromClaims: Check = {
   id: 'S5-05',
   title: 'A PVC is provisioned dynamically, and data survives the pod',
   async look(run) {
     const workers = run.lab.groups.get('workers') ?? []
     const hasNfs = (run.lab.groups.get('storage') ?? []).length > 0
-    const saw = await inTrial(run, 'volumes', async trial => [
-      await onDisk(trial),
-      ...(hasNfs ? [await shared(trial, workers)] : []),
+    const summary = await inTrial(run, 'volumes', async trial => [
+      await checkLocalClass(trial),
+      ...(hasNfs ? [await checkNfsClass(trial, workers)] : []),
     ])
-    return [...saw, await allDeleted(run)].join('; ')
+    return [...summary, await untilVolumesDeleted(run)].join('; ')
   },
 }
 
-async function onDisk(trial: Trial): Promise<string> {
+async function checkLocalClass(trial: Trial): Promise<string> {
   // Without a class, the claim gets the cluster's default one.
   await claim(trial, 'disk', 'ReadWriteOnce')
   await trial.pod('writer', mounting('disk'))
@@ -37,11 +37,11 @@ async function onDisk(trial: Trial): Promise<string> {
 }
 
 /** With a single worker, both pods run there. */
-async function shared(trial: Trial, workers: readonly string[]): Promise<string> {
+async function checkNfsClass(trial: Trial, workers: readonly string[]): Promise<string> {
   const [one = '', other = one] = workers
   await claim(trial, 'shared', 'ReadWriteMany', 'nfs')
-  await trial.pod('one', { ...mounting('shared'), ...on(one) })
-  await trial.pod('other', { ...mounting('shared'), ...on(other) })
+  await trial.pod('one', { ...mounting('shared'), ...onNode(one) })
+  await trial.pod('other', { ...mounting('shared'), ...onNode(other) })
   await Promise.all([trial.untilReady('one'), trial.untilReady('other')])
   await trial.inPod('one', 'write', '/data/file', text)
   const read = await trial.inPod('other', 'read', '/data/file')
@@ -49,8 +49,8 @@ async function shared(trial: Trial, workers: readonly string[]): Promise<string>
   return `nfs: ${other} reads what ${one} wrote`
 }
 
-/** A volume is deleted after its folder. */
-async function allDeleted(run: Run): Promise<string> {
+/** The provisioner deletes a PV only after its folder, so this covers both. */
+async function untilVolumesDeleted(run: Run): Promise<string> {
   const reader = await clusterOf(run)
   const seconds = await until(run, 'the volumes to be deleted', 120, async () => {
     const volumes = await reader.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
@@ -60,7 +60,7 @@ async function allDeleted(run: Run): Promise<string> {
   return `volumes deleted ${seconds.toFixed(0)} s after their claims`
 }
 
-const on = (node: string) => ({ nodeSelector: { 'kubernetes.io/hostname': node } })
+const onNode = (node: string) => ({ nodeSelector: { 'kubernetes.io/hostname': node } })
 
 const mounting = (claimName: string) => ({
   volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }],

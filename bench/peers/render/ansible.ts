@@ -16,7 +16,7 @@ export interface AnsibleSpec {
  * Returns a playbook with Ansible's own modules, and its configurations. They have Ansible's fastest settings: forks
  * for all hosts, no facts, an explicit interpreter, and only the required collection.
  */
-export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: AnsibleSpec): Files {
+export function renderAnsible(work: Work, hosts: readonly BenchHost[], spec: AnsibleSpec): Files {
   const owned = ({ mode, owner }: { mode: string; owner: string }) => ({ mode, owner, group: owner })
   const tasks = [
     ...(work.packages.length > 0
@@ -47,11 +47,11 @@ export function renderAnsible(work: Work, hosts: readonly BenchHost[], wish: Ans
     'ansible/work.yaml': stringify([{ hosts: 'all', gather_facts: false, become: true, tasks }]),
     'ansible/hosts': inventory.join(''),
     ...Object.fromEntries(work.files.map(({ path, content }) => [`ansible/${sourceOf(path)}`, content])),
-    'ansible/pipelined.cfg': settings(wish, hosts.length, {}),
-    'ansible/free.cfg': settings(wish, hosts.length, { strategy: 'free' }),
-    'ansible/not-pipelined.cfg': settings(wish, hosts.length, { pipelining: false }),
-    'ansible/mitogen.cfg': settings(wish, hosts.length, { strategy: 'mitogen_linear' }),
-    'ansible/mitogen-free.cfg': settings(wish, hosts.length, { strategy: 'mitogen_free' }),
+    'ansible/pipelined.cfg': settings(spec, hosts.length, {}),
+    'ansible/free.cfg': settings(spec, hosts.length, { strategy: 'free' }),
+    'ansible/not-pipelined.cfg': settings(spec, hosts.length, { pipelining: false }),
+    'ansible/mitogen.cfg': settings(spec, hosts.length, { strategy: 'mitogen_linear' }),
+    'ansible/mitogen-free.cfg': settings(spec, hosts.length, { strategy: 'mitogen_free' }),
   }
 }
 

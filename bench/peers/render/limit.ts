@@ -5,15 +5,15 @@ import type { Files } from './files.ts'
 import { applyScript, lookScript } from './shell.ts'
 
 /**
- * The limit: OpenSSH's own client with one new connection per host, all in parallel, and one script each. No tool that
- * logs in again and checks all of this can be much faster.
+ * The lower bound: OpenSSH's own client with one new connection per host, all in parallel, and one script each. No tool
+ * that logs in again and checks all of this can be much faster.
  */
-export function renderLimit(work: Work, hosts: readonly BenchHost[], wish: { key: string; folder: string }): Files {
+export function renderLimit(work: Work, hosts: readonly BenchHost[], spec: { key: string; folder: string }): Files {
   return {
     'limit/look': lookScript(work),
     'limit/apply': applyScript(work),
-    'limit/look.sh': onEach(hosts, 'look', wish),
-    'limit/apply.sh': onEach(hosts, 'apply', wish),
+    'limit/look.sh': onEach(hosts, 'look', spec),
+    'limit/apply.sh': onEach(hosts, 'apply', spec),
   }
 }
 

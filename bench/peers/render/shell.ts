@@ -3,11 +3,11 @@ import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { type Directory, type Mount, mountOptions, type Work } from '../work.ts'
 
-/** Last line of the limit's script if it found no difference. */
+/** Last line of the check script if it found no difference. */
 export const allAsWished = 'all as wished'
 
 /**
- * The limit for a check: a careful script for exactly this work, with as few processes as possible. Prints the
+ * The lower bound for a check: a careful script for exactly this work, with as few processes as possible. Prints the
  * differences, or `allAsWished`.
  */
 export function lookScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
@@ -32,13 +32,13 @@ printf '%s\\n' ${expected(sums)} | sha256sum -c --status - 2>/dev/null || differ
     sysctls.map(({ key, value }) => `${key}=${value}`),
   )} ] || differ 'settings at boot'
 fstab=$(cat /etc/fstab); mounts=$(cat /proc/self/mounts)
-${mounts.map(mountLook).join('\n')}
+${mounts.map(checkMount).join('\n')}
 [ "$bad" ] || echo ${quote(allAsWished)}
 `
 }
 
 /** Another tool may have declared the mount at boot in fstab or with a unit. */
-const mountLook = (mount: Mount): string =>
+const checkMount = (mount: Mount): string =>
   sh`case $mounts in *${`${mount.source} ${mount.path} tmpfs `}*) ;; *) differ ${mount.path} ;; esac
 case $fstab in *${fstabLine(mount)}*) ;; *) [ -f ${mountUnitFile(mount)} ] || differ ${`${mount.path} at boot`} ;; esac`
 
@@ -52,7 +52,8 @@ export const mountUnitFile = ({ path }: Mount): string =>
 export const aptTook = 'apt-get took'
 
 /**
- * The limit for blank hosts: a careful script for exactly this work, with as few processes as possible and no checks.
+ * The lower bound for blank hosts: a careful script for exactly this work, with as few processes as possible and no
+ * checks.
  */
 export function applyScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
   const put = ({ path, content }: Work['files'][number]): string => sh`printf %s ${content} > ${path}`
@@ -60,9 +61,9 @@ export function applyScript({ packages, directories, files, units, sysctls, moun
 began=$(date +%s%3N)
 apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends ${packages.join(' ')} >/dev/null 2>&1
 echo "${aptTook} $(($(date +%s%3N) - began)) ms"
-${alike(directories, ({ mode, owner }, paths) => sh`install -d -m ${mode} -o ${owner} -g ${owner} ${paths}`)}
+${perModeAndOwner(directories, ({ mode, owner }, paths) => sh`install -d -m ${mode} -o ${owner} -g ${owner} ${paths}`)}
 ${files.map(put).join('\n')}
-${alike(files, ({ mode, owner }, paths) => sh`chown ${`${owner}:${owner}`} ${paths}; chmod ${mode} ${paths}`)}
+${perModeAndOwner(files, ({ mode, owner }, paths) => sh`chown ${`${owner}:${owner}`} ${paths}; chmod ${mode} ${paths}`)}
 ${units.length > 0 ? `systemctl -q enable --no-reload --now ${units.join(' ')}` : ''}
 ${sysctls.map(each => `echo '${each.key}=${each.value}' >/etc/sysctl.d/${each.file}.conf`).join('\n')}
 sysctl -q -p /etc/sysctl.d/90-bench-*.conf
@@ -70,8 +71,11 @@ ${mounts.map(mount => sh`echo ${fstabLine(mount)} >> /etc/fstab; mount ${mount.p
 `
 }
 
-/** Returns one command for all that need the same mode and owner. */
-function alike(all: readonly Directory[], command: (one: Directory, paths: readonly string[]) => string): string {
+/** Returns one command for all paths with the same mode and owner. */
+function perModeAndOwner(
+  all: readonly Directory[],
+  command: (one: Directory, paths: readonly string[]) => string,
+): string {
   const groups = new Map<string, { readonly one: Directory; readonly paths: string[] }>()
   for (const one of all) {
     const group = groups.get(`${one.mode} ${one.owner}`) ?? { one, paths: [] }

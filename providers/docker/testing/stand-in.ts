@@ -3,7 +3,7 @@ import recorded from '../fixtures/recorded.json' with { type: 'json' }
 
 type Labels = Readonly<Record<string, string>>
 
-interface Box {
+interface FakeContainer {
   state: string
   readonly labels: Labels
   readonly args: readonly string[]
@@ -11,10 +11,10 @@ interface Box {
   seed?: string
 }
 
-/** Answers as the program `docker` does, in the shapes that were recorded (fixtures/recorded.json says from which). */
+/** A fake `docker` CLI. Its output follows the recordings in fixtures/recorded.json. */
 export class DockerStandIn {
   readonly calls: string[] = []
-  readonly containers = new Map<string, Box>()
+  readonly containers = new Map<string, FakeContainer>()
   readonly volumes = new Map<string, Labels>()
   readonly networks = new Map<string, { readonly labels: Labels; readonly subnet: string }>()
   readonly images = new Set(['debian:12'])
@@ -23,7 +23,7 @@ export class DockerStandIn {
   place = 'tcp://127.0.0.1:2375'
   /** Port of a server that answers as a host's sshd. */
   sshPort = 0
-  /** Replaces the answer to commands that match, or to the first of them. */
+  /** Makes matching commands fail; with `once`, only the first. */
   fails: { readonly when: RegExp; readonly stderr: string; readonly once?: true } | undefined
 
   answer(args: readonly string[], stdin = ''): CallResult {
@@ -84,17 +84,17 @@ export class DockerStandIn {
         this.containers.set(optionsOf(args, '--name')[0] ?? '', { state: 'created', labels, args })
         return says('id\n')
       case 'cp':
-        return this.#change(third.replace(':/', ''), box => {
-          box.seed = stdin
+        return this.#change(third.replace(':/', ''), container => {
+          container.seed = stdin
         })
       case 'start':
       case 'unpause':
-        return this.#change(last, box => {
-          box.state = 'running'
+        return this.#change(last, container => {
+          container.state = 'running'
         })
       case 'stop':
-        return this.#change(last, box => {
-          box.state = 'exited'
+        return this.#change(last, container => {
+          container.state = 'exited'
         })
       case 'logs':
         return says('')
@@ -105,15 +105,15 @@ export class DockerStandIn {
     }
   }
 
-  #change(name: string, change: (box: Box) => void): CallResult {
-    const box = this.containers.get(name)
-    if (box === undefined) return complains(`Error response from daemon: No such container: ${name}`, 1)
-    change(box)
+  #change(name: string, change: (container: FakeContainer) => void): CallResult {
+    const container = this.containers.get(name)
+    if (container === undefined) return complains(`Error response from daemon: No such container: ${name}`, 1)
+    change(container)
     return says(name)
   }
 
   #inspect(name: string) {
-    const { labels, state, args } = this.containers.get(name) as Box
+    const { labels, state, args } = this.containers.get(name) as FakeContainer
     const ports = optionsOf(args, '--publish').map(published => published.split(':').at(-1) ?? '')
     const at = (port: string) => [{ HostIp: '0.0.0.0', HostPort: port === '22' ? `${this.sshPort}` : `4${port}` }]
     return {
@@ -131,9 +131,9 @@ export class DockerStandIn {
 const optionsOf = (args: readonly string[], name: string): string[] =>
   args.flatMap((arg, index) => (arg === name ? [args[index + 1] ?? ''] : []))
 
-/** Returns the names of things that have all labels of the filters. */
-function list<T>(things: ReadonlyMap<string, T>, labelsOf: (thing: T) => Labels, args: readonly string[]): CallResult {
+/** Returns the names of items that have all labels of the filters. */
+function list<T>(items: ReadonlyMap<string, T>, labelsOf: (item: T) => Labels, args: readonly string[]): CallResult {
   const filters = optionsOf(args, '--filter').map(filter => filter.replace(/^label=/, '').split('='))
-  const found = [...things].filter(([, thing]) => filters.every(([key = '', value]) => labelsOf(thing)[key] === value))
+  const found = [...items].filter(([, item]) => filters.every(([key = '', value]) => labelsOf(item)[key] === value))
   return says(found.map(([name]) => name).join('\n'))
 }

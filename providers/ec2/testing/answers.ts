@@ -1,20 +1,20 @@
-/** An error answer of EC2. */
+/** An error response of EC2. */
 export interface Refusal {
   readonly status: number
   readonly code: string
   readonly message: string
 }
 
-type Words = (...names: readonly string[]) => string
+type FormatMessage = (...names: readonly string[]) => string
 
 /**
  * All errors that the EC2 test doubles can return, with HTTP status and message. The codes are from "Error codes for
- * the Amazon EC2 API" in its API reference. Status and messages are from real answers in public logs of
+ * the Amazon EC2 API" in its API reference. Status and messages are from real responses in public logs of
  * hashicorp/terraform-provider-aws and other provisioners, unless another source is named.
  */
-const answers = {
+const errors = {
   AuthFailure: [401, () => 'AWS was not able to validate the provided access credentials'],
-  DependencyViolation: [400, (id = '', action = '') => dependencyWords(id, action)],
+  DependencyViolation: [400, (id = '', action = '') => dependencyMessage(id, action)],
   // moto 5.2.1, ec2/exceptions.py.
   DryRunOperation: [412, () => 'Request would have succeeded, but DryRun flag is set.'],
   IdempotentInstanceTerminated: [
@@ -90,21 +90,21 @@ const answers = {
       'You have requested more vCPU capacity than your current vCPU limit of 5 allows for the instance bucket that the specified instance type belongs to. Please visit http://aws.amazon.com/contact-us/ec2-request to request an adjustment to this limit.',
   ],
   VpcLimitExceeded: [400, () => 'The maximum number of VPCs has been reached.'],
-} as const satisfies Record<string, readonly [status: number, words: Words]>
+} as const satisfies Record<string, readonly [status: number, format: FormatMessage]>
 
-function dependencyWords(id: string, action: string): string {
+function dependencyMessage(id: string, action: string): string {
   if (id.startsWith('sg-')) return `resource ${id} has a dependent object`
   if (action === 'DetachInternetGateway')
     return `Network ${id} has some mapped public address(es). Please unmap those public address(es) before detaching the gateway.`
   return `The ${id.split('-')[0]} '${id}' has dependencies and cannot be deleted.`
 }
 
-export type RefusalCode = keyof typeof answers
+export type RefusalCode = keyof typeof errors
 
 /** `names` fill in the message: an id, or type and zone. */
 export function refusal(code: RefusalCode, ...names: readonly string[]): Refusal {
-  const [status, words]: readonly [number, Words] = answers[code]
-  return { status, code, message: words(...names) }
+  const [status, format]: readonly [number, FormatMessage] = errors[code]
+  return { status, code, message: format(...names) }
 }
 
 /** A denial in an AWS Academy account, from students' public Terraform logs. Older messages name no policy. */

@@ -12,7 +12,7 @@ import { type Guest, MultipassStandIn, type Remembered } from './stand-in.ts'
 
 export const size = { memory: '2G', cpus: 2 }
 
-/** An instance that gets to run, and gets its addresses, while it is polled. */
+/** An instance that starts running and then gets its addresses, one step per poll. */
 export const comesUp = () => ({ guest: { later: [{ state: 'Running' }, { ipv4: ['192.0.2.7', '10.244.0.1'] }] } })
 
 /** Gives each test in a file a Multipass without instances, and an empty lab `test`. */
@@ -20,8 +20,8 @@ export function multipassHere() {
   const state = join(useEmptyFolder(), 'state')
   let standIn: MultipassStandIn
   const simulate = (instances: Record<string, Guest>, launch?: Remembered['launch']): void => {
-    const behind = { boot: async () => '192.0.2.99', remove: async () => undefined }
-    standIn = new MultipassStandIn({ version: '1.17.0+mac', instances, ...(launch ? { launch } : {}) }, behind)
+    const backend = { boot: async () => '192.0.2.99', remove: async () => undefined }
+    standIn = new MultipassStandIn({ version: '1.17.0+mac', instances, ...(launch ? { launch } : {}) }, backend)
   }
   beforeEach(() => simulate({}))
 
@@ -42,7 +42,7 @@ export function multipassHere() {
         { ...labHere('multipass', hosts, settings, state), emit },
         { client: new MultipassClient(undefined, call), polling },
       ),
-    calls: (words: string) => standIn.calls.filter(call => call.startsWith(words)),
+    calls: (prefix: string) => standIn.calls.filter(call => call.startsWith(prefix)),
     /** Expected name of one of our instances. */
     ours: (host: string) => recordedName(labLayout(state).host(host)) ?? 'none',
     state,

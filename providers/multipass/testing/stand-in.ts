@@ -16,7 +16,7 @@ export interface Remembered {
   readonly instances: Record<string, Guest>
   /** State of an instance after its start was reported as timed out. */
   start?: Partial<Guest>
-  /** Answer to a launch, and state of its instance; by default it runs at once. */
+  /** Result of a launch, and state of its instance; by default it runs at once. */
   launch?: { readonly result?: CallResult; readonly guest?: Partial<Guest> | null }
 }
 
@@ -34,9 +34,9 @@ const gibibyte = 2 ** 30
 const zone = { name: 'zone1', available: true }
 
 /**
- * Answers as the program `multipass` 1.17, by its source (canonical/multipass 9b0af2e): `src/client/cli/formatter` for JSON,
- * `src/client/cli/cmd` and `src/daemon/daemon.cpp` for errors. The codes that draw a spinner are left out. A call that is
- * not known here throws.
+ * A fake `multipass` 1.17 CLI, based on its source (canonical/multipass 9b0af2e): `src/client/cli/formatter` for JSON,
+ * `src/client/cli/cmd` and `src/daemon/daemon.cpp` for errors. The codes that draw a spinner are left out. A call that
+ * is not known here throws.
  */
 export class MultipassStandIn {
   readonly calls: string[] = []

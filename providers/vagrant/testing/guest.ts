@@ -5,10 +5,10 @@ import { quote } from '../../../engine/shell/quote.ts'
 export interface Guest {
   readonly hostKey: string
   /** In the order in which the kernel numbers them. */
-  readonly cards: readonly GuestCard[]
+  readonly cards: readonly GuestNic[]
 }
 
-interface GuestCard {
+interface GuestNic {
   readonly name: string
   /** `10.0.2.15/24` */
   readonly address: string
@@ -18,8 +18,10 @@ interface GuestCard {
 }
 
 export const hostKey = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8g root@box'
-/** VirtualBox gives the first card of each machine this address behind NAT (its manual, "Network Address Translation"). */
-export const nat: GuestCard = { name: 'eth0', address: '10.0.2.15/24', gateway: '10.0.2.2' }
+/**
+ * VirtualBox gives the first NIC of each machine this address behind NAT (its manual, "Network Address Translation").
+ */
+export const nat: GuestNic = { name: 'eth0', address: '10.0.2.15/24', gateway: '10.0.2.2' }
 
 /** A machine of VirtualBox with a private network, as most Vagrantfiles describe it. */
 export const guestAt = (address: string): Guest => ({
@@ -30,7 +32,7 @@ export const guestAt = (address: string): Guest => ({
 /**
  * Output of a command in the machine, as `vagrant ssh -c` gives it: a login bash runs it (Vagrant 2.4,
  * `lib/vagrant/action/builtin/ssh_run.rb`). Shell, `ip` and `ls` are the real ones, in a network namespace that has the
- * machine's cards. Needs root.
+ * machine's NICs. Needs root.
  */
 export function runInGuest(
   { hostKey, cards }: Guest,

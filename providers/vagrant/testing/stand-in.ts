@@ -9,12 +9,12 @@ export interface Box {
   state: string
   /** Later states, one per call. */
   later?: string[]
-  /** Cards and host key; without it those of a machine at 192.168.56.10. */
+  /** NICs and host key. Default: those of a machine at 192.168.56.10. */
   readonly guest?: Guest
   readonly login?: string
 }
 
-/** Vagrant's descriptions of the states of VirtualBox, from recorded answers. */
+/** Vagrant's descriptions of the states of VirtualBox, from recorded output. */
 const descriptions = new Map(
   Object.values(answers.status).flatMap(({ text }) => {
     const lines = readLines(text)
@@ -26,8 +26,8 @@ const descriptions = new Map(
 )
 
 /**
- * Answers as the program `vagrant` with the provider VirtualBox. Answers were recorded from Vagrant 2.3.4 and compared with
- * the source of 2.4; of `up`, the lines about its progress are left out. A call that is not known here throws.
+ * A fake `vagrant` CLI with the provider VirtualBox. Its output was recorded from Vagrant 2.3.4 and compared with the
+ * source of 2.4; `up` prints no progress lines. An unknown call throws.
  */
 export class VagrantStandIn {
   readonly calls: string[] = []
@@ -56,12 +56,12 @@ export class VagrantStandIn {
     if (text === 'status --machine-readable') return says(this.#status())
     const [command, ...names] = args
     if (command === 'ssh-config' && names.length > 0) return this.#sshConfig(names)
-    const [, wished = ''] = /^up ([^-].*) --machine-readable$/.exec(text) ?? []
-    if (wished !== '') return this.#upAll(wished.split(' '))
+    const [, toStart = ''] = /^up ([^-].*) --machine-readable$/.exec(text) ?? []
+    if (toStart !== '') return this.#upAll(toStart.split(' '))
     const [, halted = ''] = /^halt (\S+) --machine-readable$/.exec(text) ?? []
     if (halted !== '') return this.#halt(halted)
-    const [, gone = ''] = /^destroy --force (\S+) --machine-readable$/.exec(text) ?? []
-    if (gone !== '') return this.#destroy(gone)
+    const [, toDestroy = ''] = /^destroy --force (\S+) --machine-readable$/.exec(text) ?? []
+    if (toDestroy !== '') return this.#destroy(toDestroy)
     const [, guest = ''] = /^ssh (\S+) --no-tty -c /.exec(text) ?? []
     if (guest === '' || args.at(-1) !== guestScript) throw new UnexpectedCall('vagrant', args, 'unknown arguments')
     return this.#ssh(guest, guestScript)
@@ -94,8 +94,8 @@ export class VagrantStandIn {
   }
 
   #upAll(names: readonly string[]): CallResult {
-    const told = names.map(name => this.#up(name))
-    return told.find(({ code }) => code !== 0) ?? says(told.map(({ stdout }) => stdout).join(''))
+    const results = names.map(name => this.#up(name))
+    return results.find(({ code }) => code !== 0) ?? says(results.map(({ stdout }) => stdout).join(''))
   }
 
   #up(name: string): CallResult {
@@ -162,8 +162,8 @@ function statusOf(machines: readonly (readonly [string, string])[]): string {
 }
 
 /** Output of Vagrant when it ends with an error of its own. */
-export const exitsWith = (name: string, words: string): CallResult => {
-  const data = escaped(words)
+export const exitsWith = (name: string, message: string): CallResult => {
+  const data = escaped(message)
   return {
     code: 1,
     stdout: lines([`,ui,error,${data}`, `,error-exit,Vagrant::Errors::${name},${data}`]),

@@ -10,7 +10,7 @@ import { stringsAt } from '../../../kube/manifest/references.ts'
 import { kinds, type Lesson } from '../../lessons/checks/lesson.ts'
 import type { Trial } from '../../trial.ts'
 
-/** Of the accounts in manifests/cluster. */
+/** Namespace of the ServiceAccounts in manifests/cluster. */
 const namespace = 'rbac'
 
 /** Arguments of `sendRequest` for a request with a token, or with no credentials. */
@@ -21,13 +21,13 @@ async function requestTo(
   body?: object,
 ): Promise<Parameters<typeof sendRequest>> {
   const headers = { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) }
-  const way = { address: pickControlPlane(run), ca: (await clusterOf(run)).ca }
+  const endpoint = { address: pickControlPlane(run), ca: (await clusterOf(run)).ca }
   const content = body && { body: [Buffer.from(JSON.stringify(body))] }
   const url = `https://${serverName}:${apiPort}${path}`
-  return [body ? 'POST' : 'GET', url, { ...way, ...content, headers, limitMs: 120_000, run }]
+  return [body ? 'POST' : 'GET', url, { ...endpoint, ...content, headers, limitMs: 120_000, run }]
 }
 
-const askApi = async (...request: Parameters<typeof requestTo>) => requestText(...(await requestTo(...request)))
+const requestApi = async (...request: Parameters<typeof requestTo>) => requestText(...(await requestTo(...request)))
 
 async function tokenOf(run: Run, name: string): Promise<string> {
   const [reader, account] = [await clusterOf(run), { ...kindOf('ServiceAccount'), namespace, name }]
@@ -49,9 +49,9 @@ export const pipeline: Lesson = {
       ['viewer', pods, viewer, [200]],
       ['/api/v1', '/api/v1', nobody, [200]],
     ] as const
-    const statuses = requests.map(async ([who, path, token, wanted]) => {
-      const { status } = await askApi(run, path, token)
-      expect((wanted as readonly number[]).includes(status), `${who}: ${status}, not ${wanted.join(' or ')}`)
+    const statuses = requests.map(async ([who, path, token, expected]) => {
+      const { status } = await requestApi(run, path, token)
+      expect((expected as readonly number[]).includes(status), `${who}: ${status}, not ${expected.join(' or ')}`)
       return `${who} ${status}`
     })
     return [(await Promise.all(statuses)).join(', '), await admission(trial), await noPlainPort(run)].join('; ')
@@ -94,7 +94,7 @@ export const watch: Lesson = {
     const path = `/api/v1/namespaces/${trial.namespace}/configmaps?fieldSelector=metadata.name%3Dwatched`
     let version = ''
     await trial.until('the right to watch', async () => {
-      const { status, text } = await askApi(run, path, token)
+      const { status, text } = await requestApi(run, path, token)
       if (status !== 200) return `a list is answered with ${status}`
       version = JSON.parse(text).metadata.resourceVersion
       return true
@@ -114,9 +114,9 @@ export const watch: Lesson = {
       stream.destroy()
     }
     const events = text.split('\n').flatMap(line => (line ? [JSON.parse(line)] : []))
-    const saw = events.map(({ type, object }) => `${type} step=${object.data?.step}`).join(', ')
-    expect(saw === 'ADDED step=1, MODIFIED step=2, DELETED step=2', saw || 'no event')
-    return saw
+    const summary = events.map(({ type, object }) => `${type} step=${object.data?.step}`).join(', ')
+    expect(summary === 'ADDED step=1, MODIFIED step=2, DELETED step=2', summary || 'no event')
+    return summary
   },
 }
 
@@ -129,7 +129,7 @@ const actions = {
   'delete nodes': { verb: 'delete', resource: 'nodes' },
 }
 
-const designed: Readonly<Record<string, readonly (keyof typeof actions)[]>> = {
+const expectedRights: Readonly<Record<string, readonly (keyof typeof actions)[]>> = {
   nobody: [],
   viewer: ['list pods'],
   editor: ['list pods', 'read Secrets', 'create Deployments'],
@@ -138,11 +138,11 @@ const designed: Readonly<Record<string, readonly (keyof typeof actions)[]>> = {
 
 /** `allowed` has what each account may do, in the order of `actions`. */
 export function checkRights(allowed: Readonly<Record<string, readonly string[]>>): string {
-  const wrong = Object.entries(designed).flatMap(([account, wanted]) => {
-    const has = allowed[account] ?? []
+  const wrong = Object.entries(expectedRights).flatMap(([account, expected]) => {
+    const granted = allowed[account] ?? []
     return [
-      ...wanted.filter(action => !has.includes(action)).map(action => `${account} cannot ${action}`),
-      ...has.filter(action => !wanted.some(each => each === action)).map(action => `${account} can ${action}`),
+      ...expected.filter(action => !granted.includes(action)).map(action => `${account} cannot ${action}`),
+      ...granted.filter(action => !expected.some(each => each === action)).map(action => `${account} can ${action}`),
     ]
   })
   expect(
@@ -150,25 +150,25 @@ export function checkRights(allowed: Readonly<Record<string, readonly string[]>>
     wrong.join('; '),
     'Compare the bindings: kubectl get rolebindings,clusterrolebindings -A -o wide',
   )
-  const rows = Object.entries(allowed).map(([account, has]) => `${account}: ${has.join(', ') || 'nothing'}`)
+  const rows = Object.entries(allowed).map(([account, granted]) => `${account}: ${granted.join(', ') || 'nothing'}`)
   return `${rows.join('; ')}; none has rights in kube-system or on nodes`
 }
 
-/** Asks as `kubectl auth can-i` does. */
+/** Uses SelfSubjectAccessReviews, as `kubectl auth can-i` does. */
 export const rbac: Check = {
   id: 'S4-27',
   title: 'RBAC gives each role its rights, and no others',
   async look(run) {
     const allowed: Record<string, readonly string[]> = {}
-    for (const account of Object.keys(designed)) {
+    for (const account of Object.keys(expectedRights)) {
       const token = await tokenOf(run, account)
-      const answers = Object.entries(actions).map(async ([action, resourceAttributes]) => {
+      const reviews = Object.entries(actions).map(async ([action, resourceAttributes]) => {
         const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
-        const { status, text } = await askApi(run, path, token, { spec: { resourceAttributes } })
+        const { status, text } = await requestApi(run, path, token, { spec: { resourceAttributes } })
         expect(status === 201, `the review for ${account} is answered with ${status}: ${text}`)
         return JSON.parse(text).status.allowed ? [action] : []
       })
-      allowed[account] = (await Promise.all(answers)).flat()
+      allowed[account] = (await Promise.all(reviews)).flat()
     }
     return checkRights(allowed)
   },

@@ -1,4 +1,4 @@
-// What survives the loss of a part. `whileStopped` starts each part again, also after a failure or an interrupt.
+// Checks that stop a component. `whileStopped` starts it again, also after a failure or an interrupt.
 import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { sh } from '../../../engine/shell/sh.ts'
@@ -26,19 +26,19 @@ const needsControlPlanes = (run: Run, check: Check): Check =>
   skipUnless(hostsOf(run, controlPlaneGroup).length >= 3, 'needs three control planes', check)
 
 /** API servers take a while to reconnect to etcd, and until then the pods of their hosts show an old state. */
-async function untilWhole(run: Run): Promise<void> {
+async function untilRecovered(run: Run): Promise<void> {
   await untilHealthy(run, apiServers(run))
   await settled(run)
 }
 
-/** The next check finds a whole lab, whatever became of this one. */
+/** Waits for the lab to recover, even if the experiment failed, so that the next check can run. */
 async function thenSettle(run: Run, experiment: Promise<string>): Promise<string> {
   await experiment.catch(() => undefined)
-  const settling = run.signal.aborted ? undefined : untilWhole(run)
+  const settling = run.signal.aborted ? undefined : untilRecovered(run)
   await settling?.catch(() => undefined)
-  const saw = await experiment
+  const summary = await experiment
   await settling
-  return saw
+  return summary
 }
 
 async function readyCondition(run: Run, name: string) {
@@ -74,7 +74,7 @@ export const lostApiServer = (run: Run): Check =>
       // The last one, because this run's own connection is to the first.
       const part: Part = { host: hosts.at(-1) ?? '', name: 'kube-apiserver' }
       const experiment = whileStopped(run, [part], async () => {
-        // HAProxy takes the servers in turn, so each one is due twice.
+        // HAProxy balances round-robin, so each server would get two requests.
         const requests = 2 * hosts.length
         for (let sent = 0; sent < requests; sent++) {
           const nodes = await kubectlOf(run, ['get', 'nodes', '--output=name'])
@@ -128,15 +128,15 @@ export const leases = (run: Run): Check =>
   })
 
 /**
- * `last` is the Lease as its dead holder left it. Candidates look every 2 to 4.4 s, both for that renewal and for its
+ * `last` is the Lease as its dead holder left it. Candidates poll every 2 to 4.4 s, both for that renewal and for its
  * expiry, so a takeover needs up to 9 s more than the Lease lasts.
  */
 export function checkTakeover(name: string, last: LeaseSpec, next: LeaseSpec): string {
   const seconds = (Date.parse(next.acquireTime ?? '') - Date.parse(last.renewTime ?? '')) / 1000
-  const saw = `${name}: ${holderOf(last)} -> ${holderOf(next)} ${formatSeconds(seconds)} after the last renewal`
+  const summary = `${name}: ${holderOf(last)} -> ${holderOf(next)} ${formatSeconds(seconds)} after the last renewal`
   const isInTime = seconds <= 2 * (last.leaseDurationSeconds ?? 0)
-  expect(holderOf(next) !== holderOf(last) && isInTime, `${saw}, with a Lease of ${last.leaseDurationSeconds} s`)
-  return saw
+  expect(holderOf(next) !== holderOf(last) && isInTime, `${summary}, with a Lease of ${last.leaseDurationSeconds} s`)
+  return summary
 }
 
 async function killLeader(run: Run, name: (typeof elected)[number]): Promise<string> {
@@ -153,11 +153,11 @@ async function killLeader(run: Run, name: (typeof elected)[number]): Promise<str
   })
 }
 
-/** In turn: both may be on one host, and an interrupted run does not wait for its lock to start a part again. */
+/** Sequential: both may be on one host, and an interrupted run does not wait for its lock to start a part again. */
 async function killLeaders(run: Run): Promise<string> {
-  const seen: string[] = []
-  for (const name of elected) seen.push(await killLeader(run, name))
-  return seen.join('; ')
+  const summaries: string[] = []
+  for (const name of elected) summaries.push(await killLeader(run, name))
+  return summaries.join('; ')
 }
 
 export const takeover = (run: Run): Check =>
@@ -200,7 +200,7 @@ export function lostWorker(run: Run): Check {
   })
 }
 
-/** Ends a worker's kubelet and all its pods. Unlike a power-off, any provider allows that, and SSH can undo it. */
+/** Stops a worker's kubelet and kills its pods. Unlike a power-off, this works on any provider. */
 async function loseWorker(trial: Trial, spare: readonly string[]): Promise<string> {
   const { run } = trial
   // By default a pod waits 300 s for its node.
@@ -265,7 +265,7 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
     )
 
   await write('with-all')
-  const saw = await whileStopped(run, spare, async () => {
+  const summary = await whileStopped(run, spare, async () => {
     await trial.until('a write to etcd', async () => (await whyEtcdRefuses()) ?? true)
     await write('with-majority')
     await trial.until(`${needed} healthy members`, async () => {
@@ -274,8 +274,8 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
     })
     await show()
     return whileStopped(run, decisive, async () => {
-      const words = ['-n', trial.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
-      const [refusal, created] = await Promise.all([whyEtcdRefuses(), kubectlOf(run, words).catch(() => undefined)])
+      const args = ['-n', trial.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
+      const [refusal, created] = await Promise.all([whyEtcdRefuses(), kubectlOf(run, args).catch(() => undefined)])
       expect(refusal !== undefined && created === undefined, `${needed - 1} of ${parts.length} members took a write`)
       const { status } = await requestText('GET', url, { limitMs: 30_000, run })
       expect(status === 200, `without a quorum, a running pod answers with ${status}`)
@@ -291,5 +291,5 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
     expect(lost.length === 0, `the ConfigMaps ${lost.join(', ')} are lost`)
     return true
   })
-  return `${saw}; ${parts.length} again: no write is lost`
+  return `${summary}; ${parts.length} again: no write is lost`
 }

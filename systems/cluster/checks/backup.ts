@@ -30,12 +30,12 @@ import { etcdctl, etcdHosts, firstEtcdHost, keysIn } from './etcd.ts'
 export function checkSnapshot(output: string, revision: number): string {
   const [, hash, saved, keys, size] = /^([0-9a-f]+), (\d+), (\d+), ([\d.]+ \w+)/m.exec(output) ?? []
   expect(hash !== undefined, `the snapshot has no status: ${output.slice(-200)}`)
-  const saw = `hash ${hash}, revision ${saved}, ${keys} keys, ${size}`
-  expect(Number(saved) >= revision && Number(keys) > 0, `${saw}; etcd was at revision ${revision}`)
-  return saw
+  const summary = `hash ${hash}, revision ${saved}, ${keys} keys, ${size}`
+  expect(Number(saved) >= revision && Number(keys) > 0, `${summary}; etcd was at revision ${revision}`)
+  return summary
 }
 
-/** Takes it as `backup` and the timer do. */
+/** Takes the snapshot with the same script as `backup` and the timer. */
 export const snapshot: Check = {
   id: 'S4-09',
   title: 'A snapshot of etcd is intact and current',
@@ -56,7 +56,7 @@ save_snapshot "$folder/etcd.db"`
 export function snapshotTimer(run: Run): Check {
   const { keep } = run.view(firstEtcdHost(run)).varsOf(etcdSnapshots)
   const [storage = ''] = run.lab.groups.get('storage') ?? []
-  /** Those of this cluster: the timer keeps the snapshots of an earlier one. */
+  /** Lists only this cluster's snapshots: the timer also keeps those of an earlier cluster. */
   async function list(): Promise<readonly string[]> {
     const namespace = await (await clusterOf(run)).get({ apiVersion: 'v1', kind: 'Namespace', name: 'kube-system' })
     const script = sh`cd ${timerFolder} && { LC_ALL=C grep -lsF -e ${namespace?.metadata.uid ?? ''} etcd-*.db || :; }`
@@ -67,7 +67,7 @@ export function snapshotTimer(run: Run): Check {
     title: 'A timer keeps the newest snapshots on the storage host',
     async look() {
       const before = await list()
-      // A further one would displace one of the user's.
+      // At the limit, a new snapshot would rotate out one of the user's.
       const hasRoom = before.length < keep
       for (const host of etcdHosts(run)) {
         const script = `${hasRoom ? 'systemctl start etcd-snapshot.service || :' : ''}
@@ -78,16 +78,16 @@ echo $(systemctl is-active etcd-snapshot.timer) $(systemctl show --value --prope
       }
       const after = await list()
       const newest = `${timerFolder}/${after.at(-1)}`
-      const saw = `${storage} has ${counted(after.length, 'snapshot')} of at most ${keep}`
-      expect(!hasRoom || after.length > before.length, `${saw}: the service has added none`)
-      expect(after.length <= keep, saw)
+      const summary = `${storage} has ${counted(after.length, 'snapshot')} of at most ${keep}`
+      expect(!hasRoom || after.length > before.length, `${summary}: the service has added none`)
+      expect(after.length <= keep, summary)
       await outputOf(
         run,
         storage,
         sh`${raw(intactScript)}
 intact ${newest} || { echo ${newest} has a wrong checksum >&2; exit 1; }`,
       )
-      return `${saw}; ${newest} is intact`
+      return `${summary}; ${newest} is intact`
     },
   })
 }
@@ -124,9 +124,9 @@ export const restore: Check = {
         const script = `programs=/proc/$(pidof -s etcd)/root/usr/local/bin${readRestoredScript(stage, prefix)}`
         const restored = namesIn(await on.run(script, { what: 'etcd on the restored data', timeoutSeconds: 300 }))
         const running = namesIn(await etcdctl(run, `get --prefix --keys-only ${prefix}`))
-        const saw = `A created, backup, A deleted, B created: the restored etcd has [${restored}], the running one [${running}]`
-        expect(String(restored) === 'A' && String(running) === 'B', saw)
-        return saw
+        const summary = `A created, backup, A deleted, B created: the restored etcd has [${restored}], the running one [${running}]`
+        expect(String(restored) === 'A' && String(running) === 'B', summary)
+        return summary
       } finally {
         await rm(folder, { recursive: true })
         await on.run(sh`rm -rf ${stage}`, { what: 'remove the restored data' })

@@ -25,7 +25,7 @@ export const parseCertificates = (output: string): Certificates =>
     }),
   )
 
-/** kubeadm has three CAs, each of which has signed itself. */
+/** kubeadm has three self-signed CAs. */
 function issuerOf(file: string): string {
   if (file.includes('etcd')) return 'pki/etcd/ca.crt'
   return file.includes('front-proxy') ? 'pki/front-proxy-ca.crt' : 'pki/ca.crt'

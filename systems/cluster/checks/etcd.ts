@@ -31,21 +31,21 @@ export const seeStatus = 'Find the cause with status.'
 
 export const etcdHosts = (run: Run): readonly string[] => etcdHostsOf(run.view(sharedTarget).lab)
 
-/** The member that the checks ask, and never stop. */
+/** The member that the checks query, and never stop. */
 export const firstEtcdHost = (run: Run): string => etcdHosts(run)[0] ?? ''
 
-/** `words` are shell text. The default limits, 2 and 5 s, are too short for a busy host. */
-export const etcdctl = (run: Run, words: string): Promise<string> =>
-  outputOf(run, firstEtcdHost(run), `${etcdctlScript}\netcdctl --dial-timeout 30s --command-timeout 30s ${words}`)
+/** `args` are shell text. The default timeouts, 2 and 5 s, are too short for a busy host. */
+export const etcdctl = (run: Run, args: string): Promise<string> =>
+  outputOf(run, firstEtcdHost(run), `${etcdctlScript}\netcdctl --dial-timeout 30s --command-timeout 30s ${args}`)
 
-/** A wait goes on if there is no answer, because a busy member can be too slow even for the list. */
+/** Throws `NoResponse`, which `until` retries, because a busy member can time out even on the member list. */
 export async function membersOf(run: Run): Promise<readonly EtcdMember[]> {
-  const answer = await readMembers(readerOf(run.reach()), [firstEtcdHost(run)])
-  if (answer.is === 'unknown') throw new NoResponse(`the members of etcd cannot be read: ${answer.why}`, seeStatus)
-  return expectPresent(answer, 'The members of etcd')
+  const result = await readMembers(readerOf(run.reach()), [firstEtcdHost(run)])
+  if (result.is === 'unknown') throw new NoResponse(`the members of etcd cannot be read: ${result.why}`, seeStatus)
+  return expectPresent(result, 'The members of etcd')
 }
 
-/** Asks again for a while, because one slow answer makes a member unhealthy. */
+/** Retries for a while, because one slow response marks a member unhealthy. */
 export async function healthyMembers(run: Run, limitSeconds = 30): Promise<readonly EtcdMember[]> {
   let members: readonly EtcdMember[] = []
   await until(run, 'all members of etcd', limitSeconds, async () => {
@@ -84,7 +84,7 @@ export const store: Lesson = {
     const key = `/registry/pods/${trial.namespace}/stored`
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
-    // The gate keeps it from a node, which would have to start it.
+    // The scheduling gate saves a node from starting the pod.
     await trial.pod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
     const keys = await listKeys()
     expect(keys.includes(key), `no ${key} among ${counted(keys.length, 'key')}`)
@@ -180,7 +180,7 @@ export const clientCertificate: Check = {
     const members = await healthyMembers(run)
     const ca = await outputOf(run, firstEtcdHost(run), sh`cat ${pki}/etcd/ca.crt`)
     for (const { name, address } of members) {
-      const answer = await requestText('GET', `https://${address}:${clientPort}/version`, {
+      const result = await requestText('GET', `https://${address}:${clientPort}/version`, {
         ca,
         limitMs: 60_000,
         run,
@@ -188,7 +188,7 @@ export const clientCertificate: Check = {
         ({ status }) => `status ${status}`,
         (error: Error) => error.message,
       )
-      expect(/alert (certificate required|bad certificate)/.test(answer), `${name} without a certificate: ${answer}`)
+      expect(/alert (certificate required|bad certificate)/.test(result), `${name} without a certificate: ${result}`)
     }
     return `${counted(members.length, 'member')}: a TLS alert without a certificate, healthy with one`
   },

@@ -30,8 +30,8 @@ export const serviceSpreads: Lesson = {
     const { pods, clusterIP } = await web(trial)
     let counts: readonly number[] = []
     await trial.until('answers of all pods', async () => {
-      const answers = await getFromClient(trial, Array(30).fill(`http://${clusterIP}:${port}`))
-      counts = pods.map(pod => answers.filter(answer => answer === nameOf(pod)).length)
+      const responses = await getFromClient(trial, Array(30).fill(`http://${clusterIP}:${port}`))
+      counts = pods.map(pod => responses.filter(response => response === nameOf(pod)).length)
       return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : true
     })
     return `mode ${proxyModeOf(trial.run)}: the pods answered ${counts.join(', ')} of 30 requests to ${clusterIP}`
@@ -91,16 +91,16 @@ async function twoDnsPods(trial: Trial): Promise<readonly [Pod, ...Pod[]]> {
   return [first, ...others]
 }
 
-/** The lines of `toolbox lookup` that do not end as wanted for their name. */
-export const wrongLookups = (wanted: Readonly<Record<string, string>>, output: string): readonly string[] =>
-  Object.entries(wanted).flatMap(([name, result]) => {
+/** The lines of `toolbox lookup` that do not have the expected result. */
+export const wrongLookups = (expected: Readonly<Record<string, string>>, output: string): readonly string[] =>
+  Object.entries(expected).flatMap(([name, result]) => {
     const line = output.split('\n').find(line => line.startsWith(`${name} `))
     return line?.endsWith(` ${result}`) ? [] : (line ?? `${name}: no answer`)
   })
 
-async function lookUp(trial: Trial, wanted: Readonly<Record<string, string>>): Promise<true | string> {
+async function lookUp(trial: Trial, expected: Readonly<Record<string, string>>): Promise<true | string> {
   await client(trial)
-  return wrongLookups(wanted, await trial.inPod('client', 'lookup', ...Object.keys(wanted))).join('; ') || true
+  return wrongLookups(expected, await trial.inPod('client', 'lookup', ...Object.keys(expected))).join('; ') || true
 }
 
 /** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
@@ -115,7 +115,7 @@ export const dns: Lesson = {
     const { api, dns } = await readServiceAddresses(trial.writer)
     const domain = `${trial.namespace}.svc.cluster.local.`
     const names = ['web', `web.${trial.namespace}`, `web.${trial.namespace}.svc`, `web.${domain}`]
-    // Only then the short forms, which a resolver passes on if they are not found.
+    // The short names come second, because the resolver forwards them upstream if they are not found.
     await trial.until('the full name', () => lookUp(trial, { [`web.${domain}`]: clusterIP }))
     const forms = Object.fromEntries(names.map(name => [name, clusterIP]))
     await trial.until('all names', () =>
@@ -133,13 +133,13 @@ export const lostDnsReplica: Check = {
   look: run =>
     inTrial(run, 'dns', async trial => {
       const pods = await twoDnsPods(trial)
-      const wanted = { [apiName]: (await readServiceAddresses(trial.writer)).api }
-      await trial.until('a first answer', () => lookUp(trial, wanted))
+      const expected = { [apiName]: (await readServiceAddresses(trial.writer)).api }
+      await trial.until('a first answer', () => lookUp(trial, expected))
       await trial.writer.delete(refOf(pods[0]))
       let lookups = 0
       const seconds = await trial.until('its successor', async () => {
         const isGone = !(await trial.writer.get(refOf(pods[0])))
-        const failure = await lookUp(trial, wanted)
+        const failure = await lookUp(trial, expected)
         expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
         return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
       })
@@ -159,8 +159,8 @@ export function checkSubnets(nodes: readonly Node[], flannel: readonly Pod[], po
     subnet.addSubnet(network, Number(bits))
     for (const { spec, status } of pods) {
       const isInside = subnet.check(status.podIP ?? '')
-      const saw = `${status.podIP} on ${spec.nodeName} is ${isInside ? 'in' : 'outside'} ${node.spec.podCIDR} of ${name}`
-      expect(isInside === (spec.nodeName === name), saw)
+      const summary = `${status.podIP} on ${spec.nodeName} is ${isInside ? 'in' : 'outside'} ${node.spec.podCIDR} of ${name}`
+      expect(isInside === (spec.nodeName === name), summary)
     }
   }
   return `Flannel is ready on ${nodes.map(node => `${nameOf(node)} ${node.spec.podCIDR}`).join(', ')}`
@@ -176,8 +176,8 @@ export const cni: Lesson = {
     const subnets = checkSubnets(nodes, flannel, [from, ...pods])
     const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
     await trial.until('answers of all pods', async () => {
-      const answers = await getFromClient(trial, urls)
-      return String(answers) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${answers.join(', ')}`
+      const responses = await getFromClient(trial, urls)
+      return String(responses) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${responses.join(', ')}`
     })
     return `${subnets}; a pod on ${from.spec.nodeName} reaches pods on ${nodesOf(pods).join(', ')}`
   },

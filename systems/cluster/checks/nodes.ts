@@ -45,8 +45,8 @@ export const kubelets: Check = {
       expect(differences.length === 0, `${node}: ${differences.join('; ')}`, 'Run up.')
       // A kubelet signs its own certificate, unless it asks the cluster for one.
       const own = await outputOf(run, node, sh`cat ${nodePaths().kubelet}/pki/kubelet.crt 2>/dev/null || :`)
-      const way = { ca: `${own}\n${reader.ca}`, limitMs: 60_000, run }
-      const { status } = await requestText('GET', `https://${node}:${kubeletPort}/configz`, way)
+      const endpoint = { ca: `${own}\n${reader.ca}`, limitMs: 60_000, run }
+      const { status } = await requestText('GET', `https://${node}:${kubeletPort}/configz`, endpoint)
       expect(status === 401, `${node} answers a request without credentials with ${status}`)
     })
     await Promise.all(checked)
@@ -88,7 +88,7 @@ export const parseContainers = (output: string): readonly Container[] =>
     return { id, program, rootFileSystem, memoryMax, cpuMax, namespaces: spaces.split(' ') }
   })
 
-/** A pod with a limited client and a server. */
+/** A pod with two containers: a client with resource limits, and a server without. */
 const pair = shared(async trial => {
   const resources = { requests: { cpu: '10m', memory: '16Mi' }, limits: { cpu: '1', memory: '512Mi' } }
   const [server] = trial.podOf('pair', ['serve']).spec.containers
@@ -120,10 +120,10 @@ export const runtime: Lesson = {
       'status.nodeInfo.containerRuntimeVersion',
     )
     const limitsOf = ({ memoryMax, cpuMax }: Container) => `memory.max ${memoryMax}, cpu.max ${cpuMax}`
-    const saw = `512Mi and 1 CPU: ${limitsOf(client)}; without limits: ${limitsOf(server)}`
-    expect(client.memoryMax === String(512 * 2 ** 20) && client.cpuMax === '100000 100000', saw)
-    expect(server.memoryMax === 'max' && server.cpuMax.startsWith('max '), saw)
-    return `${version} on ${node} runs pause and 2 containers on ${client.rootFileSystem}; ${saw}`
+    const summary = `512Mi and 1 CPU: ${limitsOf(client)}; without limits: ${limitsOf(server)}`
+    expect(client.memoryMax === String(512 * 2 ** 20) && client.cpuMax === '100000 100000', summary)
+    expect(server.memoryMax === 'max' && server.cpuMax.startsWith('max '), summary)
+    return `${version} on ${node} runs pause and 2 containers on ${client.rootFileSystem}; ${summary}`
   },
 }
 
@@ -134,21 +134,21 @@ export function checkNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client'
   const [common, own] = [kindsWith(1, [pause, client, server]), kindsWith(3, [pause, client, server])]
   const ofHost = [...new Set([pause, client, server].flatMap(container => kindsWith(1, [host, container])))]
   expect(ofHost.length === 0, `the pod shares ${ofHost.join(', ')} with its node`)
-  const saw = `both share ${common.join(' and ') || 'nothing'} with pause, and have their own ${own.join(' and ')}`
-  expect(String(common) === 'net,ipc' && String(own) === 'pid,mnt', saw)
-  return saw
+  const summary = `both share ${common.join(' and ') || 'nothing'} with pause, and have their own ${own.join(' and ')}`
+  expect(String(common) === 'net,ipc' && String(own) === 'pid,mnt', summary)
+  return summary
 }
 
 export const namespaces: Lesson = {
   id: 'S4-34',
   title: 'The containers of a pod share their network, and not their processes',
   async look(trial) {
-    const saw = checkNamespaces(await pair(trial))
+    const summary = checkNamespaces(await pair(trial))
     // Commands run in the first container.
-    const answer = await readInPod(trial, 'pair', 'get', `http://localhost:${port}`)
-    expect(answer === 'pair', `localhost answers ${answer}`)
+    const response = await readInPod(trial, 'pair', 'get', `http://localhost:${port}`)
+    expect(response === 'pair', `localhost answers ${response}`)
     const first = (await readInPod(trial, 'pair', 'read', '/proc/1/cmdline')).replaceAll('\0', ' ')
     expect(first.startsWith('/toolbox load'), `the client sees ${first} as process 1`)
-    return `the client reaches the server on localhost, and is its own process 1; ${saw}`
+    return `the client reaches the server on localhost, and is its own process 1; ${summary}`
   },
 }

@@ -14,7 +14,7 @@ export interface Web {
   readonly pods: readonly Pod[]
   readonly clusterIP: string
   readonly nodePort: number
-  /** Until all pods were ready. */
+  /** Time until all pods were ready. */
   readonly seconds: number
 }
 
@@ -25,10 +25,10 @@ export async function deployWeb(trial: Trial, count: number, spec: Readonly<Reco
   const topologySpreadConstraints = [{ ...spread, labelSelector, nodeTaintsPolicy: 'Honor' }]
   const template = trial.podOf('web', ['serve'], { topologySpreadConstraints, ...spec })
   await trial.create(kinds.service, 'web', { spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port }] } })
-  const began = performance.now()
+  const startedAt = performance.now()
   await trial.create(kinds.deployment, 'web', { spec: { replicas: count, selector: labelSelector, template } })
   const pods = await untilPods(trial, 'web', count)
-  const seconds = (performance.now() - began) / 1000
+  const seconds = (performance.now() - startedAt) / 1000
   const service = await trial.writer.get<Service>(trial.ref(kinds.service, 'web'))
   const [clusterIP, nodePort] = [service?.spec.clusterIP, service?.spec.ports?.[0]?.nodePort]
   expect(clusterIP !== undefined && nodePort !== undefined, 'the Service web is gone')
@@ -45,7 +45,7 @@ export async function startPod(trial: Trial, name: string, spec: Readonly<Record
 
 export const client = shared(trial => startPod(trial, 'client'))
 
-/** Output of a command in a pod that may be repeated, as it is if the connection to the API was cut. */
+/** Runs an idempotent command in a pod and returns its output. Retries if the connection to the API is lost. */
 export async function readInPod(trial: Trial, pod: string, ...command: readonly string[]): Promise<string> {
   let output = ''
   await trial.until(`an answer of ${pod}`, async () => {
@@ -55,17 +55,17 @@ export async function readInPod(trial: Trial, pod: string, ...command: readonly 
   return output
 }
 
-/** The answers to requests from the pod `client`. If one fails, a wait goes on. */
+/** Sends requests from the pod `client` and returns the responses. Throws `NoResponse`, which `until` retries. */
 export async function getFromClient(trial: Trial, urls: readonly string[]): Promise<readonly string[]> {
   await client(trial)
   const output = await trial.inPod('client', 'get', ...urls).catch((error: Error) => {
-    // Without the command, which has every URL.
+    // Omits the command from the message, because it lists every URL.
     throw new NoResponse(error.message.replace(/^kubectl .*?: /, ''))
   })
   return output.split('\n')
 }
 
-/** The pods to which the Service `web` leads. */
+/** Names of the ready pods behind the Service `web`. */
 export async function readyEndpoints({ writer, namespace }: Trial): Promise<readonly string[]> {
   const slices = await writer.list<EndpointSlice>(
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },

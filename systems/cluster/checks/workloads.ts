@@ -14,13 +14,13 @@ const eventsIn = ({ writer, namespace }: Trial): Promise<readonly Event[]> =>
   writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace })
 
 /** Waits for an event about an object, and returns its message. */
-async function untilEvent(trial: Trial, name: string, wanted: string): Promise<string> {
+async function untilEvent(trial: Trial, name: string, expected: string): Promise<string> {
   let found: Event | undefined
-  await trial.until(`the event ${wanted}`, async () => {
+  await trial.until(`the event ${expected}`, async () => {
     found = (await eventsIn(trial)).find(
-      ({ involvedObject, reason }) => involvedObject.name === name && reason === wanted,
+      ({ involvedObject, reason }) => involvedObject.name === name && reason === expected,
     )
-    return found ? true : `${name} has no event ${wanted}`
+    return found ? true : `${name} has no event ${expected}`
   })
   return found?.message ?? ''
 }
@@ -64,7 +64,7 @@ export const reconciliation: Lesson = {
   async look(trial) {
     const { pods } = await web(trial)
     const [victim] = pods as readonly [Pod]
-    const began = performance.now()
+    const startedAt = performance.now()
     await trial.deletePod(nameOf(victim))
     const successor = (await untilPods(trial, 'web', replicas))
       .map(nameOf)
@@ -73,7 +73,7 @@ export const reconciliation: Lesson = {
     const replaced = performance.now()
     await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: 5 } })
     await untilPods(trial, 'web', 5)
-    const [first, second] = [replaced - began, performance.now() - replaced].map(time => formatSeconds(time / 1000))
+    const [first, second] = [replaced - startedAt, performance.now() - replaced].map(time => formatSeconds(time / 1000))
     return `${successor} replaced ${nameOf(victim)} in ${first}; ${replicas} -> 5 pods in ${second}`
   },
 }
@@ -125,8 +125,8 @@ export const liveness: Lesson = {
     const ref = refOf(await startPod(trial, 'hangs', { container: { livenessProbe } }))
     const restarts = async () => (await trial.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
     await trial.until('an answer of the pod', async () => {
-      const answer = await trial.writer.askPod(trial.namespace, 'hangs', port, '/')
-      return answer.trim() === 'hangs' ? true : answer
+      const response = await trial.writer.askPod(trial.namespace, 'hangs', port, '/')
+      return response.trim() === 'hangs' ? true : response
     })
     expect((await restarts()) === 0, 'it was restarted while it answered')
     await trial.writer.askPod(trial.namespace, 'hangs', port, '/hang')
@@ -143,7 +143,7 @@ const isPartOfNode = ({ metadata }: Pod): boolean =>
   (metadata.namespace === 'kube-system' &&
     (metadata.labels?.tier === 'control-plane' || metadata.labels?.['k8s-app'] === 'kube-proxy'))
 
-/** Every container needs a memory limit, and every pod that is meant to run on needs a probe. */
+/** Every container needs a memory limit, and every long-running pod needs a probe. */
 export function checkLimits(all: readonly Pod[]): string {
   const ofLab = all.filter(({ metadata }) => !metadata.namespace?.startsWith(trialNamespace('')))
   const pods = ofLab.filter(pod => !isPartOfNode(pod))

@@ -6,7 +6,7 @@ import { namespace, podsOf } from './pods.ts'
 import type { Visit } from './visit.ts'
 
 /** Lines of the broker's log to read from its start; each client adds one. */
-const all = 100_000
+const maxLogLines = 100_000
 
 /** A7: the broker has logged that it listens, and that all servers are registered. */
 export const brokerLog = ({ run, variant }: Visit): Check => ({
@@ -26,7 +26,7 @@ export const brokerLog = ({ run, variant }: Visit): Check => ({
 export async function linesOfBroker(reader: ClusterReader): Promise<readonly string[]> {
   const [pod] = await podsOf(reader, 'broker')
   expect(pod !== undefined, 'there is no pod of the broker')
-  return (await reader.logs(namespace, pod.metadata.name, 'broker', all)).split('\n')
+  return (await reader.logs(namespace, pod.metadata.name, 'broker', maxLogLines)).split('\n')
 }
 
 /** Number of registered servers, from the last line about a server that registered or left. */

@@ -25,21 +25,21 @@ interface ClientEvent {
   readonly problem?: { readonly message: string }
 }
 
-interface Ended {
+interface ClientResult {
   readonly exit: number | null
   readonly events: readonly ClientEvent[]
   readonly stdout: string
   readonly stderr: string
 }
 
-/** One run of the client. */
+/** Timeout for one run of the client. */
 const limitMs = 120_000
 
-interface Call {
-  /** Commands for stdin, one per line; with `words` there are none. */
+interface ClientOptions {
+  /** Commands for stdin, one per line; with `args` there are none. */
   readonly commands?: readonly string[]
   /** One command as arguments. */
-  readonly words?: readonly string[]
+  readonly args?: readonly string[]
   /** Working folder within the visit. */
   readonly place?: string
   /** Default: true. */
@@ -50,54 +50,54 @@ interface Call {
 export async function startClient(
   visit: Visit,
   node: string,
-  { commands = [], words = [], place = 'client', json = true }: Call,
-): Promise<Ended> {
+  { commands = [], args = [], place = 'client', json = true }: ClientOptions,
+): Promise<ClientResult> {
   const { run } = visit
   const flags = ['--lab', labKey(run.lab), ...(json ? ['--json'] : [])]
-  const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(visit, node)), ...words], {
+  const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(visit, node)), ...args], {
     cwd: await visit.place(place),
-    // The identity belongs to the visit; the credentials are the user's own.
+    // The client's state is temporary; the credentials are the user's own.
     env: { ...process.env, XDG_STATE_HOME: join(visit.folder, 'state') },
     stdio: 'pipe',
     signal: withTimeout(run.signal, limitMs),
   })
   const failed = new Promise<never>((_, reject) => child.once('error', reject))
-  child.stdin.on('error', () => undefined) // one that has ended reads nothing more, and says why
+  child.stdin.on('error', () => undefined) // EPIPE: a client that has exited reports its own error
   child.stdin.end(commands.map(command => `${command}\n`).join(''))
-  const ended = Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
-  const [stdout, stderr] = await Promise.race([ended, failed])
+  const result = Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
+  const [stdout, stderr] = await Promise.race([result, failed])
   return { exit: child.exitCode, events: json ? eventsOf(stdout) : [], stdout, stderr }
 }
 
-/** The node's address, or local ports that lead to it if only SSH does. */
+/** The node's address, or forwarded local ports if the node is reachable only over SSH. */
 async function addressArguments({ run: { ports } }: Visit, node: string): Promise<readonly string[]> {
   const [broker, server] = await Promise.all([ports.expose(node, brokerPort), ports.expose(node, serverPort)])
   if (broker.port === brokerPort && server.port === serverPort) return [broker.host]
   return ['--server', `${server.host}:${server.port}`, `${broker.host}:${broker.port}`]
 }
 
-/** The same, but the check fails unless all commands succeeded. */
+/** Like `startClient`, but the check fails unless all commands succeeded. */
 export async function expectClientSuccess(
   visit: Visit,
   node: string,
   commands: readonly string[],
   place?: string,
-): Promise<Ended & { readonly server: string }> {
-  const ended = await startClient(visit, node, { commands, ...(place !== undefined && { place }) })
+): Promise<ClientResult & { readonly server: string }> {
+  const result = await startClient(visit, node, { commands, ...(place !== undefined && { place }) })
   expect(
-    ended.exit === 0,
-    `clienteFileManager ${node}, ${commands.join(', ')}: status ${ended.exit}; ${trouble(ended)}`,
+    result.exit === 0,
+    `clienteFileManager ${node}, ${commands.join(', ')}: status ${result.exit}; ${trouble(result)}`,
   )
-  const server = ended.events.find(({ type }) => type === 'connected')?.server
-  expect(server !== undefined, `clienteFileManager ${node} did not say who serves it`)
-  return { ...ended, server }
+  const server = result.events.find(({ type }) => type === 'connected')?.server
+  expect(server !== undefined, `clienteFileManager ${node} did not report its server`)
+  return { ...result, server }
 }
 
 /** File names in the last listing of the server. */
-export const listed = ({ events }: Pick<Ended, 'events'>): readonly string[] =>
+export const listed = ({ events }: Pick<ClientResult, 'events'>): readonly string[] =>
   events.flatMap(({ type, where, name }) => (type === 'file' && where === 'remote' && name !== undefined ? [name] : []))
 
-export const trouble = ({ events, stderr }: Ended): string =>
+export const trouble = ({ events, stderr }: ClientResult): string =>
   events.find(({ problem }) => problem)?.problem?.message ?? stderr.trim().split('\n').at(-1) ?? ''
 
 /** Skips a line that was cut off when the program ended. */
@@ -123,36 +123,38 @@ export function clientChecks(visit: Visit): readonly Check[] {
       title: 'ls lists the files of this machine',
       async look() {
         const { events } = await expectClientSuccess(visit, visit.node, ['ls'])
-        const here = events.flatMap(({ type, where, name }) => (type === 'file' && where === 'here' ? [name] : []))
-        expect(sameNames(here, [first, ...others]), here.join(', ') || 'nothing is listed')
-        return here.join(', ')
+        const localFiles = events.flatMap(({ type, where, name }) =>
+          type === 'file' && where === 'here' ? [name] : [],
+        )
+        expect(sameNames(localFiles, [first, ...others]), localFiles.join(', ') || 'nothing is listed')
+        return localFiles.join(', ')
       },
     },
     {
       id: 'S1-A12',
       title: 'lls lists the files of the server',
       async look() {
-        const there = listed(await expectClientSuccess(visit, visit.node, ['lls']))
-        return there.length === 0 ? 'none yet' : some(there)
+        const remoteFiles = listed(await expectClientSuccess(visit, visit.node, ['lls']))
+        return remoteFiles.length === 0 ? 'none yet' : some(remoteFiles)
       },
     },
     {
       id: 'S1-A13',
       title: 'A file is uploaded, and listed then',
-      look: () => uploads(visit, [first ?? '']),
+      look: () => uploadAndList(visit, [first ?? '']),
     },
     {
       id: 'S1-A14',
       title: 'Several files can be uploaded',
-      look: () => uploads(visit, others),
+      look: () => uploadAndList(visit, others),
     },
   ]
 }
 
-/** Uploads some files, then expects all files of the visit up to these in the list. */
-async function uploads(visit: Visit, names: readonly string[]): Promise<string> {
-  const ended = await expectClientSuccess(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
-  const done = ended.events.filter(({ type, outcome }) => type === 'transfer.end' && outcome === 'done')
+/** Uploads files, then expects the server to list them and all earlier test files. */
+async function uploadAndList(visit: Visit, names: readonly string[]): Promise<string> {
+  const result = await expectClientSuccess(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
+  const done = result.events.filter(({ type, outcome }) => type === 'transfer.end' && outcome === 'done')
   expect(
     sameNames(
       done.map(({ name }) => name),
@@ -161,13 +163,13 @@ async function uploads(visit: Visit, names: readonly string[]): Promise<string> 
     `uploaded ${done.map(({ name }) => name).join(', ')}`,
   )
   const all = visit.files.map(({ name }) => name)
-  const wanted = all.slice(0, all.indexOf(names.at(-1) ?? '') + 1)
-  const there = listed(ended)
+  const expected = all.slice(0, all.indexOf(names.at(-1) ?? '') + 1)
+  const remoteFiles = listed(result)
   expect(
-    wanted.every(name => there.includes(name)),
-    `${wanted.join(', ')} should be listed; what is: ${some(there)}`,
+    expected.every(name => remoteFiles.includes(name)),
+    `${expected.join(', ')} should be listed; found: ${some(remoteFiles)}`,
   )
-  return `${names.join(', ')} by ${ended.server}; listed: ${some(there)}`
+  return `${names.join(', ')} by ${result.server}; listed: ${some(remoteFiles)}`
 }
 
 const sameNames = (a: readonly (string | undefined)[], b: readonly (string | undefined)[]): boolean =>

@@ -9,7 +9,7 @@ import { namespace, podsOf } from './pods.ts'
 import type { Visit } from './visit.ts'
 
 /** Connects to a server through the broker on `node`; the cluster chooses the server. The caller closes the session. */
-async function meet({ access, run }: Visit, node: string): Promise<Session> {
+async function connectToServer({ access, run }: Visit, node: string): Promise<Session> {
   const { authority, token } = access
   const client = randomBytes(16).toString('hex')
   const hello = { role: 'client', host: node, client, ...(token !== undefined && { token }) } as const
@@ -33,21 +33,21 @@ export async function meetServer<T>(
   use: (session: Session) => Promise<T>,
 ): Promise<T> {
   const { nodes } = visit
-  const met = new Set<string>()
+  const reached = new Set<string>()
   for (let attempt = 0; attempt < attempts && !visit.run.signal.aborted; attempt++) {
-    const session = await meet(visit, nodes[attempt % nodes.length] ?? '').catch(unlessMayPass)
+    const session = await connectToServer(visit, nodes[attempt % nodes.length] ?? '').catch(ignoreTransientError)
     if (session === undefined) continue
     try {
       if (session.welcome.name === name) return await use(session)
-      met.add(session.welcome.name)
+      reached.add(session.welcome.name)
     } finally {
       await session.close()
     }
   }
-  expect(false, `${attempts} connections reached ${[...met].join(', ') || 'no server'}, and never ${name}`)
+  expect(false, `${attempts} connections reached ${[...reached].join(', ') || 'no server'}, and never ${name}`)
 }
 
-function unlessMayPass(error: unknown): undefined {
+function ignoreTransientError(error: unknown): undefined {
   if (error instanceof FileManagerError && ['unreachable', 'lost', 'not-ready'].includes(error.errorCode)) return
   throw error
 }
@@ -64,16 +64,16 @@ export async function namesBy(session: Session): Promise<readonly string[]> {
   return names
 }
 
-const everyMs = 1000
+const intervalMs = 1000
 
-interface One {
+interface Attempt {
   /** Monotonic milliseconds. */
   readonly began: number
   readonly ended: number
   readonly met: boolean
 }
 
-interface Visited {
+interface ConnectionStats {
   readonly connections: number
   readonly failed: number
   /** Longest time from the start of a failed connection to the end of the next successful one, seconds. */
@@ -84,30 +84,30 @@ interface Visited {
  * Opens a connection every second, through one node after the other, without retries: what impatient users would see.
  * Continues until it is stopped.
  */
-export function visitEverySecond(visit: Visit): { stop(): void; readonly visited: Promise<Visited> } {
-  const over = new AbortController()
+export function visitEverySecond(visit: Visit): { stop(): void; readonly visited: Promise<ConnectionStats> } {
+  const controller = new AbortController()
   const { nodes } = visit
-  const once = async (node: string): Promise<One> => {
+  const tryConnect = async (node: string): Promise<Attempt> => {
     const began = performance.now()
-    const met = await meet(visit, node).then(
+    const met = await connectToServer(visit, node).then(
       session => session.close().then(() => true),
       () => false,
     )
     return { began, ended: performance.now(), met }
   }
-  const all = async (): Promise<Visited> => {
-    const visits: Promise<One>[] = []
-    while (!over.signal.aborted) {
-      visits.push(once(nodes[visits.length % nodes.length] ?? ''))
-      await pause(everyMs, undefined, { signal: over.signal }).catch(() => undefined)
+  const connectUntilStopped = async (): Promise<ConnectionStats> => {
+    const visits: Promise<Attempt>[] = []
+    while (!controller.signal.aborted) {
+      visits.push(tryConnect(nodes[visits.length % nodes.length] ?? ''))
+      await pause(intervalMs, undefined, { signal: controller.signal }).catch(() => undefined)
     }
     return summary(await Promise.all(visits))
   }
-  return { stop: () => over.abort(), visited: all() }
+  return { stop: () => controller.abort(), visited: connectUntilStopped() }
 }
 
 /** Expects visits in the order in which they started. */
-export function summary(visits: readonly One[]): Visited {
+export function summary(visits: readonly Attempt[]): ConnectionStats {
   const failures = visits.flatMap(({ began, ended, met }, index) => {
     if (met) return []
     const next = visits.slice(index + 1).find(later => later.met)
@@ -116,7 +116,7 @@ export function summary(visits: readonly One[]): Visited {
   return { connections: visits.length, failed: failures.length, longest: Math.max(0, ...failures) }
 }
 
-export const describeVisits = ({ connections, failed, longest }: Visited): string =>
+export const describeVisits = ({ connections, failed, longest }: ConnectionStats): string =>
   failed === 0
     ? `none of ${connections} connections failed meanwhile`
     : `${failed} of ${connections} connections failed meanwhile, for ${longest.toFixed(1)} s`
@@ -131,23 +131,23 @@ export const balanced = (visit: Visit): Check => ({
   async look() {
     const reader = await clusterOf(visit.run)
     const pods = (await podsOf(reader, 'server')).map(({ metadata }) => metadata.name)
-    const met = new Map(pods.map(name => [name, 0]))
+    const reached = new Map(pods.map(name => [name, 0]))
     const { nodes } = visit
     for (let count = 0; count < connections; count++) {
-      const session = await meet(visit, nodes[count % nodes.length] ?? '')
+      const session = await connectToServer(visit, nodes[count % nodes.length] ?? '')
       const { name } = session.welcome
       await session.close()
-      met.set(name, (met.get(name) ?? 0) + 1)
+      reached.set(name, (reached.get(name) ?? 0) + 1)
     }
-    const saw = [...met].map(([name, count]) => `${name} ${count}`).join(', ')
+    const observed = [...reached].map(([name, count]) => `${name} ${count}`).join(', ')
     expect(
-      [...met.values()].every(count => count > 0) && met.size === pods.length,
-      `of ${connections} connections: ${saw}`,
+      [...reached.values()].every(count => count > 0) && reached.size === pods.length,
+      `of ${connections} connections: ${observed}`,
     )
     for (const name of pods) {
       const log = await reader.logs(namespace, name, 'server', 10)
       expect(log.includes('client connected from'), `the last 10 lines of ${name} mention no client: ${log}`)
     }
-    return `of ${connections} connections: ${saw}`
+    return `of ${connections} connections: ${observed}`
   },
 })

@@ -22,8 +22,9 @@ export function demoScenes(visit: Visit): readonly Check[] {
   const [node = ''] = visit.nodes
   const another = visit.nodes.at(-1) ?? ''
   const [removed, newcomer] = replacement(visit)
-  const master = (words: string) => onMaster(run, words)
-  const client = (address: string, words: readonly string[], place?: string) => asUser(visit, address, words, place)
+  const master = (args: string) => onMaster(run, args)
+  const client = (address: string, args: readonly string[], place?: string) =>
+    showClientCommand(visit, address, args, place)
   const scenes = [
     scene('S1-A1', 'The cluster', () => master('get nodes')),
     scene('S1-A3', 'A broker, three servers', async () => {
@@ -36,7 +37,7 @@ export function demoScenes(visit: Visit): readonly Check[] {
       master("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
     ),
     scene('S1-A10', 'A client connects through any node', async () => {
-      for (const address of visit.nodes) await session(visit, address)
+      for (const address of visit.nodes) await showSession(visit, address)
     }),
     scene('S1-A11', 'The files of this machine', () => client(node, ['ls'])),
     scene('S1-A12', 'The files of the server, before', () => client(node, ['lls'])),
@@ -53,7 +54,7 @@ export function demoScenes(visit: Visit): readonly Check[] {
       await onHost(run, host, `ls -la ${folder}`)
     }),
     scene('S1-A16', 'A second client sees them through another node', async () => {
-      await session(visit, another)
+      await showSession(visit, another)
       await client(another, ['lls'], 'second')
     }),
     scene('S1-A17', 'It downloads one', async () => {
@@ -79,16 +80,16 @@ export function demoScenes(visit: Visit): readonly Check[] {
 }
 
 /** Starts and ends a session; the client itself prints the name of the server. */
-async function session(visit: Visit, node: string): Promise<void> {
+async function showSession(visit: Visit, node: string): Promise<void> {
   typed(visit.run, `clienteFileManager ${node}`)
-  const ended = await startClient(visit, node, { commands: ['exit'], json: false })
-  printed(visit.run, `${ended.stderr}${ended.stdout}> exit`)
-  expect(ended.exit === 0, trouble(ended))
+  const result = await startClient(visit, node, { commands: ['exit'], json: false })
+  printed(visit.run, `${result.stderr}${result.stdout}> exit`)
+  expect(result.exit === 0, trouble(result))
 }
 
-async function asUser(visit: Visit, node: string, words: readonly string[], place = 'client'): Promise<void> {
-  typed(visit.run, `clienteFileManager ${node} ${words.join(' ')}`)
-  const ended = await startClient(visit, node, { words, place, json: false })
-  printed(visit.run, ended.stderr + ended.stdout)
-  expect(ended.exit === 0, trouble(ended))
+async function showClientCommand(visit: Visit, node: string, args: readonly string[], place = 'client'): Promise<void> {
+  typed(visit.run, `clienteFileManager ${node} ${args.join(' ')}`)
+  const result = await startClient(visit, node, { args, place, json: false })
+  printed(visit.run, result.stderr + result.stdout)
+  expect(result.exit === 0, trouble(result))
 }

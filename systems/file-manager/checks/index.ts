@@ -67,19 +67,19 @@ export async function disruptiveChecks(lab: Lab): Promise<readonly Check[]> {
 export async function demo(lab: Lab): Promise<readonly Check[]> {
   const visit = await visitTo(lab, testFiles())
   // Only files of earlier demos are overwritten and removed.
-  let ours = false
-  lab.atEnd(() => visit.close({ keep: lab.keep || !ours }))
-  const others = await othersFiles(visit)
-  if (others.length > 0) throw filesThere(lab.run, others)
-  ours = true
+  let ownsFiles = false
+  lab.atEnd(() => visit.close({ keep: lab.keep || !ownsFiles }))
+  const conflicts = await findConflictingFiles(visit)
+  if (conflicts.length > 0) throw filesExistError(lab.run, conflicts)
+  ownsFiles = true
   return demoScenes(visit)
 }
 
 /** Names of the demo's files that the file manager has with other contents. */
-async function othersFiles(visit: Visit): Promise<readonly string[]> {
+async function findConflictingFiles(visit: Visit): Promise<readonly string[]> {
   const { node, files } = visit
-  const there = new Set(listed(await expectClientSuccess(visit, node, ['lls'])))
-  const taken = files.filter(({ name }) => there.has(name))
+  const existing = new Set(listed(await expectClientSuccess(visit, node, ['lls'])))
+  const taken = files.filter(({ name }) => existing.has(name))
   if (taken.length > 0)
     await expectClientSuccess(
       visit,
@@ -92,7 +92,7 @@ async function othersFiles(visit: Visit): Promise<readonly string[]> {
   return taken.filter(({ content }, index) => content !== contents[index]).map(({ name }) => name)
 }
 
-function filesThere(run: Run, names: readonly string[]): AndamioError {
+function filesExistError(run: Run, names: readonly string[]): AndamioError {
   const { host, folder } = sharedPlace(run)
   const remove = `${commandFor(run.lab, 'ssh', host)} -- sudo rm ${names.map(name => `${folder}/${name}`).join(' ')}`
   return new AndamioError({

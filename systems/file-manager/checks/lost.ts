@@ -27,21 +27,21 @@ export const workerLost = (visit: Visit): Check => ({
     const victim = (await readyPods(writer, 'server')).find(pod => !brokers.has(nodeOf(pod)))
     expect(victim !== undefined, "every server runs on the broker's node")
     const worker = nodeOf(victim)
-    const gone = run.ports.addressOf(worker)
-    const others = visit.nodes.filter(address => address !== gone)
+    const stoppedAddress = run.ports.addressOf(worker)
+    const others = visit.nodes.filter(address => address !== stoppedAddress)
     const served = new Set<string>()
     let replaced: number
     try {
       await stopHost(run, worker)
       // The first reads happen while the cluster still considers the worker alive.
       for (let round = 0; round < rounds; round++)
-        served.add(await downloadsAll(visit, others[round % others.length] ?? '', `lost-${round}`))
+        served.add(await downloadAll(visit, others[round % others.length] ?? '', `lost-${round}`))
       replaced = await until(run, 'a server in its place', limitSeconds, async () => {
         const ready = (await readyPods(writer, 'server')).filter(pod => nodeOf(pod) !== worker)
         return ready.length >= variant.replicas ? true : `${ready.length} servers are ready`
       })
       for (let round = 0; round < rounds; round++)
-        served.add(await downloadsAll(visit, others[round % others.length] ?? '', `later-${round}`))
+        served.add(await downloadAll(visit, others[round % others.length] ?? '', `later-${round}`))
     } finally {
       await startHosts(run)
     }
@@ -71,8 +71,8 @@ export const allRestarted = (visit: Visit): Check => ({
     const after = listed(await expectClientSuccess(visit, visit.node, ['lls'], 'after'))
     const missing = before.filter(name => !after.includes(name))
     expect(missing.length === 0, `these are gone: ${missing.join(', ')}`)
-    const server = await downloadsAll(visit, visit.node, 'restarted')
-    return `${pods.length} servers deleted, ${workers.join(', ')} rebooted, settled ${seconds.toFixed(0)} s later; ${after.length} files listed, all of ours whole by ${server}`
+    const server = await downloadAll(visit, visit.node, 'restarted')
+    return `${pods.length} servers deleted, ${workers.join(', ')} rebooted, settled ${seconds.toFixed(0)} s later; ${after.length} files listed, all test files intact from ${server}`
   },
 })
 
@@ -83,12 +83,12 @@ export const onStorageHost = ({ run, files }: Visit): Check => ({
   async look() {
     const { host, folder } = sharedPlace(run)
     const paths = files.map(({ name }) => `${folder}/${name}`)
-    const answer = await run.reach().readOn(host, `sha256sum -- ${paths.map(quote).join(' ')}`)
-    expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
-    const wanted = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`)
+    const checksums = await run.reach().readOn(host, `sha256sum -- ${paths.map(quote).join(' ')}`)
+    expect(checksums.is === 'present', checksums.is === 'unknown' ? checksums.why : `${host} is not there`)
+    const expected = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`)
     expect(
-      answer.state.trim() === wanted.join('\n'),
-      `${host} has\n${answer.state.trim()}\nand not\n${wanted.join('\n')}`,
+      checksums.state.trim() === expected.join('\n'),
+      `${host} has\n${checksums.state.trim()}\nand not\n${expected.join('\n')}`,
     )
     return `${host}: ${paths.join(', ')}`
   },
@@ -100,11 +100,11 @@ export const seenBySecondClient = (visit: Visit): Check => ({
   title: 'A second client sees the same files',
   async look() {
     const names = visit.files.map(({ name }) => name)
-    const ended = await expectClientSuccess(visit, visit.nodes.at(-1) ?? '', ['lls', 'exit'], 'second')
-    const there = listed(ended)
-    const missing = names.filter(name => !there.includes(name))
-    expect(missing.length === 0, `${ended.server} does not list ${missing.join(', ')}`)
-    return `${names.join(', ')} by ${ended.server}`
+    const result = await expectClientSuccess(visit, visit.nodes.at(-1) ?? '', ['lls', 'exit'], 'second')
+    const remoteFiles = listed(result)
+    const missing = names.filter(name => !remoteFiles.includes(name))
+    expect(missing.length === 0, `${result.server} does not list ${missing.join(', ')}`)
+    return `${names.join(', ')} by ${result.server}`
   },
 })
 
@@ -114,21 +114,21 @@ export const downloaded = (visit: Visit): Check => ({
   title: 'It downloads what was uploaded',
   async look() {
     const [file] = visit.files
-    const server = await downloadsAll(visit, visit.nodes.at(-1) ?? '', 'third')
+    const server = await downloadAll(visit, visit.nodes.at(-1) ?? '', 'third')
     return `${file?.name}: ${file?.content.trim()}, by ${server}`
   },
 })
 
 /** Downloads every file of the visit through `node` into its own folder. The check fails if one differs. */
-async function downloadsAll(visit: Visit, node: string, place: string): Promise<string> {
+async function downloadAll(visit: Visit, node: string, place: string): Promise<string> {
   const { files } = visit
-  const ended = await expectClientSuccess(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
+  const result = await expectClientSuccess(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
   const folder = await visit.place(place)
   for (const { name, content } of files) {
     const got = await readFile(join(folder, name), 'utf8').catch((error: Error) => error.message)
-    expect(got === content, `${name} from ${ended.server} is ${JSON.stringify(got)}`)
+    expect(got === content, `${name} from ${result.server} is ${JSON.stringify(got)}`)
   }
-  return ended.server
+  return result.server
 }
 
 const sha256 = (content: string): string => createHash('sha256').update(content).digest('hex')

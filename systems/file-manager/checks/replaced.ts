@@ -12,47 +12,47 @@ import type { Visit } from './visit.ts'
 const limitSeconds = 180
 /** Seconds during which nodes may still forward to a deleted server. */
 const endpointSeconds = 5
-/** Connections within which every server is reached with near certainty. */
+/** Number of connections after which every server has almost certainly been reached. */
 export const attempts = 200
 
 /** A19 and A20: a server is deleted; another replaces it, and users hardly notice. */
 export function replacement(visit: Visit): readonly Check[] {
-  let newcomer: Pod | undefined
+  let newPod: Pod | undefined
   return [
     {
       id: 'S1-A19',
       title: 'A server that is deleted is replaced',
       async look() {
         const replaced = await replaceOne(visit)
-        newcomer = replaced.newcomer
-        return replaced.saw
+        newPod = replaced.newPod
+        return replaced.summary
       },
     },
     {
       id: 'S1-A20',
       title: 'The new server has the files, and is known to the broker',
       async look() {
-        expect(newcomer !== undefined, 'there is no new server')
-        return knowsAll(visit, newcomer)
+        expect(newPod !== undefined, 'there is no new server')
+        return checkNewServer(visit, newPod)
       },
     },
   ]
 }
 
-async function replaceOne(visit: Visit): Promise<{ readonly newcomer: Pod; readonly saw: string }> {
+async function replaceOne(visit: Visit): Promise<{ readonly newPod: Pod; readonly summary: string }> {
   const { run, variant } = visit
   const writer = await writerOf(run)
   const before = await readyPods(writer, 'server')
   const [victim, ...others] = before
   expect(victim !== undefined && before.length === variant.replicas, `${before.length} servers are ready`)
   const visitor = visitEverySecond(visit)
-  let newcomer: Pod | undefined
+  let newPod: Pod | undefined
   const ready = async () => {
     await writer.delete(podRef(victim.metadata.name), victim.metadata.uid)
     return until(run, 'another server', limitSeconds, async () => {
       const now = await readyPods(writer, 'server')
-      newcomer = now.find(({ metadata }) => !before.some(old => old.metadata.uid === metadata.uid))
-      return newcomer && now.length === variant.replicas ? true : `${now.length} servers are ready`
+      newPod = now.find(({ metadata }) => !before.some(old => old.metadata.uid === metadata.uid))
+      return newPod && now.length === variant.replicas ? true : `${now.length} servers are ready`
     })
   }
   const seconds = await ready().finally(() => visitor.stop())
@@ -64,24 +64,24 @@ async function replaceOne(visit: Visit): Promise<{ readonly newcomer: Pod; reado
   })
   expect(disturbed.length === 0, `${disturbed.map(shown).join(', ')} changed as well`)
   expect(visited.longest <= endpointSeconds, describeVisits(visited))
-  expect(newcomer !== undefined, 'there is no new server')
-  const saw = `${shown(victim)} deleted, ${shown(newcomer)} ready after ${seconds.toFixed(0)} s; ${describeVisits(visited)}`
-  return { newcomer, saw }
+  expect(newPod !== undefined, 'there is no new server')
+  const summary = `${shown(victim)} deleted, ${shown(newPod)} ready after ${seconds.toFixed(0)} s; ${describeVisits(visited)}`
+  return { newPod, summary }
 }
 
-async function knowsAll(visit: Visit, pod: Pod): Promise<string> {
+async function checkNewServer(visit: Visit, pod: Pod): Promise<string> {
   const { name } = pod.metadata
   const mount = await mountOf(visit.run, pod)
-  const wanted = visit.files.map(({ name }) => name)
+  const expected = visit.files.map(({ name }) => name)
   const listed = await meetServer(visit, name, attempts, namesBy)
-  const missing = wanted.filter(file => !listed.includes(file))
+  const missing = expected.filter(file => !listed.includes(file))
   expect(missing.length === 0, `${name} does not list ${missing.join(', ')}`)
   const lines = await linesOfBroker(await writerOf(visit.run))
   expect(
     lines.some(line => line.includes(`server registered: ${name} `)),
     `the broker's log does not mention ${name}`,
   )
-  return `${name}: ${mount}; lists ${wanted.join(', ')}; registered at the broker`
+  return `${name}: ${mount}; lists ${expected.join(', ')}; registered at the broker`
 }
 
 /** A6: the volume on the NFS export is bound to the servers' claim. */
@@ -98,8 +98,8 @@ export const mounted = ({ run }: Visit): Check => ({
   async look() {
     const pods = await podsOf(await clusterOf(run), 'server')
     expect(pods.length > 0, 'there are no servers')
-    const seen = await Promise.all(pods.map(async pod => `${shown(pod)}: ${await mountOf(run, pod)}`))
-    return seen.join(', ')
+    const mounts = await Promise.all(pods.map(async pod => `${shown(pod)}: ${await mountOf(run, pod)}`))
+    return mounts.join(', ')
   },
 })
 
@@ -110,16 +110,16 @@ async function mountOf(run: Run, pod: Pod): Promise<string> {
   const node = pod.spec.nodeName
   expect(node !== undefined, `${pod.metadata.name} is on no node`)
   const script = `${findProcess(pod)}grep ' ${mountedAt} ' "$process/mountinfo" && df -hP "$process/root${mountedAt}" | tail -n 1`
-  const answer = await run.reach().readOn(node, script)
-  expect(answer.is === 'present', `${shown(pod)}: ${answer.is === 'unknown' ? answer.why : 'its host is not there'}`)
-  return mountShown(answer.state)
+  const result = await run.reach().readOn(node, script)
+  expect(result.is === 'present', `${shown(pod)}: ${result.is === 'unknown' ? result.why : 'its host is not there'}`)
+  return mountShown(result.state)
 }
 
 /** Parses a line of mountinfo(5) and one of df(1). */
 export function mountShown(output: string): string {
-  const [line = '', room = ''] = output.split('\n')
+  const [line = '', dfLine = ''] = output.split('\n')
   const [, kind, source] = / - (\S+) (\S+) /.exec(line) ?? []
   expect(kind === 'nfs4', `${mountedAt} is ${kind ?? 'not mounted'} ${source ?? ''}`.trim())
-  const [, size = '?', , free = '?'] = room.trim().split(/\s+/)
+  const [, size = '?', , free = '?'] = dfLine.trim().split(/\s+/)
   return `${source} by ${kind}, ${free} of ${size} free`
 }

@@ -16,32 +16,32 @@ export const scaled = (visit: Visit): Check => ({
   async look() {
     const writer = await writerOf(visit.run)
     const before = new Set((await podsOf(writer, 'server')).map(({ metadata }) => metadata.uid))
-    let saw: string
+    let summary: string
     try {
       await scale(visit, writer, replicas)
-      const newcomers = (await readyPods(writer, 'server')).filter(({ metadata }) => !before.has(metadata.uid))
-      const wanted = visit.files.map(({ name }) => name)
-      for (const { metadata } of newcomers) {
+      const newPods = (await readyPods(writer, 'server')).filter(({ metadata }) => !before.has(metadata.uid))
+      const count = visit.files.map(({ name }) => name)
+      for (const { metadata } of newPods) {
         const listed = await meetServer(visit, metadata.name, attempts, namesBy)
-        const missing = wanted.filter(name => !listed.includes(name))
+        const missing = count.filter(name => !listed.includes(name))
         expect(missing.length === 0, `${metadata.name} does not list ${missing.join(', ')}`)
       }
-      saw = `${await standingOf(writer, 'server')}; ${newcomers.map(shown).join(' and ')} list the same files`
-      // One by one: Kubernetes first removes pods with the most others on their node, and counts these once for
-      // several. Both new pods on a formerly empty node would go, and leave others crowded elsewhere.
-      for (let wanted = replicas - 1; wanted >= visit.variant.replicas; wanted--) await scale(visit, writer, wanted)
+      summary = `${await standingOf(writer, 'server')}; ${newPods.map(shown).join(' and ')} list the same files`
+      // Scales down one at a time. Kubernetes first removes pods from the fullest nodes, but ranks them only once per
+      // step: it could remove both new pods from one node and leave other nodes crowded.
+      for (let count = replicas - 1; count >= visit.variant.replicas; count--) await scale(visit, writer, count)
     } catch (error) {
       await writer.patch(deploymentOf('server'), { spec: { replicas: visit.variant.replicas } })
       throw error
     }
-    return `${saw}; then ${await standingOf(writer, 'server')}`
+    return `${summary}; then ${await standingOf(writer, 'server')}`
   },
 })
 
-async function scale({ run }: Visit, writer: ClusterWriter, wanted: number): Promise<void> {
-  await writer.patch(deploymentOf('server'), { spec: { replicas: wanted } })
-  await until(run, `${wanted} servers`, limitSeconds, async () => {
+async function scale({ run }: Visit, writer: ClusterWriter, count: number): Promise<void> {
+  await writer.patch(deploymentOf('server'), { spec: { replicas: count } })
+  await until(run, `${count} servers`, limitSeconds, async () => {
     const [all, ready] = await Promise.all([podsOf(writer, 'server'), readyPods(writer, 'server')])
-    return all.length === wanted && ready.length === wanted ? true : `${ready.length} of ${wanted} servers are ready`
+    return all.length === count && ready.length === count ? true : `${ready.length} of ${count} servers are ready`
   })
 }

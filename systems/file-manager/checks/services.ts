@@ -32,11 +32,11 @@ export const services = (visit: Visit): Check => ({
       )
     }
     const { authority } = visit.access
-    const answers = await Promise.all(
+    const results = await Promise.all(
       [...nodeAddresses(run)].flatMap(([node, host]) =>
         ports.map(async ([app, port]) => {
           try {
-            // TLS with the lab's own authority; role `health` needs no token.
+            // TLS with the lab's own CA; role `health` needs no token.
             const session = await connect({
               ...(await run.ports.expose(host, port)),
               authority,
@@ -50,8 +50,8 @@ export const services = (visit: Visit): Check => ({
         }),
       ),
     )
-    const trouble = answers.filter(answer => answer !== undefined)
-    expect(trouble.length === 0, trouble.join('; '))
+    const problems = results.filter(result => result !== undefined)
+    expect(problems.length === 0, problems.join('; '))
     const nodes = [...nodeAddresses(run).keys()].join(', ')
     return `broker-service NodePort ${brokerPort} and server-service NodePort ${serverPort} answer on ${nodes}`
   },
@@ -64,9 +64,9 @@ export const deployments = ({ run, variant }: Visit): Check => ({
   async look() {
     const reader = await clusterOf(run)
     const [broker, server] = await Promise.all([standingOf(reader, 'broker'), standingOf(reader, 'server')])
-    const saw = `broker-deployment ${broker}, server-deployment ${server}`
-    expect(broker === '1/1' && server === `${variant.replicas}/${variant.replicas}`, saw)
-    return saw
+    const observed = `broker-deployment ${broker}, server-deployment ${server}`
+    expect(broker === '1/1' && server === `${variant.replicas}/${variant.replicas}`, observed)
+    return observed
   },
 })
 
@@ -82,16 +82,16 @@ export const placement = ({ run, variant }: Visit): Check => ({
     const all = [...brokers, ...servers]
     const waiting = all.map(pod => ({ pod, ...podReadiness(pod) })).filter(({ ready }) => !ready)
     expect(waiting.length === 0, waiting.map(({ pod, why }) => `${shown(pod)}: ${why}`).join(', '))
-    const saw = all.map(shown).join(', ')
+    const observed = all.map(shown).join(', ')
     const workers = run.lab.groups.get('workers') ?? []
     const nodes = new Set(servers.map(nodeOf))
-    const wanted = isPinned(variant) ? 1 : Math.min(variant.replicas, workers.length)
-    expect(brokers.length === 1 && servers.length === variant.replicas && nodes.size === wanted, saw)
+    const expected = isPinned(variant) ? 1 : Math.min(variant.replicas, workers.length)
+    expect(brokers.length === 1 && servers.length === variant.replicas && nodes.size === expected, observed)
     expect(
       all.every(pod => workers.includes(nodeOf(pod))),
-      saw,
+      observed,
     )
-    return saw
+    return observed
   },
 })
 
@@ -117,7 +117,7 @@ export const imagesAvailable = ({ run }: Visit): Check => ({
           signal: run.signal,
         })
         expect(code === 0, `${worker}: ${stderr.trim().split('\n').at(-1) || `status ${code}`}`)
-        return `${worker} ${inWords(stdout.toString().trim().split('\n'))}`
+        return `${worker} ${describePulls(stdout.toString().trim().split('\n'))}`
       }),
     )
     return `${images.join(', ')}: ${summary.join(', ')}`
@@ -125,7 +125,7 @@ export const imagesAvailable = ({ run }: Visit): Check => ({
 })
 
 /** `has both`, `has the broker's and pulls the server's`. */
-const inWords = ([first, second]: readonly string[]): string =>
+const describePulls = ([first, second]: readonly string[]): string =>
   first === second ? `${first} both` : `${first} the broker's and ${second} the server's`
 
 function imageOf(app: App, pods: readonly Pod[]): string {

@@ -33,16 +33,16 @@ export async function removeStored(run: Run, variant: Variant, names: readonly s
   const remove = (folder: string) => `rm -f -- ${names.map(name => `${folder}/${quote(name)}`).join(' ')}\n`
   if (variant.shared) {
     const { host, folder } = sharedPlace(run)
-    return on(run, host, remove(quote(folder)))
+    return runOnHost(run, host, remove(quote(folder)))
   }
   const session = await run.api(cluster)
   if (session.is !== 'present') throw new Error('there is no cluster')
   const [pod] = await podsOf(session.state.reader, 'server')
   if (pod?.spec.nodeName === undefined) throw new Error('no server runs')
-  await on(run, pod.spec.nodeName, findProcess(pod) + remove(`"$process/root${mountedAt}"`))
+  await runOnHost(run, pod.spec.nodeName, findProcess(pod) + remove(`"$process/root${mountedAt}"`))
 }
 
-async function on(run: Run, host: string, script: string): Promise<void> {
+async function runOnHost(run: Run, host: string, script: string): Promise<void> {
   const { connection } = await run.session(host)
   const { code, stderr } = await connection.exec('sh -s', { stdin: script, timeoutSeconds: 60 })
   if (code !== 0) throw new Error(`${host}: ${stderr.trim() || `status ${code}`}`)

@@ -18,10 +18,10 @@ export interface TestFile {
 }
 
 /** Files of the presentation; with a prefix they do not collide with other files. */
-export const testFiles = (mark = ''): readonly TestFile[] => [
-  { name: `${mark}test1.txt`, content: 'Este es el archivo de prueba 1\n' },
-  { name: `${mark}test2.txt`, content: 'Este es el archivo de prueba 2\n' },
-  { name: `${mark}demo.txt`, content: 'Archivo de la demostración\n' },
+export const testFiles = (prefix = ''): readonly TestFile[] => [
+  { name: `${prefix}test1.txt`, content: 'Este es el archivo de prueba 1\n' },
+  { name: `${prefix}test2.txt`, content: 'Este es el archivo de prueba 2\n' },
+  { name: `${prefix}demo.txt`, content: 'Archivo de la demostración\n' },
 ]
 
 /** One use of a lab's file manager, with everything that must be cleaned up afterwards. */
@@ -29,7 +29,7 @@ export class Visit {
   readonly run: Run
   readonly variant: Variant
   readonly files: readonly TestFile[]
-  /** On this machine, with a folder for each client. */
+  /** Temporary folder on this machine, with a subfolder for each client. */
   readonly folder: string
 
   private constructor(run: Run, variant: Variant, files: readonly TestFile[], folder: string) {

@@ -77,23 +77,23 @@ export const cluster: readonly Lesson[] = [
     title: 'ClusterIP, NodePort and LoadBalancer each expose a Service as specified',
     async look(trial) {
       const { run, writer } = trial
-      const door = trial.ref(kinds.service, 'door')
+      const serviceRef = trial.ref(kinds.service, 'door')
       // This type includes the other two: an address in the cluster, and a port on every node.
       const ports = [{ port: 80, targetPort: 8080 }]
       await trial.create(kinds.service, 'door', { spec: { type: 'LoadBalancer', selector: { app: 'page' }, ports } })
       await untilPods(trial, 'page', 1)
-      const port = (await writer.get<Service>(door))?.spec.ports?.[0]?.nodePort
+      const port = (await writer.get<Service>(serviceRef))?.spec.ports?.[0]?.nodePort
       const urls = [...nodeAddresses(run).values()].map(address => `http://${address}:${port}/`)
       await untilAllRespond(run, urls, limitSeconds)
-      const readAddress = async () => (await writer.get<Service>(door))?.status.loadBalancer?.ingress?.[0]?.ip
+      const readAddress = async () => (await writer.get<Service>(serviceRef))?.status.loadBalancer?.ingress?.[0]?.ip
       if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
         await trial.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
       const address = await readAddress()
       if (address !== undefined) await untilAllRespond(run, [`http://${address}/`], limitSeconds)
 
-      await writer.patch(door, { spec: { type: 'ClusterIP' } })
+      await writer.patch(serviceRef, { spec: { type: 'ClusterIP' } })
       await trial.until('the nodes to close the port', async () => {
-        const open = await Promise.all(urls.map(url => answers(run, url)))
+        const open = await Promise.all(urls.map(url => responds(run, url)))
         return open.includes(true) ? 'one still answers' : true
       })
       await trial.inPod('page', 'get', 'http://door')
@@ -118,12 +118,12 @@ export const cluster: readonly Lesson[] = [
         const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60, signal: run.signal })
         return code === 0 ? '' : stderr.trim()
       }
-      const [lint, tryOut] = commands
-      const good = await Promise.all([refusal(lint, manifest), refusal(tryOut, manifest)])
+      const [lint, dryRun] = commands
+      const good = await Promise.all([refusal(lint, manifest), refusal(dryRun, manifest)])
       expect(good.join('') === '', good.join('\n'))
       const [unknown, misspelt] = await Promise.all([
         refusal(lint, manifest.replace('kind: Deployment', 'kind: Deploymint')),
-        refusal(tryOut, manifest.replace('replicas:', 'replica:')),
+        refusal(dryRun, manifest.replace('replicas:', 'replica:')),
       ])
       expect(unknown.includes('Deploymint'), `an unknown kind: ${unknown || 'accepted'}`)
       expect(misspelt.includes('unknown field'), `a misspelt field: ${misspelt || 'accepted'}`)
@@ -132,11 +132,11 @@ export const cluster: readonly Lesson[] = [
   },
 ]
 
-/** Whether there is any answer within three seconds. */
-async function answers(run: Run, url: string): Promise<boolean> {
+/** Whether there is any response within three seconds. */
+async function responds(run: Run, url: string): Promise<boolean> {
   try {
-    const answer = await sendRequest('GET', url, { limitMs: 3000, run })
-    answer.destroy()
+    const response = await sendRequest('GET', url, { limitMs: 3000, run })
+    response.destroy()
     return true
   } catch {
     return false

@@ -5,23 +5,23 @@ import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
 import type { Trial } from '../../trial.ts'
 import { formatSeconds, kinds, type Lesson, namespace, podLike, shared } from './lesson.ts'
 
-/** File that makes a `patient` well, in terms of its probes. */
-const well = '/state/well'
+/** The probes of the pod `patient` succeed while this file exists. */
+const healthFile = '/state/well'
 
-/** What the kubelet reports when each probe of `patient` fails: one asks by a command, one by HTTP, one by TCP. */
+/** What the kubelet reports when each probe of `patient` fails. They are an exec, an HTTP and a TCP probe. */
 const failures = { Startup: 'no such file', Readiness: 'statuscode: 404', Liveness: 'connection refused' }
 
 const slowStart = shared(async trial => {
   const selector = { app: 'patient' }
   await trial.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
-  // Without the init container that makes it well, it does not get ready.
+  // Without the init container that writes the health file, the pod does not become ready.
   await podLike(trial, 'patient', 'patient')
   await untilRestarted(trial, 0)
   const { startedAt = '', finishedAt = '' } = (await patientIn(trial)).lastState?.terminated ?? {}
   const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
   // Five failures, one every three seconds, the first one at once; times are in whole seconds.
   expect(ran >= 11, `restarted after ${ran} s`)
-  await trial.inPod('patient', 'write', well, 'yes')
+  await trial.inPod('patient', 'write', healthFile, 'yes')
   await untilServing(trial, true)
   return `not started: restarted after ${ran} s`
 })
@@ -29,9 +29,9 @@ const slowStart = shared(async trial => {
 const notReady = shared(async trial => {
   await slowStart(trial)
   const { restartCount } = await patientIn(trial)
-  await trial.inPod('patient', 'remove', well)
+  await trial.inPod('patient', 'remove', healthFile)
   const out = await untilServing(trial, false)
-  await trial.inPod('patient', 'write', well, 'yes')
+  await trial.inPod('patient', 'write', healthFile, 'yes')
   const back = await untilServing(trial, true)
   const { restartCount: after } = await patientIn(trial)
   expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
@@ -121,15 +121,15 @@ const untilRestarted = (trial: Trial, before: number): Promise<number> =>
     return restartCount > before && lastState?.terminated ? true : `${restartCount} restarts`
   })
 
-/** Waits until the Service of `patient` has the pod, or has lost it. */
-const untilServing = (trial: Trial, wanted: boolean): Promise<number> =>
-  trial.until(`patient to be ${wanted ? 'in' : 'out of'} its Service`, async () => {
+/** Waits until `patient` is, or is no longer, a ready endpoint of its Service. */
+const untilServing = (trial: Trial, expected: boolean): Promise<number> =>
+  trial.until(`patient to be ${expected ? 'in' : 'out of'} its Service`, async () => {
     const slices = await trial.writer.list<EndpointSlice>(
       { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
       { namespace: trial.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
     )
     const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
-    return ready === wanted ? true : `it is ${ready ? 'in' : 'out'}`
+    return ready === expected ? true : `it is ${ready ? 'in' : 'out'}`
   })
 
 async function failedProbes({ writer, namespace }: Trial): Promise<string> {

@@ -6,7 +6,7 @@ import { podReadiness } from '../../../kube/api/readiness.ts'
 import type { CheckedLab } from '../../../kube/systems/system.ts'
 import type { Trial } from '../../trial.ts'
 
-/** A check that works in the namespace of all lessons' checks, at the same time as the others. */
+/** A check that runs concurrently with the other lessons, in a shared namespace. */
 export interface Lesson {
   readonly id: string
   readonly title: string
@@ -18,8 +18,8 @@ export interface Lesson {
 }
 
 /**
- * Makes checks of lessons. All that will run begin with the first one: they mostly wait, for pods to start and for
- * probes to fail.
+ * Turns lessons into checks. The first check starts all selected lessons at once, because they mostly wait for pods to
+ * start and for probes to fail.
  */
 export function sideBySide(
   { run, ids }: Pick<CheckedLab, 'run' | 'ids'>,
@@ -30,16 +30,16 @@ export function sideBySide(
   let results: Map<Lesson, Promise<string>> | undefined
   async function resultOf(lesson: Lesson): Promise<string> {
     const trial = await trialOf()
-    // Node warns about more than ten at a time.
+    // Node warns about more than ten listeners.
     setMaxListeners(0, run.signal)
-    results ??= new Map(together.map(one => [one, begunNow(one.look(trial))]))
+    results ??= new Map(together.map(one => [one, deferRejection(one.look(trial))]))
     return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(trial))
   }
   return lessons.map(lesson => ({ ...lesson, look: () => resultOf(lesson) }))
 }
 
-/** A failure is reported when it is the check's turn, and is no unhandled one until then. */
-function begunNow(result: Promise<string>): Promise<string> {
+/** Prevents an unhandled rejection; the failure is reported when its check awaits the result. */
+function deferRejection(result: Promise<string>): Promise<string> {
   result.catch(() => undefined)
   return result
 }
@@ -54,7 +54,7 @@ export function shared<T>(experiment: (trial: Trial) => Promise<T>): (trial: Tri
   }
 }
 
-/** Namespace of what students see. */
+/** Namespace of the workloads that students use. */
 export const namespace = 'lessons'
 
 export const kinds = {
@@ -89,13 +89,13 @@ export async function podLike(trial: Trial, workload: string, name: string): Pro
 }
 
 /** Waits until this number of pods with the label is there, all of them ready, and returns them. */
-export async function untilPods(trial: Trial, app: string, wanted: number): Promise<readonly Pod[]> {
+export async function untilPods(trial: Trial, app: string, expected: number): Promise<readonly Pod[]> {
   let found: readonly Pod[] = []
-  await trial.until(`${wanted} pods ${app}`, async () => {
+  await trial.until(`${expected} pods ${app}`, async () => {
     found = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: `app=${app}` })
     const waiting = found.map(podReadiness).filter(({ ready }) => !ready)
-    if (found.length === wanted && waiting.length === 0) return true
-    return `${found.length - waiting.length} of ${wanted} pods ${app} are ready${waiting[0] ? `: ${waiting[0].why}` : ''}`
+    if (found.length === expected && waiting.length === 0) return true
+    return `${found.length - waiting.length} of ${expected} pods ${app} are ready${waiting[0] ? `: ${waiting[0].why}` : ''}`
   })
   return found
 }

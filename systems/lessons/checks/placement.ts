@@ -6,9 +6,7 @@ import { kubectl } from '../../../kube/checks/scene.ts'
 import type { Trial } from '../../trial.ts'
 import { kinds, type Lesson } from './lesson.ts'
 
-/**
- * Creates a pod for the scheduler alone: it waits for settings that do not exist, so that its node need not start it.
- */
+/** Creates a pod that is scheduled but never starts, because it mounts a missing ConfigMap. */
 export const podFor = (trial: Trial, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<void> =>
   trial.pod(name, { ...spec, volumes: [{ name: 'settings', configMap: { name: 'missing' } }] })
 
@@ -20,14 +18,14 @@ async function decisionOn(trial: Trial, name: string): Promise<{ readonly node?:
   return scheduled?.message === undefined ? {} : { why: scheduled.message }
 }
 
-export async function untilOn(trial: Trial, name: string, wanted?: string): Promise<string> {
+export async function untilOn(trial: Trial, name: string, expected?: string): Promise<string> {
   let found = ''
   await trial.until(`a node for ${name}`, async () => {
     const { node, why = 'the scheduler has not seen it yet' } = await decisionOn(trial, name)
     found = node ?? ''
     return node === undefined ? why : true
   })
-  expect(wanted === undefined || found === wanted, `${name} is on ${found}, not on ${wanted}`)
+  expect(expected === undefined || found === expected, `${name} is on ${found}, not on ${expected}`)
   return found
 }
 
@@ -47,7 +45,7 @@ const required = (matchExpressions: readonly { key: string; operator: string; va
 })
 const speedAbove = (megahertz: number) => [{ key: 'lessons/cpu-speed', operator: 'Gt', values: [String(megahertz)] }]
 
-/** Labels and taints of nodes have the prefix `lessons/`, so that they meet none of the lab's own. */
+/** Labels and taints of nodes have the prefix `lessons/`, so that they do not collide with the lab's own. */
 export const nodeAffinity: Lesson = {
   id: 'S3-30',
   title: 'Required node affinity keeps a pod Pending, preferred node affinity does not',

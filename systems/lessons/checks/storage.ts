@@ -10,25 +10,25 @@ import { nfsClient } from '../../../roles/nfs-client/role.ts'
 import type { Trial } from '../../trial.ts'
 import { kinds, type Lesson, namespace, specOf } from './lesson.ts'
 
-/** Volumes that a check has written by hand are called like the namespace, which does not take them along. */
-const isByHand = ({ metadata }: PersistentVolume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
+/** The checks name their static PVs after the namespace, because deleting the namespace does not delete them. */
+const isStatic = ({ metadata }: PersistentVolume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
 
-/** Volumes of the checks' claims, and those that were written by hand. */
+/** Volumes of the checks' claims, and their static PVs. */
 export const volumesOf = async (trial: Trial): Promise<readonly PersistentVolume[]> =>
   (await trial.writer.list<PersistentVolume>(kinds.volume)).filter(
-    volume => volume.spec.claimRef?.namespace === trial.namespace || isByHand(volume, trial),
+    volume => volume.spec.claimRef?.namespace === trial.namespace || isStatic(volume, trial),
   )
 
 /** Deletes the checks' namespace, and waits until its volumes are gone, too. Returns the seconds it took. */
 export async function removeAll(trial: Trial): Promise<number> {
-  const began = performance.now()
+  const startedAt = performance.now()
   await trial.end()
   await trial.until('its volumes to be gone', async () => {
     const left = await volumesOf(trial)
-    for (const volume of left) if (isByHand(volume, trial)) await trial.writer.delete(refOf(volume))
+    for (const volume of left) if (isStatic(volume, trial)) await trial.writer.delete(refOf(volume))
     return left.length === 0 ? true : `${left.length} volumes are left`
   })
-  return (performance.now() - began) / 1000
+  return (performance.now() - startedAt) / 1000
 }
 
 const claim = (trial: Trial, name: string, storageClassName: string, mode = 'ReadWriteOnce'): Promise<void> =>
@@ -124,14 +124,14 @@ export const storage: readonly Lesson[] = [
         nodes.map(async node => {
           // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own placeholders.
           const format = "-Wf '${db:Status-Status} ${Package}\\n'"
-          const answer = await run
+          const result = await run
             .reach()
             .readOn(node, `dpkg-query ${format} nfs-common open-iscsi 2>/dev/null || true`)
-          const lines = answer.is === 'present' ? answer.state.trim().split('\n') : []
+          const lines = result.is === 'present' ? result.state.trim().split('\n') : []
           const installed = lines.flatMap(line => /^installed (.*)/.exec(line)?.[1] ?? [])
-          const wanted = ['nfs-common', ...(run.view(node).varsOf(nfsClient).iscsi ? ['open-iscsi'] : [])]
+          const expected = ['nfs-common', ...(run.view(node).varsOf(nfsClient).iscsi ? ['open-iscsi'] : [])]
           expect(
-            wanted.every(name => installed.includes(name)),
+            expected.every(name => installed.includes(name)),
             `${node} has ${installed.join(', ')}`,
           )
           return `${node} ${installed.join(' and ')}`

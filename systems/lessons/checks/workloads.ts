@@ -3,13 +3,13 @@ import { type Pod, refOf } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import { formatSeconds, kinds, type Lesson, namespace, nodesOf, shared, specOf, untilPods } from './lesson.ts'
 
-const most = 4
+const maxReplicas = 4
 
 const scaled = shared(async trial => {
   const spec = await specOf(trial, kinds.deployment, 'web')
   await trial.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
-  await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: most } })
-  return untilPods(trial, 'web', most)
+  await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: maxReplicas } })
+  return untilPods(trial, 'web', maxReplicas)
 })
 
 const healed = shared(async trial => {
@@ -22,9 +22,9 @@ const healed = shared(async trial => {
     successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
     return successor ? podReadiness(successor).why || true : 'there is none yet'
   })
-  // Leaves its room to the checks that still wait for pods.
+  // Frees resources for the checks that still wait for pods.
   await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
-  return `1 -> ${most} pods; ${successor?.metadata.name} was ready ${formatSeconds(seconds)} after ${victim} was deleted`
+  return `1 -> ${maxReplicas} pods; ${successor?.metadata.name} was ready ${formatSeconds(seconds)} after ${victim} was deleted`
 })
 
 export const workloads: readonly Lesson[] = [
@@ -36,9 +36,9 @@ export const workloads: readonly Lesson[] = [
     async look(trial) {
       const workers = trial.run.lab.groups.get('workers') ?? []
       const nodes = nodesOf(await scaled(trial))
-      const saw = `${most} pods on ${nodes.join(', ')}`
-      expect(nodes.length === Math.min(most, workers.length), saw)
-      return saw
+      const observed = `${maxReplicas} pods on ${nodes.join(', ')}`
+      expect(nodes.length === Math.min(maxReplicas, workers.length), observed)
+      return observed
     },
   },
   {
@@ -74,7 +74,7 @@ export const workloads: readonly Lesson[] = [
       const first = await file()
       expect(first === before, `the file says ${first}`)
       await trial.writer.patch(trial.ref(kinds.configMap, 'web'), { data: { greeting: after } })
-      // The kubelet looks at the files of a pod about once a minute, and at once if the pod itself has changed.
+      // The kubelet syncs the volumes of a pod about once a minute, and at once if the pod itself has changed.
       await trial.writer.patch(trial.ref(kinds.pod, 'page'), { metadata: { annotations: { look: 'now' } } })
       const seconds = await trial.until('the changed file', async () => {
         const text = await file()
@@ -97,8 +97,8 @@ export const workloads: readonly Lesson[] = [
       expect(numberReady === nodes.length && desiredNumberScheduled === nodes.length, counts)
       const values = await Promise.all(
         nodes.map(async node => {
-          const answer = await run.reach().readOn(node, 'cat /proc/sys/vm/max_map_count')
-          return [node, answer.is === 'present' ? Number(answer.state) : 0] as const
+          const result = await run.reach().readOn(node, 'cat /proc/sys/vm/max_map_count')
+          return [node, result.is === 'present' ? Number(result.state) : 0] as const
         }),
       )
       const summary = values.map(([node, value]) => `${node} ${value}`).join(', ')
