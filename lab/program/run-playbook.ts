@@ -32,6 +32,7 @@ import { recoverMirror } from '../../mirror/serve.ts'
 import { hostResolver } from '../../providers/local/resolver.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { resolverFact } from '../../roles/base/resolver.ts'
+import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
 import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
@@ -172,6 +173,7 @@ const initialFacts = (
   [prunedFact]: isPruned,
   [writesFact]: !check,
   [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
+  [localHostsFact]: lab.provider === 'local',
   [resolverFact]: lab.provider === 'local' ? hostResolver() : null,
 })
 

@@ -87,7 +87,9 @@ spec:
               host: 127.0.0.1
               port: 8081
               path: /healthz
+            periodSeconds: 3
             timeoutSeconds: 10
+            failureThreshold: 10
           livenessProbe:
             httpGet:
               host: 127.0.0.1

@@ -12,7 +12,7 @@ import { machineSite, type Site } from './namespaces.ts'
 import { renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
- * Three times the processor time of other processes. With autogroup, Linux only counts the value of the session's
+ * Three times the CPU time of other processes. With autogroup, Linux only counts the value of the session's
  * group; without it, that of the process. A container may permit neither: then the host runs without it.
  */
 const moreWeight = `
@@ -181,7 +181,7 @@ export interface Machine {
   /** Memory size in the kernel's format: `2G`. */
   readonly memory: string
   readonly cpus: number
-  /** Other hosts wait for this one: on a busy machine it gets a larger share of the processors. */
+  /** Other hosts wait for this one: on a busy machine it gets a larger share of the CPUs. */
   readonly urgent?: boolean
   /** Its disk may have been enlarged since its last boot. */
   readonly mayGrow?: boolean
@@ -206,13 +206,17 @@ export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): 
     'ubd1r=seed.tar',
     'root=/dev/ubda',
     'rw',
-    // Use a raw socket on one end of the cable: the tap transport panics a kernel with several processors.
+    // Use a raw socket on one end of the veth pair: the tap transport panics a kernel with several CPUs.
     `vec0:transport=raw,ifname=${hostLinks(host).card},depth=64,mac=${hardwareAddress(lab, host)}`,
     // Several times faster than the older way to intercept system calls. Fails if it is not available.
     'seccomp=on',
     'con=null',
     'con0=null,fd:1',
     'quiet',
+    // Timers fire only at the tick, every 10 ms. Go's runtime sleeps for 20 µs at a time, and each wake-up costs more.
+    'highres=off',
+    // There are no modules, but each iptables command would have the kernel start modprobe.
+    'sysctl.kernel.modprobe=/nonexistent',
     ...(mayGrow ? growFileSystem : []),
     'uml_dir=.',
     `umid=${lab}-${host}`,

@@ -33,7 +33,7 @@ test('writes the configuration before the unit that reads it, and checks the res
       `file ${certs}/${name}/hosts.toml`,
     ]),
     'file-set registries',
-    'file-set limits',
+    'file-set drop-ins',
     'file /etc/containerd/config.toml',
     'systemd-unit containerd.service',
     'assertion containerd, runc and their configuration belong together',

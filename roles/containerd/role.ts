@@ -19,6 +19,7 @@ import { both, osOf, packageOf, sourceOf } from '../../kube/source.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { images, minorOf, supports, versions } from '../../kube/versions.ts'
 import { fileSet } from '../base/file-set.ts'
+import { dropIns } from './drop-ins.ts'
 
 const { version } = versions.containerd
 const configFile = '/etc/containerd/config.toml'
@@ -55,7 +56,7 @@ export const containerd = defineRole({
       directory({ path: certsFolder }),
       ...registries(view),
       otherRegistries(view),
-      fileSet('limits', [rootFile(limitsFile, openFiles)], reload, { isPublic: true }),
+      dropIns(view),
       config,
       unit,
       assertion({
@@ -68,15 +69,6 @@ export const containerd = defineRole({
     ]
   },
 })
-
-/** Pods inherit containerd's limit, and since version 2 its unit sets none: they could open only 1,024 files. */
-const openFiles = '[Service]\nLimitNOFILE=1048576\n'
-
-const limitsFile = '/etc/systemd/system/containerd.service.d/limits.conf'
-
-/** Pods keep running while containerd restarts, and keep their old limit. */
-const reload = `systemctl daemon-reload
-if systemctl is-active --quiet containerd; then systemctl restart containerd; fi`
 
 /**
  * Reads dpkg and the file itself, because starting containerd to get its version takes half a second on a small host.

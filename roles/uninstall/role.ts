@@ -79,7 +79,7 @@ export const noSoftware = defineRole({
       isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer, ...noServiceNetwork()],
       isStorage && noStorageServices(view),
       fileSet('registries', []),
-      fileSet('limits', []),
+      fileSet('drop-ins', []),
       upstreamAccess([]),
       packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
       isNode && noNodeSettings(),
