@@ -4,7 +4,15 @@ import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { peakMemoryOf } from '../engine/process/startup.ts'
 import { ownFileSystem } from './file-manager/file-system.ts'
-import { bareLoop, bareStream, makeFile, startOurs, startScp, syncOf, type Taken } from './file-manager/rivals.ts'
+import {
+  bareLoop,
+  bareStream,
+  makeFile,
+  startOurs,
+  startScp,
+  syncOf,
+  type TransferTimes,
+} from './file-manager/rivals.ts'
 import { median } from './results.ts'
 
 /**
@@ -19,12 +27,12 @@ const folder = mkdtempSync(join(tmpdir(), 'andamio-bench-file-manager-'))
 const data = join(folder, 'data')
 mkdirSync(data)
 const big = join(folder, 'big')
-const samples = new Map<string, Taken[]>()
+const samples = new Map<string, TransferTimes[]>()
 
 type Ours = Awaited<ReturnType<typeof startOurs>>
 type Scp = Awaited<ReturnType<typeof startScp>>
 
-async function measure(name: string, act: () => Promise<Taken>): Promise<void> {
+async function measure(name: string, act: () => Promise<TransferTimes>): Promise<void> {
   const one = await act()
   samples.set(name, [...(samples.get(name) ?? []), one])
   const seconds = `${one.transfer.toFixed(2).padStart(8)} s, whole command ${one.command.toFixed(2)} s`
@@ -34,7 +42,8 @@ async function measure(name: string, act: () => Promise<Taken>): Promise<void> {
   )
 }
 
-const medianOf = (name: string, what: keyof Taken): number => median((samples.get(name) ?? []).map(one => one[what]))
+const medianOf = (name: string, what: keyof TransferTimes): number =>
+  median((samples.get(name) ?? []).map(one => one[what]))
 
 function reportGoal(what: string, ratio: number, goal: number): void {
   const met = ratio >= goal

@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join, normalize, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { circles } from './testing/circles.ts'
+import { findCycles } from './testing/cycles.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -146,12 +146,12 @@ describe('the source tree', () => {
   })
 
   it('has no import cycles, not even for types', () => {
-    expect(circles(new Map(sources.map(({ path, imports }) => [path, imports])))).toEqual([])
+    expect(findCycles(new Map(sources.map(({ path, imports }) => [path, imports])))).toEqual([])
   })
 
   it('detects direct and indirect import cycles', () => {
     const imports = { a: ['b', 'x'], b: ['c', 'd'], c: ['a'], d: ['e'], e: ['e'], f: ['a'], g: ['h'], h: ['g', 'gone'] }
-    expect(circles(new Map(Object.entries(imports)))).toEqual([['e'], ['a', 'b', 'c'], ['g', 'h']])
+    expect(findCycles(new Map(Object.entries(imports)))).toEqual([['e'], ['a', 'b', 'c'], ['g', 'h']])
   })
 
   it('has no file that is too long', () => {

@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net'
 import { stringify } from 'yaml'
 import { AndamioError, exitCode } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
-import { parseCertificate } from '../engine/pki/standing.ts'
+import { parseCertificate } from '../engine/pki/renewal.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { adminConf, type ReachedAdminConf, serverName } from './api/cluster.ts'
 

@@ -5,8 +5,8 @@ import * as z from 'zod'
 import { isLoopback } from '../engine/connection/proxy.ts'
 import { usageError } from '../engine/errors.ts'
 import type { LabHosts } from '../engine/inventory/lab.ts'
-import { listOf, only } from '../engine/inventory/provider-fields.ts'
-import { parseCertificate } from '../engine/pki/standing.ts'
+import { listOf, strictObject } from '../engine/inventory/provider-fields.ts'
+import { parseCertificate } from '../engine/pki/renewal.ts'
 import { secretFile } from '../engine/play/operator-secrets.ts'
 import type { RoleView } from '../engine/play/role.ts'
 import type { PullSettings } from './registry/inspect.ts'
@@ -36,7 +36,7 @@ const incompleteLogin = { error: 'needs both user and passwordFile, or neither' 
 
 /** Types of the variables `upstream.proxy` and `upstream.registries`. */
 export const accessFields = {
-  proxy: only('expected { url: http://HOST:PORT }', {
+  proxy: strictObject('expected { url: http://HOST:PORT }', {
     url: serverUrl(/^https?:\/\/[\w.:[\]-]+\/?$/, 'http://proxy.example.edu:3128').refine(
       url => !isLoopback(new URL(url)),
       { error: 'is a loopback address, which on a host means that host' },
@@ -48,7 +48,7 @@ export const accessFields = {
     .nullable(),
   registries: z.record(
     z.string().regex(/^[a-z0-9-]+(\.[a-z0-9-]+)+(:\d+)?$/),
-    only('expected { mirror: URL }, or a login', {
+    strictObject('expected { mirror: URL }, or a login', {
       mirror: serverUrl(
         /^https?:\/\/[\w.:[\]-]+(\/|\/v2(\/[\w.-]+)+)?$/,
         'https://HOST or https://HOST/v2/PROJECT',

@@ -61,13 +61,17 @@ export function originsFrom(given: Partial<Record<string, Json>> = {}): Origins 
 }
 
 /** Alternatives for a lab that cannot reach upstream. */
-export interface OtherWays {
+export interface UpstreamAlternatives {
   /** Its hosts can install from a mirror on this machine. */
   readonly mirror: boolean
 }
 
 /** Upstream as a lab's source, with the keys that it offers today. */
-export async function upstreamSource(signal: AbortSignal, origins: Origins, alternatives: OtherWays): Promise<Source> {
+export async function upstreamSource(
+  signal: AbortSignal,
+  origins: Origins,
+  alternatives: UpstreamAlternatives,
+): Promise<Source> {
   const [kubernetes, docker] = await Promise.allSettled(vendors.map(name => withKey(origins[name], signal)))
   if (kubernetes?.status === 'fulfilled' && docker?.status === 'fulfilled')
     return { kubernetes: kubernetes.value, docker: docker.value, mirrors: {} }
@@ -91,7 +95,7 @@ interface KeyFailure {
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
-function unreadable(failed: readonly KeyFailure[], { mirror }: OtherWays): AndamioError {
+function unreadable(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
   const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({

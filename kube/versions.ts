@@ -63,7 +63,7 @@ export const kubernetesMinors: Readonly<Record<string, KubernetesMinor>> = {
 export const mirroredPatches: readonly string[] = Object.values(kubernetesMinors).flatMap(({ patches }) => patches)
 
 /** The etcd and CoreDNS versions for a Kubernetes version. An unknown minor gets the defaults. */
-export const companionsOf = (kubernetes: string): Omit<KubernetesMinor, 'patches'> =>
+export const componentVersionsOf = (kubernetes: string): Omit<KubernetesMinor, 'patches'> =>
   kubernetesMinors[minorOf(kubernetes)] ?? { etcd: versions.etcd.version, coredns: versions.coredns.version }
 
 export const etcdImage = (version: string): string => `registry.k8s.io/etcd:${version}-0`

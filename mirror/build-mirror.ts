@@ -4,7 +4,7 @@ import pLimit from 'p-limit'
 import pRetry from 'p-retry'
 import { AndamioError } from '../engine/errors.ts'
 import { runProgram } from '../engine/process/run.ts'
-import type { GoSupply, GoVariables } from '../kube/images/program.ts'
+import type { GoToolchainSource, GoVariables } from '../kube/images/program.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
 import { checkCacheFolder } from './cache-folder.ts'
 import { type CommandOptions, runCommand } from './command.ts'
@@ -85,7 +85,7 @@ async function provideGo(options: BuildOptions): Promise<GoVariables> {
 }
 
 /** The mirror's Go for the programs of images, which then reuse the packages that it has compiled. */
-export const goForImages = (options: BuildOptions): GoSupply => ({
+export const goForImages = (options: BuildOptions): GoToolchainSource => ({
   find: () => findGo(options.cacheFolder),
   canFetch: () =>
     checkMachine().then(

@@ -1,5 +1,5 @@
 // The packages and images of a Kubernetes version other than the default. Only a lab that pins one builds them.
-import { companionsOf, corednsImage, etcdImage, mirroredPatches, versions } from '../kube/versions.ts'
+import { componentVersionsOf, corednsImage, etcdImage, mirroredPatches, versions } from '../kube/versions.ts'
 import { apt, aptWith } from './apt.ts'
 import { corednsProgramOf, etcdProgramsOf, kubernetesPrograms, kubernetesProgramsOf } from './go-modules.ts'
 import { imagePrograms, registryProgram } from './image-programs.ts'
@@ -16,7 +16,7 @@ interface Served {
 /** The apt repository and the registry both contain the default version too. */
 function stepsOf(version: string): Served {
   const suffix = version.replaceAll('.', '-')
-  const { etcd, etcdBefore = etcd, coredns } = companionsOf(version)
+  const { etcd, etcdBefore = etcd, coredns } = componentVersionsOf(version)
   const others = (product: 'etcd' | 'coredns', wanted: readonly string[], stepOf: (version: string) => MirrorStep) =>
     [...new Set(wanted)].filter(one => one !== versions[product].version).map(one => [one, stepOf(one)] as const)
   const kubernetes = kubernetesProgramsOf(version)

@@ -5,9 +5,9 @@ import type { Authority } from '../engine/pki/authority.ts'
 import {
   type Daemon,
   type DaemonState,
-  daemonLives,
   daemonState,
   httpStatus,
+  isDaemonRunning,
   recoverDaemon,
   startDaemon,
   stopDaemon,
@@ -72,7 +72,7 @@ const mirrorFolder = (stateFolder: string): string => join(stateFolder, 'mirror'
 export async function servedState(stateFolder: string): Promise<Readonly<Record<string, 'running' | 'stopped'>>> {
   const folder = mirrorFolder(stateFolder)
   const states = served.map(
-    async name => [name, (await daemonLives({ name, folder })) ? 'running' : 'stopped'] as const,
+    async name => [name, (await isDaemonRunning({ name, folder })) ? 'running' : 'stopped'] as const,
   )
   return Object.fromEntries(await Promise.all(states))
 }

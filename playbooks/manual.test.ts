@@ -6,7 +6,7 @@ import { optionsOf, parsedOrThrow } from '../engine/play/options.ts'
 import { readArguments } from '../engine/play/read-arguments.mjs'
 import { readOptions } from '../engine/play/read-options.mjs'
 import { commandsByName } from '../lab/program/commands.mjs'
-import { written } from '../lab/testing/in-process.ts'
+import { importDefinition } from '../lab/testing/in-process.ts'
 
 const project = new URL('../', import.meta.url)
 const list = (folder: string, recursive: boolean) =>
@@ -51,7 +51,7 @@ async function parse(line: string): Promise<void> {
   if (args.includes('--help')) return
   if (program) parsedOrThrow(readArguments(await findParser(program), args), name)
   else {
-    const [, about] = await written(name)
+    const [, about] = await importDefinition(name)
     optionsOf(name, readOptions(name, args, about), about)
   }
 }

@@ -2,7 +2,7 @@ import { existingAuthority } from '../engine/pki/authority.ts'
 import { expect } from '../engine/play/checks.ts'
 import { sharedTarget } from '../engine/play/hosts.ts'
 import type { Run } from '../engine/play/run.ts'
-import type { Way } from '../kube/checks/http.ts'
+import type { ConnectOptions } from '../kube/checks/http.ts'
 import { domainOf } from '../roles/load-balancer/ingress-vars.ts'
 
 /**
@@ -13,7 +13,7 @@ export async function siteOf(
   run: Run,
   name: string,
   worker = run.lab.groups.get('workers')?.[0] ?? '',
-): Promise<Required<Way> & { readonly url: string }> {
+): Promise<Required<ConnectOptions> & { readonly url: string }> {
   const [address, authority] = [run.ports.addressOf(worker), await existingAuthority(run.stateFolder)]
   expect(address !== undefined, `${worker} is not running`)
   expect(authority !== undefined, 'the lab has no certificate authority')

@@ -19,7 +19,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const client = join(root, 'images/file-manager/client/clienteFileManager.mjs')
 
 /** Seconds of the transfer as the program reports it, of the whole command, and of CPU time on both sides. */
-export interface Taken {
+export interface TransferTimes {
   readonly transfer: number
   readonly command: number
   readonly processor: number
@@ -30,7 +30,7 @@ async function timed(
   peerPid: number,
   act: () => Promise<number | undefined>,
   finished: () => Promise<void> = async () => undefined,
-): Promise<Taken> {
+): Promise<TransferTimes> {
   const before = processorSeconds(new Set([process.pid, peerPid]))
   const began = performance.now()
   const transfer = await act()
@@ -77,7 +77,7 @@ export async function startOurs(folder: string, data: string) {
   return {
     server,
     /** Runs the client in the folder `cwd`. */
-    client: (cwd: string, ...args: string[]): Promise<Taken> =>
+    client: (cwd: string, ...args: string[]): Promise<TransferTimes> =>
       timed(server.child.pid ?? 0, async () => {
         // For thousands of files the client prints one line; single results are not needed either.
         if (args.length > 100) {
@@ -98,7 +98,7 @@ export async function startOurs(folder: string, data: string) {
 }
 
 /** Sends `file` through the bare stream to `target`. */
-export async function bareStream(folder: string, file: string, target: string): Promise<Taken> {
+export async function bareStream(folder: string, file: string, target: string): Promise<TransferTimes> {
   const program = join(folder, 'bare.mjs')
   await bundle({ root, entry: 'bench/file-manager/bare.ts' }, program)
   const credentials = join(folder, 'credentials')
@@ -125,7 +125,7 @@ export async function startScp(folder: string) {
   writeFileSync(known, knownHostLine(`[127.0.0.1]:${sshd.port}`, host.publicKey))
   const options = ['-i', user.file, '-o', `UserKnownHostsFile=${known}`, '-o', 'IdentitiesOnly=yes', '-F', 'none', '-q']
   return {
-    copy: (...args: string[]): Promise<Taken> =>
+    copy: (...args: string[]): Promise<TransferTimes> =>
       timed(
         sshd.pid,
         async () => {
@@ -142,7 +142,7 @@ export async function startScp(folder: string) {
 /**
  * Measures the file system alone: reads each file and writes it as a new one, which is then renamed; nothing is synced.
  */
-export async function bareLoop(from: string, names: readonly string[], to: string): Promise<Taken> {
+export async function bareLoop(from: string, names: readonly string[], to: string): Promise<TransferTimes> {
   const before = process.cpuUsage()
   const began = performance.now()
   for (const name of names) {
@@ -158,7 +158,7 @@ export async function bareLoop(from: string, names: readonly string[], to: strin
 }
 
 /** Syncs what other programs have written. */
-export const syncOf = (folder: string): Promise<Taken> =>
+export const syncOf = (folder: string): Promise<TransferTimes> =>
   timed(process.pid, async () => {
     await run('sync', ['-f', folder])
     return undefined

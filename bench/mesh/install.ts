@@ -6,7 +6,7 @@ import { writeFiles } from '../../engine/testing/files.ts'
 import { guideFiles, installWireGuardGo, meshRoles, reachAll } from '../../test/support/ansible/guide.ts'
 import type { NativeHosts } from '../../test/support/native-host.ts'
 import { project as checkout } from '../../test/support/run-playbook.ts'
-import { allAsWished } from '../peers/render/shell.ts'
+import { noDifferences } from '../peers/render/shell.ts'
 import { installPackage } from '../roles/install.ts'
 
 const addressOf = (index: number): string => `10.9.0.${index + 1}`
@@ -15,7 +15,7 @@ const addressOf = (index: number): string => `10.9.0.${index + 1}`
 const probeScript = `set -e
 { dpkg-query -W wireguard-tools; wg pubkey </etc/wireguard/key; sha256sum /etc/wireguard/wg0.conf
   systemctl show -p ActiveState,UnitFileState wg-quick@wg0; } >/dev/null
-echo '${allAsWished}'\n`
+echo '${noDifferences}'\n`
 
 /** Writes `project/` with its `lab.yaml` into `folder`, and the same work for Ansible and bare `ssh` beside it. */
 export async function installMesh(folder: string, { hosts, sshConfig }: NativeHosts): Promise<void> {

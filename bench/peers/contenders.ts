@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { PeersEnvironment } from './environment.ts'
-import { allAsWished } from './render/shell.ts'
+import { noDifferences } from './render/shell.ts'
 import type { Stage } from './stage.ts'
 import type { Command, TimedRun } from './timed-run.ts'
 
@@ -55,7 +55,7 @@ function checkGrandTotal({ output, exit }: TimedRun, { hosts }: Stage, changed: 
 }
 
 function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Stage): void {
-  const good = output.split('\n').filter(line => line === allAsWished).length
+  const good = output.split('\n').filter(line => line === noDifferences).length
   if (exit !== 0 || good !== hosts.length) throw invalid(output, `exit ${exit}, no differences on ${good} hosts`)
 }
 

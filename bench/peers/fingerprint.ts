@@ -43,7 +43,7 @@ done
 }
 
 /** Returns the expected output of the script after the work. */
-export function wished({ packages, directories, files, units, sysctls, mounts }: Work): string {
+export function expectedFingerprint({ packages, directories, files, units, sysctls, mounts }: Work): string {
   const mode = (text: string): string => text.replace(/^0/, '')
   return [
     ...packages.map(name => `package ${name} installed`),
@@ -67,7 +67,7 @@ export function wished({ packages, directories, files, units, sysctls, mounts }:
 /** Returns the lines of a fingerprint that differ, with the expected ones; empty if the work is done. */
 export function differences(work: Work, found: string): readonly string[] {
   const lines = found.split('\n')
-  return wished(work)
+  return expectedFingerprint(work)
     .split('\n')
     .flatMap((line, index) =>
       line === (lines[index] ?? '') ? [] : [`expected "${line}", got "${lines[index] ?? ''}"`],

@@ -13,7 +13,7 @@ import { upload } from '../../engine/connection/upload.ts'
 import { say } from '../../test/support/log.ts'
 import { machineSeconds, processorSeconds, withoutChildren } from '../processor.ts'
 import type { Sample } from '../results.ts'
-import { sampleWords, turned } from './rounds.ts'
+import { describeSample, rotate } from './rounds.ts'
 
 const run = promisify(execFile)
 
@@ -74,12 +74,12 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
       'sftp-synced': [],
     }
     for (let round = 1; round <= rounds; round++)
-      for (const name of turned(names, round)) {
+      for (const name of rotate(names, round)) {
         const sample = await takeSample(uploads[name], sshd.pid)
         await run('cmp', [file('source'), file(name)])
         // Otherwise a later run with a sync would also write this file to the disk.
         await rm(file(name))
-        say(sampleWords(round, name, sample))
+        say(describeSample(round, name, sample))
         samples[name].push(sample)
       }
     return samples

@@ -7,7 +7,7 @@ import { type Contender, type ContenderName, contenders } from './contenders.ts'
 import type { PeersEnvironment } from './environment.ts'
 import { differences, fingerprintScript } from './fingerprint.ts'
 import { aptTook } from './render/shell.ts'
-import { sampleWords, turned } from './rounds.ts'
+import { describeSample, rotate } from './rounds.ts'
 import { Stage } from './stage.ts'
 import { timedRun } from './timed-run.ts'
 
@@ -51,13 +51,13 @@ async function takeRound(
 ): Promise<ReadonlyMap<ContenderName, Sample>> {
   const samples = new Map<ContenderName, Sample>()
   // The order changes with each round, because a run may profit from what the previous one has left in a cache.
-  for (const contender of turned(cell.contenders, round)) {
+  for (const contender of rotate(cell.contenders, round)) {
     const sample = await takeSample(contender, cell, stage, peers, signal).catch(error => {
       if (!signal.aborted || error !== signal.reason) throw error
     })
     if (sample === undefined) break
     samples.set(contender, sample)
-    say(sampleWords(round, contender, sample))
+    say(describeSample(round, contender, sample))
   }
   return samples
 }
@@ -74,7 +74,7 @@ async function converge(cell: Cell, stage: Stage, peers: PeersEnvironment, signa
     say(`${name} applies the work`)
     const contender: Contender = contenders[name]
     contender.refuse(await timedRun(contender.command(stage, peers), stage.folder, signal), stage, 'any')
-    await stage.cool()
+    await stage.closeKeptConnections()
   }
   await verifyHosts(stage, 'all of them')
   await stage.settle()
@@ -88,7 +88,7 @@ async function takeSample(
   signal: AbortSignal,
 ): Promise<Sample> {
   if (cell.from === 'blank') await stage.makeBlank()
-  if (cell.from === 'one file changed') await stage.spoil()
+  if (cell.from === 'one file changed') await stage.injectDrift()
   if (cell.from !== 'converged') await stage.settle()
   const before = await stage.machines.cpuSeconds()
   const machineBefore = machineSeconds()
@@ -96,7 +96,7 @@ async function takeSample(
   const run = await timedRun(contender.command(stage, peers), stage.folder, signal)
   const machineCpuSeconds = machineSeconds() - machineBefore
   const hostCpuSeconds = (await stage.machines.cpuSeconds()) - before
-  await stage.cool()
+  await stage.closeKeptConnections()
   contender.refuse(run, stage, cell.from === 'converged' ? 0 : cell.from === 'blank' ? 'any' : 1)
   await (cell.project ? stage.onAll(cell.project.verify(cell.hosts)) : verifyHosts(stage, name))
   const apt = [...run.output.matchAll(new RegExp(`^${aptTook} (\\d+) ms$`, 'gm'))].map(([, ms]) => Number(ms) / 1000)

@@ -9,13 +9,13 @@ import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import type { BenchHost } from './bench-host.ts'
 import { undoScript } from './blank.ts'
 import { contenders } from './contenders.ts'
-import { differences, fingerprintScript, wished } from './fingerprint.ts'
+import { differences, expectedFingerprint, fingerprintScript } from './fingerprint.ts'
 import { largeUpload } from './large-upload.ts'
 import { renderAndamio } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
 import { renderLimit } from './render/limit.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
-import { applyScript, lookScript } from './render/shell.ts'
+import { applyScript, checkScript } from './render/shell.ts'
 import type { Stage } from './stage.ts'
 import { childrensSeconds, timedRun } from './timed-run.ts'
 import { countOf, spoiled, type Work, workOf } from './work.ts'
@@ -58,7 +58,12 @@ describe('the work', () => {
   it('is rendered as valid shell scripts', () => {
     const work = workOf(100)
     const limit = renderLimit(work, hosts, { key: '/key', folder: '/stage' })
-    for (const script of [lookScript(work), applyScript(work), undoScript(work, wished(work)), fingerprintScript(work)])
+    for (const script of [
+      checkScript(work),
+      applyScript(work),
+      undoScript(work, expectedFingerprint(work)),
+      fingerprintScript(work),
+    ])
       execFileSync('sh', ['-n'], { input: script })
     for (const file of ['limit/look.sh', 'limit/apply.sh']) execFileSync('sh', ['-n'], { input: limit[file] ?? '' })
   })

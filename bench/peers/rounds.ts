@@ -1,13 +1,13 @@
 import type { Sample } from '../results.ts'
 
 /** Rotates a list, so that the first one of a round is the last one of the next. */
-export const turned = <T>(list: readonly T[], by: number): readonly T[] => {
+export const rotate = <T>(list: readonly T[], by: number): readonly T[] => {
   const at = by % list.length
   return [...list.slice(at), ...list.slice(0, at)]
 }
 
 /** Returns a line of progress. */
-export function sampleWords(
+export function describeSample(
   round: number,
   name: string,
   { seconds, cpuSeconds = 0, hostCpuSeconds = 0, othersCpuSeconds = 0 }: Sample,

@@ -115,7 +115,7 @@ export class Stage {
   }
 
   /** Runs a script as root on the first host. */
-  async say(script: string): Promise<{ readonly stdout: string; readonly stderr: string }> {
+  async runScript(script: string): Promise<{ readonly stdout: string; readonly stderr: string }> {
     const { address, user, identityFiles, knownHostsFile, hostKeyAlias } = this.#endpoint(this.hosts[0])
     const options = [`UserKnownHostsFile=${knownHostsFile}`, `HostKeyAlias=${hostKeyAlias ?? address}`].flatMap(
       each => ['-o', each],
@@ -125,7 +125,7 @@ export class Stage {
   }
 
   /** Changes the content of one file on each host. */
-  async spoil(): Promise<void> {
+  async injectDrift(): Promise<void> {
     await this.onAll(`echo spoiled >>${spoiled(this.work).path}`)
   }
 
@@ -138,7 +138,7 @@ export class Stage {
   }
 
   /** Closes connections that a contender has kept for its next run, so that every run starts without one. */
-  async cool(): Promise<void> {
+  async closeKeptConnections(): Promise<void> {
     const sockets = await readdir(join(this.folder, 'cp')).catch(() => [])
     for (const socket of sockets)
       spawnSync('ssh', ['-F', 'none', '-o', `ControlPath=${join(this.folder, 'cp', socket)}`, '-O', 'exit', 'any'])
@@ -151,7 +151,7 @@ export class Stage {
   }
 
   async close(): Promise<void> {
-    await this.cool()
+    await this.closeKeptConnections()
     await this.machines.remove()
     await rm(this.folder, { recursive: true, force: true })
   }

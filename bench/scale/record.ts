@@ -29,7 +29,7 @@ export async function record(file: string): Promise<void> {
       answer: async (_command, script) => {
         const nonce = nonceOf(script)
         if (nonce === undefined) throw new Error(`a converged host got a command that changes something: ${script}`)
-        const output = await stage.say(script)
+        const output = await stage.runScript(script)
         answers.push({
           script: withoutNonce(script, nonce),
           stdout: withoutNonce(output.stdout, nonce),

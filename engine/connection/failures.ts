@@ -121,7 +121,7 @@ export async function unlessAborted<T>(
 }
 
 /** Rejects if no stream is opened in time. One that is opened too late is closed. */
-export async function within(seconds: number, opening: Promise<Duplex>): Promise<Duplex> {
+export async function openWithTimeout(seconds: number, opening: Promise<Duplex>): Promise<Duplex> {
   const deadline = new AbortController()
   const timer = setTimeout(() => deadline.abort(new Error(`no connection to it within ${seconds} s`)), seconds * 1000)
   try {

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type ProgramResult, startProgram } from '../process/run.ts'
 import type { Connection, ExecOptions, ExecResult } from './connection.ts'
 import { unreachable } from './failures.ts'
-import { asRoot, limited, type Running, refuseWithoutSudo, superviseCommand } from './running-command.ts'
+import { asRoot, type Running, refuseWithoutSudo, superviseCommand, withTimeLimit } from './running-command.ts'
 
 interface LocalOptions {
   /** Prefix of every command: `['chroot', '/srv/root']`, or an `unshare` with a private root. */
@@ -38,7 +38,7 @@ class LocalConnection implements Connection {
 
   async exec(command: string, options: ExecOptions): Promise<ExecResult> {
     const user = userInfo()
-    const running = this.#start(user.uid === 0 ? command : asRoot(limited(command, options.timeoutSeconds)))
+    const running = this.#start(user.uid === 0 ? command : asRoot(withTimeLimit(command, options.timeoutSeconds)))
     this.#running.add(running)
     try {
       const result = await superviseCommand(running, options, { host: this.host, command })

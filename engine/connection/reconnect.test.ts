@@ -5,7 +5,7 @@ import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { connectLocal } from './local.ts'
 import { ReadOnlyConnection, reconnecting } from './reconnect.ts'
-import { type Entry, Ledger } from './testing/ledger.ts'
+import { type Entry, ScriptedConnection } from './testing/scripted-connection.ts'
 
 const lost = unreachable('cp', 'the connection broke')
 const read = { command: 'sh -s', stdin: 'cat /etc/hostname' }
@@ -14,7 +14,7 @@ const ask = { reads: true, stdin: read.stdin, timeoutSeconds: 5 } as const
 
 /** Uses one ledger for each connection in turn; closing them all verifies that each got the expected commands. */
 async function over(...hosts: readonly (readonly Entry[])[]) {
-  const ledgers = hosts.map(entries => new Ledger('cp', entries))
+  const ledgers = hosts.map(entries => new ScriptedConnection('cp', entries))
   const connect = vi.fn(async () => ledgers[connect.mock.calls.length - 1] ?? Promise.reject(lost))
   return {
     connection: await reconnecting(connect),
@@ -75,7 +75,7 @@ describe('after a break', () => {
 
   test('a stream is opened on a new connection if the old one is broken', async () => {
     const stream = new Duplex()
-    const [first, second] = [new Ledger('cp', []), new Ledger('cp', [])]
+    const [first, second] = [new ScriptedConnection('cp', []), new ScriptedConnection('cp', [])]
     const connections: Connection[] = [
       Object.assign(first, { forward: () => Promise.reject(lost) }),
       Object.assign(second, { forward: async () => stream }),
@@ -88,7 +88,7 @@ describe('after a break', () => {
 
   test('a refused stream does not count as a break', async () => {
     const refused = new Error('(SSH) Channel open failure: administratively prohibited')
-    const only = Object.assign(new Ledger('cp', []), { forward: () => Promise.reject(refused) })
+    const only = Object.assign(new ScriptedConnection('cp', []), { forward: () => Promise.reject(refused) })
     const connect = vi.fn(async () => only)
     await expect((await reconnecting(connect)).forward('127.0.0.1', 1)).rejects.toBe(refused)
     expect(connect).toHaveBeenCalledTimes(1)
@@ -105,10 +105,10 @@ describe('after a break', () => {
 
 describe('the ledger', () => {
   test.each([
-    ['another command', () => new Ledger('h', [{ command: 'a', answer: {} }]), 'b', ''],
-    ['another input', () => new Ledger('h', [{ command: 'a', stdin: /^y/, answer: {} }]), 'a', 'x'],
-    ['unexpected input', () => new Ledger('h', [{ command: 'a', answer: {} }]), 'a', 'x'],
-    ['an unexpected command', () => new Ledger('h', []), 'a', ''],
+    ['another command', () => new ScriptedConnection('h', [{ command: 'a', answer: {} }]), 'b', ''],
+    ['another input', () => new ScriptedConnection('h', [{ command: 'a', stdin: /^y/, answer: {} }]), 'a', 'x'],
+    ['unexpected input', () => new ScriptedConnection('h', [{ command: 'a', answer: {} }]), 'a', 'x'],
+    ['an unexpected command', () => new ScriptedConnection('h', []), 'a', ''],
   ])('fails on %s, even if the error is swallowed', async (_, make, command, stdin) => {
     const ledger = make()
     await expect(ledger.exec(command, { stdin, timeoutSeconds: 1 })).rejects.toThrow('h expected')
@@ -116,7 +116,7 @@ describe('the ledger', () => {
   })
 
   test('fails on a missing command', async () => {
-    await expect(new Ledger('h', [{ command: 'a', answer: {} }]).close()).rejects.toThrow('h never got a')
+    await expect(new ScriptedConnection('h', [{ command: 'a', answer: {} }]).close()).rejects.toThrow('h never got a')
   })
 })
 

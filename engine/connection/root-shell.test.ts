@@ -6,7 +6,7 @@ import { useEmptyFolder } from '../testing/scratch.ts'
 import type { ExecResult } from './connection.ts'
 import { startHere } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
-import { limited, type Running, superviseCommand } from './running-command.ts'
+import { type Running, superviseCommand, withTimeLimit } from './running-command.ts'
 
 suiteNeeds('linux')
 
@@ -26,7 +26,7 @@ const answer = (running: Running, timeoutSeconds = 20): Promise<ExecResult> =>
   superviseCommand(running, { timeoutSeconds }, { host: 'here', command: 'it' })
 const shell = (): RootShell => new RootShell(open(), broken)
 const run = (in_: RootShell, command: string, input?: string): Promise<ExecResult> =>
-  answer(in_.start(limited(command, 10), input === undefined ? undefined : Buffer.from(input)))
+  answer(in_.start(withTimeLimit(command, 10), input === undefined ? undefined : Buffer.from(input)))
 
 describe('a root shell', () => {
   test('runs commands one after the other, each with its own input, output and status', async () => {
@@ -64,7 +64,7 @@ describe('a root shell', () => {
 
   test('reports a timeout of a command, and continues', async () => {
     const one = shell()
-    expect((await answer(one.start(limited('echo begun; sleep 60', 1)))).code).toBe(124)
+    expect((await answer(one.start(withTimeLimit('echo begun; sleep 60', 1)))).code).toBe(124)
     expect((await run(one, 'true')).code).toBe(0)
   })
 
@@ -107,7 +107,7 @@ describe('the root shells of a connection', () => {
     const opens = vi.fn(async () => open())
     const shells = new RootShells(opens, broken)
     const start = async (command: string): Promise<string> =>
-      String((await answer(await shells.start(limited(command, 9), undefined, 1000))).stdout)
+      String((await answer(await shells.start(withTimeLimit(command, 9), undefined, 1000))).stdout)
     expect(await Promise.all([start('echo 1'), start('echo 2')])).toEqual(['1\n', '2\n'])
     expect(await start('echo 3')).toBe('3\n')
     expect(opens).toHaveBeenCalledTimes(2)

@@ -102,7 +102,7 @@ const plainCommand = /^[\w./-]+( [\w./-]+)*$/
  * Runs `command` with a time limit on the host itself: TERM, then KILL two seconds later. Only the host can enforce it:
  * sshd forwards no signals to root's processes, and the connection may break.
  */
-export const limited = (command: string, seconds: number): string =>
+export const withTimeLimit = (command: string, seconds: number): string =>
   `timeout -k 2 ${seconds} ${plainCommand.test(command) ? command : `sh -c ${quote(command)}`}`
 
 /** Exit status of `timeout` if it had to end the command. */

@@ -6,7 +6,7 @@ import { beforeEach, expect, it, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
 import { SshConfig } from './ssh-config.ts'
-import { type AskedLogin, endpointOf } from './ssh-config-endpoint.ts'
+import { endpointOf, type LoginOverrides } from './ssh-config-endpoint.ts'
 import { readJump } from './ssh-jump.ts'
 
 suiteNeeds('ssh')
@@ -16,12 +16,12 @@ const home = useSharedFolder()
 mkdirSync(join(home, '.ssh', 'conf.d'), { recursive: true })
 beforeEach(() => vi.stubEnv('HOME', home))
 
-function login(text: string, wanted: AskedLogin) {
+function login(text: string, wanted: LoginOverrides) {
   writeFileSync(join(home, '.ssh', 'config'), text)
   return endpointOf(wanted, new SshConfig(), 'root')
 }
 
-const refusal = (text: string, wanted: AskedLogin = { host: 'w1' }) => {
+const refusal = (text: string, wanted: LoginOverrides = { host: 'w1' }) => {
   try {
     login(text, wanted)
   } catch (error) {

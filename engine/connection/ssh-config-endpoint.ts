@@ -7,7 +7,7 @@ import { expand, expandAll, expandPath, sshConfigError, type Tokens } from './ss
 import { type JumpHost, readJump, readProxyCommand } from './ssh-jump.ts'
 
 /** Login settings from elsewhere, which override ssh_config. */
-export interface AskedLogin {
+export interface LoginOverrides {
   /** The name as for ssh: an address, or a name that a `Host` line matches. */
   readonly host: string
   readonly port?: number | undefined
@@ -37,10 +37,10 @@ const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2
  * a config only from the first and the last. `user` is the default login user of the host; on jump hosts it is the
  * local user. StrictHostKeyChecking is ignored: host keys are always verified. Throws `ssh-config-invalid` (exit 64).
  */
-export const endpointOf = (explicit: AskedLogin, config: SshConfig | undefined, user: string): SshEndpoint =>
+export const endpointOf = (explicit: LoginOverrides, config: SshConfig | undefined, user: string): SshEndpoint =>
   resolve(explicit, { config, user, keys: [], beyond: [] })
 
-function resolve(explicit: AskedLogin, context: ResolveContext): SshEndpoint {
+function resolve(explicit: LoginOverrides, context: ResolveContext): SshEndpoint {
   const values = context.config?.valuesFor(explicit.host, { ...explicit, fallback: context.user }) ?? new Map()
   const settings = new Settings(values)
   const address = addressOf(explicit.host, settings.first('hostname'))
@@ -81,14 +81,14 @@ function resolve(explicit: AskedLogin, context: ResolveContext): SshEndpoint {
 
 type Keys = Pick<SshEndpoint, 'identityFiles' | 'identityFilesFirst' | 'borrowedFiles'>
 
-function keysOf({ identityFiles }: AskedLogin, own: readonly string[], targetKeys: readonly string[]): Keys {
+function keysOf({ identityFiles }: LoginOverrides, own: readonly string[], targetKeys: readonly string[]): Keys {
   if (identityFiles) return { identityFiles, identityFilesFirst: true }
   const borrowedFiles = targetKeys.filter((file, i) => !own.includes(file) && targetKeys.indexOf(file) === i)
   return { identityFiles: [...own, ...borrowedFiles], ...(borrowedFiles.length > 0 ? { borrowedFiles } : {}) }
 }
 
 /** Identifies a hop: if it occurs twice, the jump hosts form a loop. */
-const nameOf = (host: string, { user, port }: Pick<AskedLogin, 'user' | 'port'>): string =>
+const nameOf = (host: string, { user, port }: Pick<LoginOverrides, 'user' | 'port'>): string =>
   JSON.stringify([host, user, port])
 
 /** Values from ssh_config, and the location of each one that was used. */

@@ -6,7 +6,7 @@ import { AbortError } from 'p-retry'
 import type { AnyAuthMethod, ConnectConfig, ParsedKey, SignCallback, SigningRequestOptions } from 'ssh2'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { SshEndpoint } from './connection.ts'
-import { firstLine, LockedOut, unreachable, within } from './failures.ts'
+import { firstLine, LockedOut, openWithTimeout, unreachable } from './failures.ts'
 import { HostKeyCheck } from './host-key.ts'
 import { SshLink } from './ssh-channel.ts'
 import { findUnsupportedKeys, KeyLocked, KeyRing } from './ssh-keys.ts'
@@ -228,7 +228,7 @@ function watchForLockout(socket: Socket, host: string, endpoint: SshEndpoint): v
 /** For an address that drops all packets, the jump host would wait as long as its kernel does, which is minutes. */
 async function forward(via: SshLink, host: string, endpoint: SshEndpoint, seconds: number): Promise<Duplex> {
   try {
-    return await within(seconds, via.forward(endpoint.address, endpoint.port))
+    return await openWithTimeout(seconds, via.forward(endpoint.address, endpoint.port))
   } catch (error) {
     throw dialFailure(error, host, endpoint)
   }

@@ -10,7 +10,7 @@ import { reconnecting } from './reconnect.ts'
 import { connectSsh, type SshOptions } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, type FakeHostOptions, startFakeHost } from './testing/fake-host.ts'
-import { startFaultyWire } from './testing/faulty-wire.ts'
+import { startFaultyProxy } from './testing/faulty-proxy.ts'
 import { listen } from './testing/http.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { findFreePort } from './testing/port.ts'
@@ -126,9 +126,9 @@ describe('a connection that fails', () => {
   test('a host that comes up while it is tried is reached', async () => {
     const port = await findFreePort()
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    let late: ReturnType<typeof startFaultyWire> | undefined
+    let late: ReturnType<typeof startFaultyProxy> | undefined
     const onRetry = (): void => {
-      late ??= startFaultyWire(host.port, port)
+      late ??= startFaultyProxy(host.port, port)
     }
     const connection = await connectSsh('fake', endpoint(port), { retrySeconds: 15, onRetry })
     expect((await connection.exec('true', { timeoutSeconds: 9 })).code).toBe(0)
@@ -159,7 +159,7 @@ describe('a connection that fails', () => {
 
   test('a peer that accepts the connection but stays silent times out', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     wire.fallSilent()
     const run = connectSsh('fake', endpoint(wire.port), { handshakeSeconds: 0.3, retrySeconds: 0.2 })
     const cause = 'it does not answer: no ssh handshake in time'
@@ -178,7 +178,7 @@ describe('a connection that fails', () => {
 
   test('a peer that falls silent is detected by three unanswered keepalives', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     const connection = await connectSsh('fake', endpoint(wire.port), { keepaliveSeconds: 0.3 })
     const runs = Array.from({ length: 8 }, () => connection.exec('sleep 3', { timeoutSeconds: 600 }))
     await vi.waitUntil(() => host.mostSessions === 5, { timeout: 30_000, interval: 10 })
@@ -195,7 +195,7 @@ describe('a connection that fails', () => {
 
   test('a disconnect message is sent, without waiting for an answer', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     const connection = await connectSsh('fake', endpoint(wire.port))
     wire.fallSilent()
     // A timer gives up a message that cannot be sent. With that timer stopped, a wait for an answer would never end.
@@ -211,7 +211,7 @@ describe('a connection that fails', () => {
     [0, 1, 7, 60, 61, 200, 3000, 40_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))),
   )('cut $bytes bytes into an answer to $login: unreachable, never half an answer', async ({ bytes, login }) => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     const connection = await connectSsh('fake', endpoint(wire.port, login))
     wire.cutAfter(bytes)
     const run = connection.exec('seq 20000', { reads: true, timeoutSeconds: 20 })
@@ -229,7 +229,7 @@ describe('a connection that fails', () => {
     [0, 100, 400, 2000, 60_000, 150_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))),
   )('cut $bytes bytes into an upload by $login: the old file or the new, nothing else', async ({ bytes, login }) => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     const target = writeFolder()
     const path = join(target, 'file')
     writeFileSync(path, 'old')
@@ -255,7 +255,7 @@ describe('a connection that fails', () => {
 
   test('a read that was cut off is repeated on a new connection', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyWire(host.port)
+    const wire = await startFaultyProxy(host.port)
     const connection = await reconnecting(() => connectSsh('fake', endpoint(wire.port)))
     wire.cutAfter(3000)
     const run = connection.exec('seq 20000', { reads: true, timeoutSeconds: 20 })

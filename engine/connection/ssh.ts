@@ -8,11 +8,11 @@ import { commandTimeout, unlessAborted, unreachable } from './failures.ts'
 import { RootShells, rootShellCommand } from './root-shell.ts'
 import {
   asRoot,
-  limited,
   type Running,
   refuseWithoutSudo,
   statusOfTimeout,
   superviseCommand,
+  withTimeLimit,
 } from './running-command.ts'
 import { isRefusedSession, type SshLink, startOn } from './ssh-channel.ts'
 import { type DialOptions, dial, jumpHostLabel } from './ssh-dial.ts'
@@ -146,7 +146,7 @@ class SshConnection implements Connection {
   }
 
   async #startOnce(command: string, options: ExecOptions, milliseconds: number): Promise<Started> {
-    const simple = limited(command, options.timeoutSeconds)
+    const simple = withTimeLimit(command, options.timeoutSeconds)
     if (this.#user === 'root')
       return { running: await startOn(this.#link, simple, milliseconds), remainingOptions: options }
     const { stdin, ...remainingOptions } = options

@@ -7,7 +7,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection, ExecOptions, UploadDirectory, UploadFile } from './connection.ts'
 import { connectLocal } from './local.ts'
-import { fitting, sendEntries, upload } from './upload.ts'
+import { countFittingEntries, sendEntries, upload } from './upload.ts'
 
 suiteNeeds('root')
 
@@ -42,7 +42,7 @@ describe('upload', () => {
       { path: join(folder, 'b'), content: '', mode: '0600', owner: '10001:10002' },
       { path: join(folder, 'c'), content: Buffer.alloc(700_000, 'c'), mode: '0600', owner },
     ]
-    expect(fitting(files)).toBe(3)
+    expect(countFittingEntries(files)).toBe(3)
     expect(await sendEntries(local, files as [UploadFile, ...UploadFile[]])).toMatchObject({ code: 0, stderr: '' })
     expect(files.map(({ path }) => statSync(path))).toMatchObject([
       { mode: 0o104750, uid: 10001, gid: 10002, size: 3 },
@@ -73,7 +73,7 @@ describe('upload', () => {
     const files = Array.from({ length: 150 }, (_, at) => {
       return { path: `/etc/many/${at}`, content: 'x', mode: '0644', owner, ...own(at) }
     })
-    expect(fitting(files)).toBe(many)
+    expect(countFittingEntries(files)).toBe(many)
   })
 
   test.each<[string, number, readonly string[]]>([
@@ -87,7 +87,7 @@ describe('upload', () => {
       owner,
       ...(path.endsWith('/') ? {} : { content: 'x' }),
     }))
-    expect(fitting(entries)).toBe(many)
+    expect(countFittingEntries(entries)).toBe(many)
   })
 
   test('creates directories, and writes files into a new one', async () => {

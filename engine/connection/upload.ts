@@ -77,7 +77,7 @@ export async function sendEntries(
   checkModes(entries)
   const files = entries.filter(isFile)
   const { argv, stdin } =
-    fitting(entries) === entries.length ? asArchive(entries, files, guard) : asStream(entries, guard)
+    countFittingEntries(entries) === entries.length ? asArchive(entries, files, guard) : asStream(entries, guard)
   return connection.exec(argv.map(quote).join(' '), {
     ...(stdin && { stdin }),
     files,
@@ -87,7 +87,7 @@ export async function sendEntries(
 
 /** A script, and a file that must be written before it starts. */
 interface FileAndScript extends Pick<ExecOptions, 'timeoutSeconds' | 'onStderrLine'> {
-  /** Must fit in an archive: see `fitting`. */
+  /** Must fit in an archive: see `countFittingEntries`. */
   readonly file: UploadFile
   readonly script: string
 }
@@ -220,7 +220,7 @@ const archiveLimits = { entries: 128, bytes: 1024 * 1024, pathBytes: 16 * 1024 }
  * Returns how many entries, from the first on, fit in one archive: directories, then files of one directory, within the
  * limits.
  */
-export function fitting(entries: readonly UploadEntry[]): number {
+export function countFittingEntries(entries: readonly UploadEntry[]): number {
   const left = { bytes: archiveLimits.bytes, pathBytes: archiveLimits.pathBytes }
   let folder: string | undefined
   const over = entries.slice(0, archiveLimits.entries).findIndex(entry => {

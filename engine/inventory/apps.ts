@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { ArchiveEntry, ImageEntry } from './app-entry.ts'
-import { listOf, oneOf, only } from './provider-fields.ts'
+import { listOf, oneOf, strictObject } from './provider-fields.ts'
 
 const text = (what: string) => z.string({ error: what }).min(1, { error: what })
 const path = text('a path, such as ../shop')
@@ -20,7 +20,7 @@ const argument = z
 
 const image = orText(
   context => ({ context }),
-  only('a build context, { context, dockerfile, target, args }, or { archive }', {
+  strictObject('a build context, { context, dockerfile, target, args }, or { archive }', {
     archive: path.exactOptional(),
     context: path.exactOptional(),
     dockerfile: path.exactOptional(),
@@ -45,11 +45,11 @@ const dataFields = {
 const dataEntries = <Shape extends z.ZodRawShape>(fields: Shape) =>
   z.record(
     z.string(),
-    orText(envFile => ({ envFile }), only('an env file, or { envFile, files }', fields)),
+    orText(envFile => ({ envFile }), strictObject('an env file, or { envFile, files }', fields)),
     { error: 'objects, each as `name: env file`' },
   )
 
-const app = only('a folder, or { manifests, images, ... }', {
+const app = strictObject('a folder, or { manifests, images, ... }', {
   folder: path.optional(),
   manifests: paths.optional(),
   loadRestrictor: oneOf(['LoadRestrictionsRootOnly', 'LoadRestrictionsNone']).optional(),

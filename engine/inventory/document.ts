@@ -91,12 +91,12 @@ export class InventoryDocument {
   }
 
   /** Whether there is no problem at the matching paths, whose parts are joined by `.`. */
-  soundAt(paths: RegExp): boolean {
+  isValidAt(paths: RegExp): boolean {
     return !this.#problems.some(({ path }) => paths.test(path))
   }
 
   /** Returns a function that tests whether a path, and everything within it, had no problem until now. */
-  soundness(): (path: Path) => boolean {
+  snapshotValidity(): (path: Path) => boolean {
     const invalidPaths = this.#problems.map(({ path }) => path)
     return path => {
       const at = path.map(shown).join('.')

@@ -3,7 +3,7 @@ import { quote } from '../shell/quote.ts'
 import { didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
 import { allowedName, expandRange, groupName } from './names.ts'
-import type { Shaped } from './shape.ts'
+import type { ParsedValues } from './shape.ts'
 
 interface Membership {
   /** Hosts by group, in the inventory's order; `all` first. */
@@ -18,7 +18,7 @@ interface Membership {
  */
 export function membership(
   document: InventoryDocument,
-  declared: Shaped['groups'],
+  declared: ParsedValues['groups'],
   direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
   known: readonly string[] = [],
   any = known.length === 0,
@@ -54,7 +54,7 @@ export function membership(
 
 function checkNames(
   document: InventoryDocument,
-  declared: Shaped['groups'],
+  declared: ParsedValues['groups'],
   direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
   groupNames: ReadonlySet<string>,
 ): void {
@@ -92,7 +92,7 @@ function reportUnknownGroup(
   document.problem(path, `unknown group ${group}`, next)
 }
 
-function parentsOf(declared: Shaped['groups']): ReadonlyMap<string, readonly string[]> {
+function parentsOf(declared: ParsedValues['groups']): ReadonlyMap<string, readonly string[]> {
   const parents = new Map<string, string[]>()
   for (const [group, { children }] of Object.entries(declared)) {
     for (const child of children) parents.set(child, [...(parents.get(child) ?? []), group])
@@ -101,7 +101,7 @@ function parentsOf(declared: Shaped['groups']): ReadonlyMap<string, readonly str
 }
 
 /** Returns a cycle such as `a > b > a`, or undefined. */
-function findCycle(declared: Shaped['groups']): string[] | undefined {
+function findCycle(declared: ParsedValues['groups']): string[] | undefined {
   const finished = new Set<string>()
   const path: string[] = []
   const visit = (group: string): string[] | undefined => {

@@ -30,7 +30,7 @@ export function allowedName(name: string, rule: NameRule): string | undefined {
 /** A typical lab has five hosts, a large one fifty. More is probably a typo, and expensive in a cloud. */
 export const MAX_HOSTS = 250
 /** Limit for existing hosts (the provider static): the largest number that `npm run bench:scale` has measured. */
-export const MAX_STANDING_HOSTS = 1000
+export const MAX_STATIC_HOSTS = 1000
 
 /** Whether a key under `hosts:` can be a host name or a range. */
 export function namesHosts(key: string): boolean {
@@ -50,12 +50,12 @@ export function expandRange(text: string): readonly string[] | string {
   const [steps, rest] = [stepsOf(inside), expandRange(after)]
   if (typeof steps === 'string') return steps
   if (typeof rest === 'string') return rest
-  if (steps.length * rest.length > MAX_STANDING_HOSTS) return tooMany
+  if (steps.length * rest.length > MAX_STATIC_HOSTS) return tooMany
   return steps.flatMap(step => rest.map(end => `${before}${step}${end}`))
 }
 
 /** The lower limit for new hosts is checked for the lab as a whole. */
-const tooMany = `more than ${MAX_STANDING_HOSTS} hosts`
+const tooMany = `more than ${MAX_STATIC_HOSTS} hosts`
 
 function stepsOf(range: string): readonly string[] | string {
   const [, from = '', to = '', step = '1'] =
@@ -65,7 +65,7 @@ function stepsOf(range: string): readonly string[] | string {
   const [first, last] = inLetters ? [from.charCodeAt(0), to.charCodeAt(0)] : [Number(from), Number(to)]
   if (last < first) return `the range runs backwards: ${from} is more than ${to}`
   const length = Math.floor((last - first) / Number(step)) + 1
-  if (length > MAX_STANDING_HOSTS) return tooMany
+  if (length > MAX_STATIC_HOSTS) return tooMany
   const width = from.startsWith('0') ? from.length : 0
   const format = (n: number) => (inLetters ? String.fromCharCode(n) : String(n).padStart(width, '0'))
   return Array.from({ length }, (_, i) => format(first + i * Number(step)))

@@ -2,11 +2,11 @@ import { isIP, SocketAddress } from 'node:net'
 import { InventoryDocument, type Path } from './document.ts'
 import { limitTo, membership } from './groups.ts'
 import type { InventoryHost, LabHosts, RoleEntry } from './lab.ts'
-import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STANDING_HOSTS, namesHosts } from './names.ts'
+import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STATIC_HOSTS, namesHosts } from './names.ts'
 import { applyOverrides, type Override } from './overrides.ts'
 import type { ProviderName } from './provider-fields.ts'
 import { checkRoleTargets, checkWaits, roleEntries } from './roles.ts'
-import { type Shaped, shaped } from './shape.ts'
+import { type ParsedValues, parseValues } from './shape.ts'
 import { findTypoInKey } from './typos.ts'
 import { checkRoleVars, checkVars, mergeVars, sourceAt, type VarsOptions } from './variables.ts'
 
@@ -44,15 +44,15 @@ export interface ParseOptions extends VarsOptions {
   readonly needs?: (lab: LabHosts, refuse: RefuseHost) => void
 }
 
-type HostEntry = Shaped['hosts'][string] & { readonly writtenAs: string }
+type HostEntry = ParsedValues['hosts'][string] & { readonly writtenAs: string }
 
 /** Parses and validates an inventory. Throws `InventoryError` with all problems and their places. */
 export function parseInventory(file: string, text: string, options: ParseOptions): LabHosts {
   const document = new InventoryDocument(file, text)
   refuseTooManyHosts(document)
-  const { provider: namedProvider, inventory } = shaped(document, options.providers)
+  const { provider: namedProvider, inventory } = parseValues(document, options.providers)
   const provider = namedProvider ?? 'static'
-  const entries = expandHosts(document, inventory.hosts, provider === 'static' ? MAX_STANDING_HOSTS : MAX_HOSTS)
+  const entries = expandHosts(document, inventory.hosts, provider === 'static' ? MAX_STATIC_HOSTS : MAX_HOSTS)
   const roles = roleEntries(document)
   const { knownGroups = [], playTargets = [], anyGroup = knownGroups.length === 0 } = options
   const roleGroups = roles?.flatMap(({ on }) => on).filter(name => name !== 'all' && !entries.has(name)) ?? []
@@ -87,7 +87,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   refuseUnreadUserData(document, entries)
 
   // Later checks run only on valid parts.
-  const isValid = document.soundness()
+  const isValid = document.snapshotValidity()
   const fieldsOf = (at: Path, written: unknown): Record<string, unknown> =>
     Object.fromEntries(Object.entries(written ?? {}).filter(([field]) => isValid([...at, field])))
   const hosts = [...entries].map(([name, { groups: _, vars, writtenAs, ...size }]): InventoryHost => {
@@ -122,8 +122,8 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   for (const warning of document.changedNumbers(['vars', 'apps'])) options.warn?.(warning)
   const lab = applyOverrides(asWritten, options.overrides ?? [], options)
   // Checks of the whole lab make sense only if its groups and provider are valid.
-  const hasValidGroups = document.soundAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
-  if (namedProvider !== undefined && hasValidGroups && document.soundAt(new RegExp(`^${provider}$`)))
+  const hasValidGroups = document.isValidAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
+  if (namedProvider !== undefined && hasValidGroups && document.isValidAt(new RegExp(`^${provider}$`)))
     try {
       options.needs?.(lab, createProblemReporter(document, entries, { ...lab, settings: written }, inventory.groups))
     } catch (error) {
@@ -140,8 +140,8 @@ function refuseTooManyHosts(document: InventoryDocument): void {
   const { hosts } = (document.value ?? {}) as { readonly hosts?: unknown }
   let count = 0
   for (const written of typeof hosts === 'object' ? Object.keys(hosts ?? {}) : []) {
-    if (count > MAX_STANDING_HOSTS) {
-      document.problem(['hosts'], `has more than ${MAX_STANDING_HOSTS} hosts`, 'split it into several inventories')
+    if (count > MAX_STATIC_HOSTS) {
+      document.problem(['hosts'], `has more than ${MAX_STATIC_HOSTS} hosts`, 'split it into several inventories')
       document.throwIfAny()
     }
     const names = expandRange(written)
@@ -162,10 +162,10 @@ const createProblemReporter = (
   document: InventoryDocument,
   entries: ReadonlyMap<string, HostEntry>,
   { provider, settings, hosts, vars }: Pick<LabHosts, 'provider' | 'hosts' | 'vars'> & { readonly settings: object },
-  groups: Shaped['groups'],
+  groups: ParsedValues['groups'],
 ): RefuseHost => {
   // Invalid fields have been reported already.
-  const isValid = document.soundness()
+  const isValid = document.snapshotValidity()
   const findVariablePath = (host: string | undefined, entry: HostEntry | undefined, { role, variable }: VariableOf) => {
     const of = hosts.find(({ name }) => name === host)?.groups.toReversed() ?? []
     const places: (readonly [Path, unknown])[] = [
@@ -173,7 +173,7 @@ const createProblemReporter = (
       ...of.map(group => [['groups', group], groups[group]?.vars] as const),
       [[], vars],
     ]
-    const found = places.find(([, given]) => Object.hasOwn((given as Shaped['vars'])?.[role] ?? {}, variable))
+    const found = places.find(([, given]) => Object.hasOwn((given as ParsedValues['vars'])?.[role] ?? {}, variable))
     return found && [...found[0], 'vars', role, variable]
   }
   return (of, message, next, at) => {
@@ -194,7 +194,7 @@ const createProblemReporter = (
 
 function expandHosts(
   document: InventoryDocument,
-  written: Shaped['hosts'],
+  written: ParsedValues['hosts'],
   maxHosts: number,
 ): ReadonlyMap<string, HostEntry> {
   const entries = new Map<string, HostEntry>()
@@ -217,7 +217,7 @@ function expandHosts(
       if (!hostName.pattern.test(name)) break
     }
   }
-  const isEmpty = Object.keys(written).length === 0 && document.soundAt(/^hosts$/)
+  const isEmpty = Object.keys(written).length === 0 && document.isValidAt(/^hosts$/)
   if (isEmpty) document.problem(['hosts'], 'has no hosts', 'a lab needs at least one')
   if (entries.size > maxHosts) document.problem(['hosts'], `has ${entries.size} hosts, more than ${maxHosts}`)
   return entries
@@ -227,7 +227,7 @@ function expandHosts(
 function ownAddresses(
   document: InventoryDocument,
   writtenAs: string,
-  host: Shaped['hosts'][string],
+  host: ParsedValues['hosts'][string],
   count: number,
 ): (i: number) => Readonly<Record<string, string>> {
   const lists = ['address', 'internal'].flatMap(field => {

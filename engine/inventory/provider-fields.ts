@@ -9,7 +9,7 @@ import { expandRange } from './names.ts'
 export const matching = (what: string, pattern: RegExp) => z.string({ error: what }).regex(pattern, { error: what })
 
 /** Allows only these keys. The error for an unknown key lists them, so that a typo can be matched. */
-export const only = <Shape extends z.ZodRawShape>(what: string, shape: Shape) =>
+export const strictObject = <Shape extends z.ZodRawShape>(what: string, shape: Shape) =>
   z.strictObject(shape, {
     error: issue => (issue.code === 'unrecognized_keys' ? `known here: ${Object.keys(shape).join(', ')}` : what),
   })

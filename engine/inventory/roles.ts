@@ -3,7 +3,7 @@ import * as z from 'zod'
 import { didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
 import { percentage, type RoleEntry } from './lab.ts'
-import { listOf, matching, oneOf, only } from './provider-fields.ts'
+import { listOf, matching, oneOf, strictObject } from './provider-fields.ts'
 
 const oneOrMore = <T extends z.ZodType>(list: T) =>
   z.preprocess(names => (typeof names === 'string' ? [names] : names), list)
@@ -14,7 +14,7 @@ const batchSize = z.union([z.int().min(1, { error: batches }), matching(batches,
 const targets = listOf('groups or hosts', z.string({ error: 'a group or a host' })).min(1, {
   error: 'at least one group or host',
 })
-const entry = only(`${source}, or { role, on, vars ... }`, {
+const entry = strictObject(`${source}, or { role, on, vars ... }`, {
   role: z.string({ error: source }).min(1, { error: source }),
   on: oneOrMore(targets).default(['all']),
   stage: oneOf(['before-cluster', 'after-cluster']).default('after-cluster'),

@@ -4,7 +4,15 @@ import { closest, didYouMean } from '../suggest.ts'
 import { apps } from './apps.ts'
 import type { InventoryDocument } from './document.ts'
 import { labName, namesHosts } from './names.ts'
-import { listOf, matching, oneOf, only, type ProviderName, providerFields, providerNames } from './provider-fields.ts'
+import {
+  listOf,
+  matching,
+  oneOf,
+  type ProviderName,
+  providerFields,
+  providerNames,
+  strictObject,
+} from './provider-fields.ts'
 import { rolesField } from './roles.ts'
 import { findTypoInKey, findTypoInMap, lookalike, type Typo } from './typos.ts'
 
@@ -16,7 +24,7 @@ const vars = z.record(text, z.record(text, z.json(), { error: 'variables of this
 })
 
 const location = 'an http or https URL, or the path of a file'
-const mirror = only('a mirror archive, as { archive: URL, sha256: CHECKSUM }', {
+const mirror = strictObject('a mirror archive, as { archive: URL, sha256: CHECKSUM }', {
   archive: matching(location, /^(?:https?:\/\/|(?!\w+:\/\/))./).refine(
     archive => !/^https?:/.test(archive) || URL.canParse(archive),
     { error: location },
@@ -25,10 +33,10 @@ const mirror = only('a mirror archive, as { archive: URL, sha256: CHECKSUM }', {
 })
 
 /** `undefined` is an unknown provider: its fields are not checked, so that the rest can be. */
-export function shapeOf(provider: ProviderName | undefined) {
+export function schemaFor(provider: ProviderName | undefined) {
   const { settings, host } = provider ? providerFields[provider] : { settings: {}, host: {} }
   const settingsByProvider = provider
-    ? { [provider]: only(`settings of provider ${provider}`, settings).optional() }
+    ? { [provider]: strictObject(`settings of provider ${provider}`, settings).optional() }
     : Object.fromEntries(providerNames.map(known => [known, z.unknown().optional()]))
   const member = {
     groups: listOf('groups', text).default([]),
@@ -36,19 +44,19 @@ export function shapeOf(provider: ProviderName | undefined) {
     ...(host as z.ZodRawShape),
   }
   const what = 'what the host is, such as { groups: [workers] }'
-  return only('an inventory: lab, provider, hosts ...', {
+  return strictObject('an inventory: lab, provider, hosts ...', {
     lab: name,
     provider: provider ? oneOf(providerNames) : z.unknown(),
     source: oneOf(['mirror', 'upstream']).default(provider === 'local' ? 'mirror' : 'upstream'),
     mirror: mirror.optional(),
     ...(settingsByProvider as object),
-    hosts: z.record(text, provider ? only(what, member) : z.looseObject(member, { error: what }), {
+    hosts: z.record(text, provider ? strictObject(what, member) : z.looseObject(member, { error: what }), {
       error: 'hosts, each as `name: { groups: [...] }`',
     }),
     groups: z
       .record(
         text,
-        only('what the group holds, such as { children: [workers] }', {
+        strictObject('what the group holds, such as { children: [workers] }', {
           children: listOf('groups', text).default([]),
           vars: vars.default({}),
         }),
@@ -65,16 +73,16 @@ export function shapeOf(provider: ProviderName | undefined) {
   })
 }
 
-export type Shaped = Omit<z.infer<ReturnType<typeof shapeOf>>, 'provider'>
+export type ParsedValues = Omit<z.infer<ReturnType<typeof schemaFor>>, 'provider'>
 
 /**
  * Returns the document's values with their types and defaults; if they do not fit, the readable part of them. The
  * caller continues its checks, then makes the document throw all problems.
  */
-export function shaped(
+export function parseValues(
   document: InventoryDocument,
   available: readonly ProviderName[] = providerNames,
-): { provider: ProviderName | undefined; inventory: Shaped } {
+): { provider: ProviderName | undefined; inventory: ParsedValues } {
   const { value } = document
   if (value === null || typeof value !== 'object' || Array.isArray(value)) {
     const typo = typeof value === 'string' && /[:=]/.test(value) ? findTypoInMap(value) : undefined
@@ -85,10 +93,10 @@ export function shaped(
   const given = (value as { provider?: unknown }).provider
   const provider = providerOf(document, given, available)
   // Validate with the provider that was probably meant, to report other problems along with its name.
-  const result = shapeOf(provider).safeParse({ ...(value as object), provider })
+  const result = schemaFor(provider).safeParse({ ...(value as object), provider })
   if (result.success) return { provider, inventory: result.data }
   for (const issue of result.error.issues) reportIssue(document, issue)
-  return { provider, inventory: extractValidParts(value) as Shaped }
+  return { provider, inventory: extractValidParts(value) as ParsedValues }
 }
 
 /** Returns undefined, and reports it, if the name is neither a provider nor similar to one. */

@@ -9,7 +9,7 @@ import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { existingAuthority, openAuthority } from './authority.ts'
-import { renewalReason } from './standing.ts'
+import { renewalReason } from './renewal.ts'
 import { makeAuthority } from './x509.ts'
 
 suiteNeeds('openssl')

@@ -3,7 +3,7 @@ import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { AndamioError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
-import { daysLeft, renewalReason, renewBeforeDays } from './standing.ts'
+import { daysLeft, renewalReason, renewBeforeDays } from './renewal.ts'
 
 const authorityDays = 3650
 /** Browsers and Go accept longer ones, but a lab without an `up` for more than a year is probably forgotten. */

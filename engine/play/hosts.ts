@@ -21,12 +21,12 @@ export function hosts(): Step {
     title: 'Create the hosts',
     plays: ['Create the hosts'],
     async perform(run: Run): Promise<void> {
-      run.unlessDone.push(() => run.provider.billableLeftovers?.())
+      run.earlyExitReminders.push(() => run.provider.billableLeftovers?.())
       if (!run.options.check) await run.provider.preflight()
       for (const failure of (await run.provider.findBlockers?.()) ?? []) {
         if (!run.options.check) throw new AndamioError(failure)
         // The plan is valid even if this machine cannot apply it, so only warn.
-        run.remind(endsAtOnce(failure))
+        run.remind(describeBlocker(failure))
       }
       for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
@@ -91,7 +91,7 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
     async perform(run: Run): Promise<void> {
       const { provider, lab } = run
       if (!provider.stop) throw cannotStop(run)
-      run.unlessDone.push(() => provider.billableLeftovers?.())
+      run.earlyExitReminders.push(() => provider.billableLeftovers?.())
       const hostPlans = filterPlans(provider.stop(), host => !run.isPartial || run.takesPart(host))
       const late = new Set(last === undefined ? [] : lab.groups.get(last))
       const batches = [filterPlans(hostPlans, host => !late.has(host)), filterPlans(hostPlans, host => late.has(host))]
@@ -131,7 +131,7 @@ export function noHosts(): Step {
     title: 'Remove the hosts',
     plays: ['Remove the hosts'],
     async perform(run: Run): Promise<void> {
-      run.unlessDone.push(() => run.provider.billableLeftovers?.())
+      run.earlyExitReminders.push(() => run.provider.billableLeftovers?.())
       await run.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
       const { shared, hosts, last } = run.provider.destroy()
       const hostPlans = filterPlans(hosts, host => !run.isPartial || run.takesPart(host))
@@ -205,7 +205,7 @@ export async function removeRetired(run: Run, title: string): Promise<void> {
 }
 
 /** The warning in check mode for a failure that would stop the real run at its start. */
-export const endsAtOnce = ({ message, cause, next }: Failure): string =>
+export const describeBlocker = ({ message, cause, next }: Failure): string =>
   `Without --check this would end at once. ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
   `${next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`}`
 

@@ -18,7 +18,7 @@ suiteNeeds('root')
 const folder = useStateHome()
 
 /** Performs one step on the host `a`, which is this machine, and returns the events. */
-function performing(step: Partial<Step> & Pick<Step, 'perform'>, unread?: AbortSignal) {
+function performing(step: Partial<Step> & Pick<Step, 'perform'>, stdoutClosed?: AbortSignal) {
   const events: Event[] = []
   const run = performSteps([{ title: 'it', roles: [], groups: [], ...step }], {
     exclusive: true,
@@ -27,7 +27,7 @@ function performing(step: Partial<Step> & Pick<Step, 'perform'>, unread?: AbortS
       { on: event => void events.push(event), close: async () => void events.push({ type: 'closed' } as never) },
       { on: () => undefined, close: () => undefined },
     ],
-    ...(unread ? { unread } : {}),
+    ...(stdoutClosed ? { stdoutClosed } : {}),
     connect: () => async host => connectLocal(host),
   })
   return { events, run: run.then(({ exit }) => exit) }
@@ -119,10 +119,10 @@ it('names a resource that was begun without a command, and nothing if nothing wa
 })
 
 it('finishes what is under way, and ends, when stdout is closed', async () => {
-  const unread = new AbortController()
-  const { events, run } = performing(parallel(makes, { ...makes, perform: async () => undefined }), unread.signal)
+  const stdoutClosed = new AbortController()
+  const { events, run } = performing(parallel(makes, { ...makes, perform: async () => undefined }), stdoutClosed.signal)
   await expect.poll(() => existsSync(join(folder, 'begun'))).toBe(true)
-  unread.abort()
+  stdoutClosed.abort()
   await writeFile(join(folder, 'go'), '')
   expect(await run).toBe(130)
   expect(events).toContainEqual(expect.objectContaining({ text: expect.stringMatching(/^stdout was closed/) }))

@@ -3,7 +3,7 @@ import type { Emit } from '../report/events.ts'
 /** Further reasons to end a run as an interrupt does. */
 export interface InterruptSources {
   /** Aborted on EPIPE: the reader of stdout has closed it. */
-  readonly unread?: AbortSignal
+  readonly stdoutClosed?: AbortSignal
   /** Aborted, with a text for the user, when the run's files have changed. */
   readonly outdated?: AbortSignal | undefined
 }
@@ -19,12 +19,12 @@ export interface Interrupts {
 
 /**
  * On the first interrupt, each host finishes its current resource and no other is started; the second ends the process
- * at once. `unread`, aborted when stdout is closed, acts like a first interrupt.
+ * at once. `stdoutClosed`, aborted when stdout is closed, acts like a first interrupt.
  */
 export function listenForInterrupts(
   emit: Emit,
   exitNow: () => void,
-  { unread, outdated }: InterruptSources,
+  { stdoutClosed, outdated }: InterruptSources,
 ): Interrupts {
   const controller = new AbortController()
   const interrupt = (text: string): void => {
@@ -39,8 +39,8 @@ export function listenForInterrupts(
   const onStdoutClosed = (): void => interrupt('stdout was closed: finishing what is under way, as after an interrupt.')
   process.on('SIGINT', onSignal)
   process.on('SIGTERM', onSignal)
-  if (unread?.aborted) onStdoutClosed()
-  else unread?.addEventListener('abort', onStdoutClosed)
+  if (stdoutClosed?.aborted) onStdoutClosed()
+  else stdoutClosed?.addEventListener('abort', onStdoutClosed)
   if (outdated?.aborted) interrupt(outdated.reason)
   else outdated?.addEventListener('abort', () => interrupt(outdated.reason))
   return {
@@ -49,7 +49,7 @@ export function listenForInterrupts(
     end() {
       process.off('SIGINT', onSignal)
       process.off('SIGTERM', onSignal)
-      unread?.removeEventListener('abort', onStdoutClosed)
+      stdoutClosed?.removeEventListener('abort', onStdoutClosed)
     },
   }
 }

@@ -15,7 +15,7 @@ import {
 } from '../resource/resource.ts'
 import { refuseDrainOfAll, refuseSharedFetch, refuseUnknownHosts } from './across-hosts.ts'
 import { evaluateRoles, mergeDuplicates, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
-import { declaredAt, PlaybookError, playbookFailure, reportSlips } from './playbook-error.ts'
+import { declaredAt, PlaybookError, playbookFailure, reportRoleWarnings } from './playbook-error.ts'
 import type { Reading } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
 import type { Run } from './run.ts'
@@ -85,7 +85,7 @@ export async function playList(
     const prefetched = surrounds ? undefined : await run.ahead.take(play, target)
     for (const { resource, role } of prefetched?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
-    reportSlips(run)
+    reportRoleWarnings(run)
     refuseUnseenChanges(list)
     for (const [resource, role] of roleOf) validateResource(resource, role)
     // Prefetched state does not reflect what the plays since then would change on other hosts.
@@ -109,7 +109,7 @@ export async function playList(
           if (!current && resources.length > 0)
             run.emit({ type: 'looked', play, host: target, resources: resources.length, seconds })
           run.onAnswers?.(target, answers)
-          if (isHost) run.provider.learns?.(target, answers)
+          if (isHost) run.provider.onProbed?.(target, answers)
           if (resources === list) await consent(earlyChanges(answers))
           return answers
         },
@@ -119,7 +119,7 @@ export async function playList(
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: inheritBlocks(parent, child) }))
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
-          reportSlips(run)
+          reportRoleWarnings(run)
           refuseUnseenChanges(admitted, [...roleOf.keys()])
           for (const child of admitted) {
             validateResource(child, role)
@@ -192,7 +192,7 @@ export async function playList(
     // failure in the `before` or `afterwards` of `around` was already reported for its own host.
     if (run.signal.aborted || run.lease?.refused || error instanceof RunStopped) return
     // Print pending warnings: one of them, such as a misspelled group, may explain the error.
-    reportSlips(run)
+    reportRoleWarnings(run)
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
     const failure = locate(failureOf(blameRole(error, culprit)), target, isUnreachable(exit) ? undefined : culprit)

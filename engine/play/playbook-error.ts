@@ -2,7 +2,7 @@ import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
-import { takeSlips } from '../resources/declaring.ts'
+import { takeRoleWarnings } from '../resources/declaring.ts'
 import { cacheFolder } from './folders.ts'
 
 /** A mistake in a playbook or role that the engine detects itself, as opposed to an exception in their code. */
@@ -45,8 +45,8 @@ export const calledFrom = (): string | undefined => placeInPlaybook(new Error().
 export const declaredAt = ({ site }: AnyResource): string | undefined => placeInPlaybook(site?.stack ?? '', () => false)
 
 /** Warns about likely mistakes in the user's roles that were evaluated so far, each with its line. */
-export function reportSlips(run: { warnOnce(text: string): void }): void {
-  for (const { text, stack } of takeSlips()) {
+export function reportRoleWarnings(run: { warnOnce(text: string): void }): void {
+  for (const { text, stack } of takeRoleWarnings()) {
     const place = placeInPlaybook(stack)
     if (place !== undefined) run.warnOnce(`${place}: ${text}`)
   }

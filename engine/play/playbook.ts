@@ -274,7 +274,7 @@ class Execution {
 
   /** May be called at any point of the run, so it emits all events synchronously. */
   #exitAtOnce(): void {
-    if (!this.#context.options.check) for (const text of this.#inProgress.words()) this.#warn(text)
+    if (!this.#context.options.check) for (const text of this.#inProgress.describe()) this.#warn(text)
     this.#remind(exitCode.interrupted)
     this.#reportEnd(exitCode.interrupted)
     void endProcess(this.#context.reporters)
@@ -287,7 +287,7 @@ class Execution {
     const hasEndedEarly = !run.options.check && exit !== exitCode.done
     const reminders = [
       ...[...run.reminders, ...(expiry ? [expiry] : [])].map(text => ({ text })),
-      ...(hasEndedEarly ? run.unlessDone.flatMap(describe => describe() ?? []) : []),
+      ...(hasEndedEarly ? run.earlyExitReminders.flatMap(describe => describe() ?? []) : []),
     ]
     for (const reminder of reminders) this.#emit({ type: 'notice', level: 'warning', ...reminder, closing: true })
   }

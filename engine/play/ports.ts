@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { within } from '../connection/failures.ts'
+import { openWithTimeout } from '../connection/failures.ts'
 import type { Found } from '../provider/provider.ts'
 import type { RunCore } from './run-parts.ts'
 
@@ -57,7 +57,7 @@ export class Ports {
     if (!ssh) return connectDirectly({ host: target, port })
     const tunnel = async () => {
       const { connection } = await this.#run.session(ssh.host)
-      return within(connectTimeoutSeconds, connection.forward(remoteAddress ?? ssh.address, port))
+      return openWithTimeout(connectTimeoutSeconds, connection.forward(remoteAddress ?? ssh.address, port))
     }
     const key = `${ssh.address} ${port}`
     if (!direct || this.#chosen.get(key) === 'ssh') return tunnel()
@@ -147,7 +147,7 @@ export class Ports {
 async function connectDirectly(address: SocketAddress, signal?: AbortSignal): Promise<Duplex> {
   const socket = connect({ ...address, noDelay: true })
   try {
-    return await within(
+    return await openWithTimeout(
       connectTimeoutSeconds,
       once(socket, 'connect', { signal }).then(() => socket),
     )

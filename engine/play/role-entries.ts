@@ -38,7 +38,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     const plays = isOneList ? [{ title, entries: selected }] : split
     const remaining = [...plays]
     const otherStage = all.filter(entry => isSelected(run, entry) && !assignments.includes(entry))
-    run.unlessDone.push(() => describeUnstarted(run, remaining))
+    run.earlyExitReminders.push(() => describeUnstarted(run, remaining))
     for (const play of plays) {
       remaining.shift()
       await performPlay(run, play, { later: remaining.flatMap(({ entries }) => entries), otherStage, all })
@@ -60,7 +60,7 @@ async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolea
 }
 
 /** Validates the roles before the first step, so that a mistake fails the run early, not after the slow steps. */
-export const rehearse = (assignments: readonly Assignment[]): Step =>
+export const validateRoles = (assignments: readonly Assignment[]): Step =>
   defineStep({
     title: 'Evaluate the roles',
     offline: true,

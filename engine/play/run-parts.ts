@@ -91,14 +91,14 @@ export class InProgress {
   }
 
   /** Records a command on a host; call the result when the command has ended. */
-  order(host: string, what: string): () => void {
+  trackCommand(host: string, what: string): () => void {
     const command = { host, what, since: performance.now() }
     this.#commands.add(command)
     return () => this.#commands.delete(command)
   }
 
   /** Returns one message for each operation in progress, with its hosts and what happens to it next. */
-  words(): readonly string[] {
+  describe(): readonly string[] {
     const busy = new Set([...this.#commands].map(({ host }) => host))
     const others = [...this.#resources.values()].filter(({ host }) => !busy.has(host))
     return [
@@ -125,7 +125,7 @@ function summarize(activities: readonly Activity[]): readonly string[] {
  * Returns the next step if something is missing that `up` creates: `Build it: npx zx ...`. While another run holds the
  * lab, the advice is to wait for it, because `up` would be refused.
  */
-export const byUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, text: string): string =>
+export const adviseUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, text: string): string =>
   heldBy
     ? `Wait for the end of the run that holds this lab: ${describeHolder(heldBy)}.`
     : `${text}: ${commandFor(lab, 'up')}`

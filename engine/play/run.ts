@@ -10,7 +10,7 @@ import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
 import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
-import { noteSlip } from '../resources/declaring.ts'
+import { addRoleWarning } from '../resources/declaring.ts'
 import { didYouMean } from '../suggest.ts'
 import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
@@ -23,7 +23,7 @@ import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { ReadAhead } from './read-ahead.ts'
 import { givenVars, type RoleView, resolveVars } from './role.ts'
-import { byUp, type InProgress, type OnAnswers, type RunCore, type RunOptions, type RunParts } from './run-parts.ts'
+import { adviseUp, type InProgress, type OnAnswers, type RunCore, type RunOptions, type RunParts } from './run-parts.ts'
 
 interface HostSession {
   readonly connection: Connection
@@ -55,7 +55,7 @@ export class Run implements RunCore {
   /** What is left for the user to do; printed at the end, where it does not scroll away. */
   readonly reminders: string[] = []
   /** Reminders for a run that ends early; evaluated only then. */
-  readonly unlessDone: (() => Description | undefined)[] = []
+  readonly earlyExitReminders: (() => Description | undefined)[] = []
   /** Names of the APIs that were used. */
   readonly apis = new Set<string>()
   readonly ports: Ports = new Ports(this)
@@ -157,7 +157,7 @@ export class Run implements RunCore {
     // A background request may still try another host, and its connection would keep the process alive.
     if (this.#isClosed) throw new Error('the run has ended')
     const found = this.found.get(host) ?? { is: 'absent' }
-    if (found.is !== 'running') throw notRunning(host, found, byUp(this, 'Start it'))
+    if (found.is !== 'running') throw notRunning(host, found, adviseUp(this, 'Start it'))
     const began = performance.now()
     const connection = await this.#connect(host, found)
     this.#counters.push(() => connection.roundTrips)
@@ -225,7 +225,7 @@ export class Run implements RunCore {
       emit: this.emit,
       signal: this.signal,
       ...(this.lease ? { permission: this.lease } : {}),
-      begins: what => this.inProgress?.order(host, what),
+      begins: what => this.inProgress?.trackCommand(host, what),
       writerOf: target => this.apiWriter(target, host),
       bundle,
       rebooted: () => this.refreshFacts(host),
@@ -334,7 +334,8 @@ export class Run implements RunCore {
 
   #membersOf(group: string): readonly string[] {
     const members = this.lab.groups.get(group)
-    if (!members) noteSlip(`the inventory has no group ${group}, so it has no hosts; ${this.#suggestGroup(group)}`)
+    if (!members)
+      addRoleWarning(`the inventory has no group ${group}, so it has no hosts; ${this.#suggestGroup(group)}`)
     return members ?? []
   }
 

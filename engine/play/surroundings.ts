@@ -46,7 +46,9 @@ export class HostSurroundings implements Surroundings {
     const unprepared = isCondition(resource) ? [] : this.#open.filter(({ state }) => state !== 'changing')
     for (const block of unprepared) {
       block.state = 'changing'
-      this.#run.unlessDone.push(() => (this.#open.includes(block) ? this.#describeUnfinished(block) : undefined))
+      this.#run.earlyExitReminders.push(() =>
+        this.#open.includes(block) ? this.#describeUnfinished(block) : undefined,
+      )
       await this.#apply(block, block.surround.before)
     }
     return unprepared.length > 0

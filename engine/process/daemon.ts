@@ -50,7 +50,7 @@ export async function daemonState(daemon: Daemon): Promise<DaemonState> {
 }
 
 /** Whether the daemon is running, whatever its settings: they are not needed to stop it. */
-export async function daemonLives(daemon: Named): Promise<boolean> {
+export async function isDaemonRunning(daemon: Named): Promise<boolean> {
   const record = await readRecord(daemon)
   return record !== undefined && (await isAlive(record.identity))
 }

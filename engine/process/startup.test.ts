@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import type { Stretch } from '../report/events.ts'
+import type { TimedPhase } from '../report/events.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { startup } from './startup.ts'
 
@@ -25,7 +25,7 @@ const args = [process.execPath, '--import', 'tsx', '--input-type=module', '--eva
 spawnSync('sh', ['-c', '"$@"; exit $?', 'sh', ...args], { stdio: 'inherit' })
 `
 
-function stretchesOf(name: string): readonly [readonly Stretch[], readonly Stretch[], number] {
+function stretchesOf(name: string): readonly [readonly TimedPhase[], readonly TimedPhase[], number] {
   const script = ['--input-type=module', '--eval', asNpx(name)]
   return JSON.parse(execFileSync(process.execPath, script, { cwd: project, encoding: 'utf8' }))
 }

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import type { Stretch } from '../report/events.ts'
+import type { TimedPhase } from '../report/events.ts'
 import { fieldsFromState, ticksPerSecond } from './identity.ts'
 
 /**
  * Returns the startup phases in order: npx if it was used, Node and zx, loading the program, and reading its input.
  * Returns them once, and only in a program: `playbook.mjs` sets the marks.
  */
-export async function startup(): Promise<readonly Stretch[]> {
+export async function startup(): Promise<readonly TimedPhase[]> {
   const [called, loaded] = ['andamio called', 'andamio loaded'].map(mark => {
     const at = performance.getEntriesByName(mark, 'mark')[0]?.startTime
     performance.clearMarks(mark)

@@ -121,7 +121,7 @@ export interface Provider {
   /** Predicted answer of a resource on the first boot of this provider's image; undefined if it is not known. */
   pristine(host: string, kind: string, id: string): Answer<Json> | undefined
   /** Receives the results each time a host is probed. */
-  learns?(host: string, answers: ReadonlyMap<Ref, Answer<Json>>): void
+  onProbed?(host: string, answers: ReadonlyMap<Ref, Answer<Json>>): void
 }
 
 export interface Namespace {

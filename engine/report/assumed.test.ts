@@ -13,14 +13,14 @@ function checkRun(absent: 'ok' | 'assumed'): readonly Event[] {
   const script = new Script()
   const play = 'Prepare'
   const hosts = ['here', 'later']
-  script.tell({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo.yaml', check: true, hosts })
-  script.tell({ type: 'play.start', play, hosts })
+  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo.yaml', check: true, hosts })
+  script.emit({ type: 'play.start', play, hosts })
   ended(script, play, 'here', 'base', 'assertion disk', 'ok')
   ended(script, play, 'later', 'base', 'assertion disk', absent)
   ended(script, play, 'later', 'base', 'swap off', absent)
-  script.tell({ type: 'play.end', play, seconds: 0.1 })
+  script.emit({ type: 'play.end', play, seconds: 0.1 })
   const end = { exit: 0, seconds: 0.1, roundTrips: 1, memoryBytes: 9e7, hosts: script.counts() }
-  script.tell({ type: 'run.end', ...end })
+  script.emit({ type: 'run.end', ...end })
   return script.events
 }
 

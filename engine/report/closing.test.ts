@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { failuresTogether } from './closing.ts'
+import { groupFailures } from './closing.ts'
 import type { Event } from './events.ts'
 import { prettyReporter } from './pretty.ts'
 import { runs } from './samples/runs.ts'
@@ -15,7 +15,7 @@ const order = ['cp', 'worker1', 'worker2', 'worker3']
 
 it('reports a failure of many hosts once, with their names in order', () => {
   const all = [launch('worker3'), launch('worker1'), launch('cp'), launch('worker2')]
-  expect(failuresTogether(all, order)).toEqual([
+  expect(groupFailures(all, order)).toEqual([
     {
       where: 'cp, worker1-3, multipass: multipass-instance <host>',
       failure: {
@@ -32,7 +32,7 @@ it('reports a failure of many hosts once, with their names in order', () => {
 it('keeps different failures apart, and those of one host or of the run unchanged', () => {
   const run: FailedAt = { where: '', failure: { code: 'c', message: 'cp is gone' } }
   const all = [launch('cp'), launch('worker1', 'no network'), run, run]
-  expect(failuresTogether(all, order)).toEqual(all)
+  expect(groupFailures(all, order)).toEqual(all)
 })
 
 it('reports hosts without access once', () => {
@@ -41,7 +41,7 @@ it('reports hosts without access once', () => {
     host,
     failure: { code: 'no-sudo', message: `ann may not become root on ${host}`, place: host },
   })
-  expect(failuresTogether([lost('worker1'), lost('cp')], order)).toEqual([
+  expect(groupFailures([lost('worker1'), lost('cp')], order)).toEqual([
     { where: 'cp, worker1', failure: { code: 'no-sudo', message: 'ann may not become root on <host>' } },
   ])
 })

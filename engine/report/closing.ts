@@ -4,7 +4,7 @@ import { type LineOptions, wrapParts } from './lines.ts'
 import { lossSummary, lossText, lossVerb } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
 import { add, type FailedAt, formatCounts, type Tally, zero } from './tally.ts'
-import { counted, duration, foldNames, harmless, megabytes, withoutName, wrap } from './text.ts'
+import { counted, duration, foldNames, megabytes, sanitize, withoutName, wrap } from './text.ts'
 
 type Display = Pick<LineOptions, 'style' | 'columns'>
 
@@ -23,7 +23,7 @@ export function closing(event: RunEnd, tally: Tally, display: Display): readonly
   const hasFailed = tally.failures.length > 0
   if (hasFailed) {
     lines.push(...fatalLines(warnings, display), '', heading('FAILED', display))
-    for (const [i, failed] of failuresTogether(tally.failures, Object.keys(event.hosts)).entries())
+    for (const [i, failed] of groupFailures(tally.failures, Object.keys(event.hosts)).entries())
       lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, display))
   }
   lines.push(...lossLines(event, tally, display), ...hintLines(tally, display))
@@ -76,7 +76,7 @@ export function warningsText(
 ): string {
   if (warnings.length === 0) return ''
   const display = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
-  const shown = harmless(warnings)
+  const shown = sanitize(warnings)
   return [...adviceLines(shown, display), ...fatalLines(shown, display), '', heading('FAILED', display), '']
     .slice(1)
     .join('\n')
@@ -203,7 +203,7 @@ function recap(
  * Joins failures of hosts that differ only in the host's name: `cp, worker1-3, role: kind <host>`. Others stay
  * unchanged, and the order is that of the first failures; `order` is that of the lab's hosts.
  */
-export function failuresTogether(failures: readonly FailedAt[], order: readonly string[]): readonly FailedAt[] {
+export function groupFailures(failures: readonly FailedAt[], order: readonly string[]): readonly FailedAt[] {
   const groups = new Map<string, { readonly all: FailedAt[]; readonly generic: FailedAt }>()
   for (const failed of failures) {
     const generic = withoutHostName(failed)

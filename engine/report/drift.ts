@@ -3,7 +3,7 @@ import { exitCode } from '../errors.ts'
 import { describeChanges } from './changes.ts'
 import type { Event, Failure, Reporter, ResourceEnd } from './events.ts'
 import { failureText, type Output } from './failures.ts'
-import { clip, counted, duration, harmless, shortened } from './text.ts'
+import { clip, counted, duration, sanitize, shortened } from './text.ts'
 
 export interface DriftOptions {
   readonly stream: Output
@@ -53,7 +53,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
   const print = (line: string): void => void stream.write(`${line}\n`)
   return {
     on(raw: Event): void {
-      const event = harmless(raw)
+      const event = sanitize(raw)
       if (event.type === 'run.start') title = `drift  lab ${event.lab} - ${event.inventory}`
       if (event.type === 'notice' && event.data?.heldBy) lockNotices.push(event.text)
       if (event.type === 'host.unreachable') failures.push({ place: event.host, ...event.failure })

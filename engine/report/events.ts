@@ -88,7 +88,7 @@ export interface HostCount {
 type Stamped<T extends string, Fields = unknown> = { readonly type: T; readonly at: string } & Readonly<Fields>
 
 /** A part of the run that takes time. */
-export interface Stretch {
+export interface TimedPhase {
   readonly what: string
   readonly seconds: number
 }
@@ -104,7 +104,7 @@ export type RunStart = Stamped<
     /** Titles of its plays, in order, as far as known; a play without anything to do may not start. */
     plays?: readonly string[]
     /** Parts of the program's start, in order. */
-    startup?: readonly Stretch[]
+    startup?: readonly TimedPhase[]
   }
 >
 export type PlayStart = Stamped<'play.start', { play: string; hosts: readonly string[] }>

@@ -2,7 +2,7 @@ import { exitCode } from '../errors.ts'
 import { failureBlock } from './closing.ts'
 import type { Event, Failure, Reporter } from './events.ts'
 import { styleOf } from './layout.ts'
-import { counted, duration, harmless, printable, wrap } from './text.ts'
+import { counted, duration, printable, sanitize, wrap } from './text.ts'
 
 /** An output for people: a stream, with the properties of a terminal. */
 export type Output = NodeJS.WritableStream & {
@@ -18,7 +18,7 @@ export function failureText(
   env: Readonly<Record<string, string | undefined>>,
 ): string {
   const display = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
-  const text = `${failureBlock({ where: '', failure: harmless(failure) }, display).join('\n')}\n`
+  const text = `${failureBlock({ where: '', failure: sanitize(failure) }, display).join('\n')}\n`
   return env.GITHUB_ACTIONS === 'true' ? `${escapeCommands(text)}${annotation('error', failure)}\n` : text
 }
 
@@ -91,7 +91,7 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
     printProblem(place, cause === undefined ? message : `${message.replace(/\.$/, '')}: ${cause}`, next)
   return {
     on(raw: Event): void {
-      const event = harmless(raw)
+      const event = sanitize(raw)
       if (event.type === 'run.start') print(`${event.playbook}  lab ${event.lab} - ${event.inventory}`)
       if (event.type === 'notice' && (event.data?.heldBy || event.data?.notAsked)) print(event.text)
       if (event.type === 'notice' && event.data?.check) printWrapped('warning', event.text)

@@ -57,7 +57,7 @@ export function styleOf(stream: NodeJS.WritableStream, tty: boolean): Style {
 export const WORD = 12
 export const INDENT = '  '
 /** Column of the text after the word, and of its continuation lines. */
-export const HANG = INDENT.length + WORD + 2
+export const HANGING_INDENT = INDENT.length + WORD + 2
 export const NARROW = 4
 /** Lists are unreadable in less width than this. */
 const MIN_WIDTH = 28
@@ -89,7 +89,7 @@ export function layOut({ word, paint, label, what, details }: Line, layout: Layo
   const { style, columns } = layout
   const start = (text: string) => `${INDENT}${paint(word.padEnd(WORD))}  ${text}`
   const list = details.filter(detail => detail !== '')
-  const subjectColumn = HANG + Math.max(label.length, layout.labels) + 2
+  const subjectColumn = HANGING_INDENT + Math.max(label.length, layout.labels) + 2
   const all = list.join(', ')
   const labelled = label.padEnd(layout.labels)
   if (subjectColumn + what.length + (all === '' ? 0 : 2 + all.length) <= columns)
@@ -97,10 +97,10 @@ export function layOut({ word, paint, label, what, details }: Line, layout: Layo
   if (subjectColumn + what.length <= columns) {
     return [start(`${labelled}  ${what}`), ...detailLines(list, indentFor(list, columns), layout)]
   }
-  const names = wrap(label, columns - HANG)
+  const names = wrap(label, columns - HANGING_INDENT)
   const indent = indentFor([what], columns)
   return [
-    ...names.map((line, i) => (i === 0 ? start(line) : `${' '.repeat(HANG)}${line}`)),
+    ...names.map((line, i) => (i === 0 ? start(line) : `${' '.repeat(HANGING_INDENT)}${line}`)),
     ...wrap(what, columns - indent).map(line => `${' '.repeat(indent)}${line}`),
     ...detailLines(list, indentFor([what, ...list], columns), layout),
   ]
@@ -117,7 +117,7 @@ function detailLines(list: readonly string[], indent: number, { style, columns, 
 /** Returns the indentation for all lines of a run; a smaller one if a word would not fit or space is short. */
 export function indentFor(texts: readonly string[], columns: number): number {
   const longest = Math.max(MIN_WIDTH, ...texts.flatMap(text => text.split(' ')).map(word => word.length + 1))
-  return columns - HANG >= longest ? HANG : NARROW
+  return columns - HANGING_INDENT >= longest ? HANGING_INDENT : NARROW
 }
 
 /** `PLAY [Join the workers] ────────── 9 of 14`, up to the width of the terminal, within a limit. */

@@ -1,6 +1,6 @@
 import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { formatTimes, type HostLine } from './host-lines.ts'
-import { HANG, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
+import { HANGING_INDENT, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
 import { lossText } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
 import { formatCounts, resultOf } from './tally.ts'
@@ -100,13 +100,13 @@ export class Lines {
 
   #output({ output }: HostLine): readonly string[] {
     const { style, columns } = this.#options
-    const start = ' '.repeat(HANG) + style.dim(style.gutter)
-    return output === '' ? [] : wrap(output, columns() - HANG - 2).map(line => `${start} ${line}`.trimEnd())
+    const start = ' '.repeat(HANGING_INDENT) + style.dim(style.gutter)
+    return output === '' ? [] : wrap(output, columns() - HANGING_INDENT - 2).map(line => `${start} ${line}`.trimEnd())
   }
 
   #differences({ changes, id }: HostLine, label: string): readonly string[] {
     const { style, columns, verbose } = this.#options
-    const indent = ' '.repeat(HANG)
+    const indent = ' '.repeat(HANGING_INDENT)
     return changes.flatMap(change => {
       const same = this.#sameAs(change, id, label)
       const lines =
@@ -172,8 +172,8 @@ export class Lines {
     if (shown) return wrap(text, columns() - INDENT.length).map(line => INDENT + line)
     const usual = level === 'warning' ? style.warn : style.dim
     const [word, paint] = finding === 'will-not-work' ? ['will not work', style.bad] : [level, usual]
-    if (indentFor([text], columns()) === HANG)
-      return wrap(text, columns() - HANG).map(
+    if (indentFor([text], columns()) === HANGING_INDENT)
+      return wrap(text, columns() - HANGING_INDENT).map(
         (line, i) =>
           `${INDENT}${paint((i === 0 ? word : '').padEnd(WORD))}${i === 0 && word.length > WORD ? ' ' : '  '}${line}`,
       )

@@ -110,9 +110,9 @@ describe('the reporters of a run', () => {
     const [html, junit] = [join(folder, 'report.html'), join(folder, 'report.xml')]
     const { stdout, all } = surroundings()
     const script = new Script()
-    script.tell({ type: 'run.start', playbook: 'p', lab: 'l', inventory: 'i', check: false, hosts: ['a'] })
-    script.tell({ type: 'play.start', play: 'Seed', hosts: ['a'] })
-    script.tell({
+    script.emit({ type: 'run.start', playbook: 'p', lab: 'l', inventory: 'i', check: false, hosts: ['a'] })
+    script.emit({ type: 'play.start', play: 'Seed', hosts: ['a'] })
+    script.emit({
       type: 'resource.end',
       play: 'Seed',
       host: 'a',
@@ -124,7 +124,7 @@ describe('the reporters of a run', () => {
       changes: [{ attribute: 'done', before: false, after: true }],
       output: '3 rows\n\n  none skipped\u001b[31m',
     })
-    script.tell({ type: 'run.end', exit: 0, seconds: 1, roundTrips: 1, memoryBytes: 1, hosts: script.counts() })
+    script.emit({ type: 'run.end', exit: 0, seconds: 1, roundTrips: 1, memoryBytes: 1, hosts: script.counts() })
     await send(await reportersFor({ ...quiet, verbose: true, html, junit }, all), script.events)
     expect(stdout.text).toMatch(
       /r: command seed it {2}done false -> true\n {16}\| 3 rows\n {16}\|\n {16}\| {3}none skipped\n/,

@@ -45,7 +45,7 @@ describe('a run on a pipe', () => {
 
   it('keeps the change of each host between those of the host that surrounds it', () => {
     const script = new Script()
-      .tell({
+      .emit({
         type: 'run.start',
         playbook: 'up',
         lab: 'lab',
@@ -53,9 +53,9 @@ describe('a run on a pipe', () => {
         check: false,
         hosts: ['lb', 'a', 'b'],
       })
-      .tell({ type: 'play.start', play: 'Deploy', hosts: ['a', 'b'] })
+      .emit({ type: 'play.start', play: 'Deploy', hosts: ['a', 'b'] })
     const change = (host: string, id: string) =>
-      script.tell({
+      script.emit({
         type: 'resource.end',
         play: 'Deploy',
         host,
@@ -122,13 +122,13 @@ describe('a run on a pipe', () => {
   it('contains no escape sequences from hosts', () => {
     const evil = '\u001b]0;owned\u0007\u001b[2J\u009b31mred\u202e'
     const script = new Script()
-    script.tell({ type: 'run.start', playbook: evil, lab: evil, inventory: evil, check: false, hosts: [evil] })
-    script.tell({ type: 'play.start', play: evil, hosts: [evil] })
-    script.tell({ type: 'notice', level: 'warning', text: evil })
-    script.tell({ type: 'host.ready', host: evil, address: evil, seconds: 2 })
-    script.tell({ type: 'wait', host: evil, what: evil, detail: evil, limitSeconds: 5, seconds: 0 })
-    script.tell({ type: 'progress', task: evil, detail: evil, unit: evil, seconds: 0 })
-    script.tell({
+    script.emit({ type: 'run.start', playbook: evil, lab: evil, inventory: evil, check: false, hosts: [evil] })
+    script.emit({ type: 'play.start', play: evil, hosts: [evil] })
+    script.emit({ type: 'notice', level: 'warning', text: evil })
+    script.emit({ type: 'host.ready', host: evil, address: evil, seconds: 2 })
+    script.emit({ type: 'wait', host: evil, what: evil, detail: evil, limitSeconds: 5, seconds: 0 })
+    script.emit({ type: 'progress', task: evil, detail: evil, unit: evil, seconds: 0 })
+    script.emit({
       type: 'resource.end',
       play: evil,
       host: evil,
@@ -143,8 +143,8 @@ describe('a run on a pipe', () => {
       output: evil,
       failure: { code: evil, message: evil, place: evil, cause: evil, stderr: [evil], next: evil },
     })
-    script.tell({ type: 'check.end', id: evil, title: evil, passed: false, saw: evil, next: evil })
-    script.tell({
+    script.emit({ type: 'check.end', id: evil, title: evil, passed: false, saw: evil, next: evil })
+    script.emit({
       type: 'run.end',
       exit: 70,
       seconds: 1,

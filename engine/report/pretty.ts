@@ -5,7 +5,7 @@ import { LineScheduler } from './line-scheduler.ts'
 import { Lines } from './lines.ts'
 import { describeActivity, Tally } from './tally.ts'
 import { createTerminal, formatProgress, hostsOf, liveLines } from './terminal.ts'
-import { duration, harmless } from './text.ts'
+import { duration, sanitize } from './text.ts'
 import { profileLines, Timeline } from './timeline.ts'
 
 export interface PrettyOptions {
@@ -41,7 +41,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   let lastLine = Date.now()
 
   const print = (texts: readonly string[]) => {
-    if (terminal) terminal.say(texts)
+    if (terminal) terminal.print(texts)
     else if (texts.length > 0) stream.write(`${texts.join('\n')}\n`)
     if (texts.length > 0) lastLine = Date.now()
   }
@@ -69,7 +69,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
 
   return {
     on(raw: Event): void {
-      const event = harmless(raw)
+      const event = sanitize(raw)
       if (event.type === 'run.end') {
         clearInterval(clock)
         terminal?.finish()

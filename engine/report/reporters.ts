@@ -22,7 +22,7 @@ interface ReportOptions {
   readonly planFile?: { readonly file: string; readonly asked: Json }
 }
 
-export interface Surroundings {
+export interface ReporterEnvironment {
   readonly stdout: Output
   readonly stderr: Output
   readonly env: Readonly<Record<string, string | undefined>>
@@ -32,7 +32,10 @@ export interface Surroundings {
  * Returns the reporters that a run's options select. With `--json`, stdout is for programs, and text for people goes to
  * stderr. Throws `file-unwritable` (exit 64) if a report could not be written at the end of the run.
  */
-export async function reportersFor(options: ReportOptions, { stdout, stderr, env }: Surroundings): Promise<Reporter[]> {
+export async function reportersFor(
+  options: ReportOptions,
+  { stdout, stderr, env }: ReporterEnvironment,
+): Promise<Reporter[]> {
   // Ignore EPIPE here, e.g. of `| head`: the caller decides whether the run ends.
   for (const output of [stdout, stderr]) output.on('error', () => undefined)
   const plain = options.json ? stderr : stdout
@@ -69,7 +72,7 @@ export async function reportersFor(options: ReportOptions, { stdout, stderr, env
 function customReporter(
   { drift, findings }: ReportOptions,
   stream: Output,
-  env: Surroundings['env'],
+  env: ReporterEnvironment['env'],
 ): Reporter | undefined {
   if (drift) return driftReporter({ stream, env, ...drift })
   return findings ? findingsReporter({ stream }) : undefined
@@ -104,7 +107,7 @@ function warnOnWriteError(
 }
 
 /** For a playbook that hands the terminal to another program, such as a remote shell: reports only failures. */
-export function failureReporter({ stderr, env }: Pick<Surroundings, 'stderr' | 'env'>): Reporter {
+export function failureReporter({ stderr, env }: Pick<ReporterEnvironment, 'stderr' | 'env'>): Reporter {
   return {
     on(event) {
       if (event.type === 'run.end' && event.failure) stderr.write(failureText(event.failure, stderr, env))

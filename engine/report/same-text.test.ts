@@ -12,8 +12,8 @@ const long = ['one', 'two', 'three', 'four']
 function shown(files: Readonly<Record<string, readonly string[]>>): readonly string[] {
   const script = new Script()
   const play = 'Write'
-  script.tell({ type: 'run.start', playbook: 'up', lab: 'lab', inventory: 'lab.yaml', check: false, hosts: ['a', 'b'] })
-  script.tell({ type: 'play.start', play, hosts: ['a', 'b'] })
+  script.emit({ type: 'run.start', playbook: 'up', lab: 'lab', inventory: 'lab.yaml', check: false, hosts: ['a', 'b'] })
+  script.emit({ type: 'play.start', play, hosts: ['a', 'b'] })
   for (const [name, lines] of Object.entries(files))
     for (const host of ['a', 'b'])
       ended(script, play, host, 'role', `file ${name}`, 'changed', {

@@ -15,7 +15,7 @@ function setUp(columns = 40, rows = 12) {
   const terminal = createTerminal(screen, () => live)
   const show = (permanent: readonly string[], lines: readonly string[] = live) => {
     live.splice(0, live.length, ...lines)
-    terminal.say(permanent)
+    terminal.print(permanent)
     vi.advanceTimersByTime(100)
     return screen.text
   }
@@ -35,7 +35,7 @@ it('keeps permanent lines if live lines grow at the bottom of the screen', () =>
   for (const detailed of [1, 2, 3]) show([], workers(detailed))
   expect(show(['changed'])).toBe([...permanent, 'changed', '', ...workers(3)].join('\n'))
   terminal.finish()
-  terminal.say(['the end'])
+  terminal.print(['the end'])
 })
 
 it('removes all live lines and shows the cursor again', () => {
@@ -43,9 +43,9 @@ it('removes all live lines and shows the cursor again', () => {
   show(['first'], workers(3))
   expect(screen.modes.get('25')).toBe(false)
   show([], workers(1))
-  terminal.say(['last'])
+  terminal.print(['last'])
   terminal.finish()
-  terminal.say(['the end'])
+  terminal.print(['the end'])
   expect(screen.text).toBe('first\nlast\nthe end')
   expect([...screen.modes.values()]).toEqual([true, true, false])
   expect(vi.getTimerCount()).toBe(0)
@@ -85,7 +85,7 @@ it('removes the live lines if the process ends in the middle', () => {
   const before = process.listenerCount('exit')
   show(['first'], workers(0))
   const leave = process.listeners('exit').at(-1) as () => void
-  terminal.say(['second'])
+  terminal.print(['second'])
   leave()
   expect(screen.text).toBe('first\nsecond')
   terminal.finish()

@@ -6,7 +6,7 @@ import { clip, clipMiddle, counted, duration, oneLine, withThousands } from './t
 
 /** A terminal with permanent lines above live ones. */
 interface Terminal {
-  say(lines: readonly string[]): void
+  print(lines: readonly string[]): void
   /** Removes the live lines; later lines are written without them. */
   finish(): void
 }
@@ -80,7 +80,7 @@ export function createTerminal(stream: Tty, live: () => readonly string[]): Term
   process.once('exit', clearLiveLines)
 
   return {
-    say(lines) {
+    print(lines) {
       if (finished) {
         if (lines.length > 0) stream.write(`${lines.join('\n')}\n`)
         return

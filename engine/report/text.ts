@@ -33,11 +33,11 @@ export const printable = (text: string): string =>
     .replace(/[\0-\x09\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, '')
 
 /** Applies `printable` to every string in a value. Human-readable reporters call it on every event first. */
-export function harmless<T>(value: T): T {
+export function sanitize<T>(value: T): T {
   if (typeof value === 'string') return printable(value) as T
-  if (Array.isArray(value)) return value.map(harmless) as T
+  if (Array.isArray(value)) return value.map(sanitize) as T
   if (value === null || typeof value !== 'object') return value
-  return Object.fromEntries(Object.entries(value).map(([key, part]) => [printable(key), harmless(part)])) as T
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [printable(key), sanitize(part)])) as T
 }
 
 export const oneLine = (text: string): string => text.replace(/\s*\n\s*/g, ' ').trim()

@@ -7,12 +7,12 @@ import { Timeline } from './timeline.ts'
 const end = (script: Script, at: number, play: string, host: string, id: string, seconds: number) =>
   script
     .at(at)
-    .tell({ type: 'resource.end', play, host, role: '', kind: 'step', id, outcome: 'changed', seconds, changes: [] })
+    .emit({ type: 'resource.end', play, host, role: '', kind: 'step', id, outcome: 'changed', seconds, changes: [] })
 
 /** A run on two hosts. */
 function begun(): Script {
   const script = new Script()
-  script.tell({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo', check: false, hosts: ['a', 'b'] })
+  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo', check: false, hosts: ['a', 'b'] })
   return script
 }
 
@@ -32,11 +32,11 @@ describe('the critical path', () => {
     const script = begun()
     end(script, 2, 'one', 'a', 'short', 2)
     end(script, 5, 'one', 'b', 'long', 5)
-    script.tell({ type: 'play.end', play: 'one', seconds: 5 })
+    script.emit({ type: 'play.end', play: 'one', seconds: 5 })
     end(script, 6, 'two', 'b', 'quick', 1)
     end(script, 8, 'two', 'a', 'first', 3)
     end(script, 12, 'two', 'a', 'second', 4)
-    script.tell({ type: 'play.end', play: 'two', seconds: 7 })
+    script.emit({ type: 'play.end', play: 'two', seconds: 7 })
     expect(pathOf(script.events)).toEqual(['b step long', 'a step first', 'a step second'])
   })
 
@@ -45,7 +45,7 @@ describe('the critical path', () => {
     end(script, 2, 'one', 'a', 'first', 2)
     end(script, 4, 'one', 'b', 'elsewhere', 1)
     end(script, 9, 'one', 'a', 'second', 4)
-    script.tell({ type: 'play.end', play: 'one', seconds: 9 })
+    script.emit({ type: 'play.end', play: 'one', seconds: 9 })
     expect(pathOf(script.events)).toEqual(['a step first', 'a step second'])
   })
 
@@ -53,27 +53,27 @@ describe('the critical path', () => {
     const script = begun()
     end(script, 2, 'one', 'a', 'early', 2)
     end(script, 4.5, 'one', 'b', 'late', 4.5)
-    script.tell({ type: 'play.end', play: 'one', seconds: 4.5 })
-    script.at(5).tell({ type: 'play.start', play: 'two', hosts: ['a', 'b'] })
+    script.emit({ type: 'play.end', play: 'one', seconds: 4.5 })
+    script.at(5).emit({ type: 'play.start', play: 'two', hosts: ['a', 'b'] })
     end(script, 6, 'two', 'b', 'beside', 1)
     end(script, 9, 'two', 'a', 'last', 2.5)
-    script.tell({ type: 'play.end', play: 'two', seconds: 4 })
+    script.emit({ type: 'play.end', play: 'two', seconds: 4 })
     expect(pathOf(script.events)).toEqual(['b step late', 'a step last'])
   })
 
   it('waits within a play for the previous host in turn', () => {
     const script = begun()
-    script.tell({ type: 'play.start', play: 'one', hosts: ['a', 'b'] })
+    script.emit({ type: 'play.start', play: 'one', hosts: ['a', 'b'] })
     end(script, 3, 'one', 'a', 'first', 3)
     end(script, 5, 'one', 'b', 'second', 2)
-    script.tell({ type: 'play.end', play: 'one', seconds: 5 })
+    script.emit({ type: 'play.end', play: 'one', seconds: 5 })
     expect(pathOf(script.events)).toEqual(['a step first', 'b step second'])
   })
 
   it('includes the time of probes', () => {
     const script = begun()
-    script.at(1).tell({ type: 'host.ready', host: 'a', address: '192.0.2.1', seconds: 1 })
-    script.at(3).tell({ type: 'looked', play: 'one', host: 'a', resources: 20, seconds: 2 })
+    script.at(1).emit({ type: 'host.ready', host: 'a', address: '192.0.2.1', seconds: 1 })
+    script.at(3).emit({ type: 'looked', play: 'one', host: 'a', resources: 20, seconds: 2 })
     expect(pathOf(script.events)).toEqual(['a connect by SSH', 'a probe 20 resources'])
   })
 

@@ -1,4 +1,4 @@
-import type { Event, Outcome, Stretch } from './events.ts'
+import type { Event, Outcome, TimedPhase } from './events.ts'
 import { heading } from './layout.ts'
 import type { LineOptions } from './lines.ts'
 import { placeIn } from './tally.ts'
@@ -34,7 +34,7 @@ export const isNoticeable = ({ start, end }: Pick<Span, 'start' | 'end'>): boole
 /** Records what a run spent its time on. */
 export class Timeline {
   /** The program's start, before the run. */
-  startup: readonly Stretch[] = []
+  startup: readonly TimedPhase[] = []
   readonly spans: Span[] = []
   readonly plays: PlaySpan[] = []
   #began = 0
@@ -118,10 +118,13 @@ export class Timeline {
 const SLOWEST = 10
 
 /** The startup time before the run, listed separately. */
-function startLines(startup: readonly Stretch[], display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
+function startLines(
+  startup: readonly TimedPhase[],
+  display: Pick<LineOptions, 'style' | 'columns'>,
+): readonly string[] {
   const total = startup.reduce((sum, { seconds }) => sum + seconds, 0)
   if (!isNoticeable({ start: 0, end: total })) return []
-  const line = ({ what, seconds }: Stretch) => `  ${duration(seconds).padStart(12)}  ${what}`
+  const line = ({ what, seconds }: TimedPhase) => `  ${duration(seconds).padStart(12)}  ${what}`
   return [
     '',
     heading('BEFORE IT BEGAN', display),

@@ -1,5 +1,5 @@
 import type { UploadEntry } from '../connection/connection.ts'
-import { fitting } from '../connection/upload.ts'
+import { countFittingEntries } from '../connection/upload.ts'
 import type { Json } from '../report/events.ts'
 import type { Absent, AnyResource, Present } from './resource.ts'
 
@@ -33,7 +33,7 @@ export function uploadGroupOf(
     const entry = entryOf(resource, stateOf)
     return entry ? [{ resource, entry }] : []
   })
-  return bundle.slice(0, Math.max(0, fitting([own, ...bundle.map(({ entry }) => entry)]) - 1))
+  return bundle.slice(0, Math.max(0, countFittingEntries([own, ...bundle.map(({ entry }) => entry)]) - 1))
 }
 
 function entryOf(resource: AnyResource, stateOf: StateIfChanging): UploadEntry | undefined {

@@ -10,7 +10,7 @@ import {
   type UploadFile,
 } from '../connection/connection.ts'
 import { lastLines } from '../connection/failures.ts'
-import { fitting, makeDirectories, sendAndRun, sendEntries, uploadFailed } from '../connection/upload.ts'
+import { countFittingEntries, makeDirectories, sendAndRun, sendEntries, uploadFailed } from '../connection/upload.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Emit, Failure } from '../report/events.ts'
 import { quote } from '../shell/quote.ts'
@@ -62,7 +62,7 @@ export class HostWriterOverSsh implements HostWriter {
 
   async run(script: string, options: RunOptions): Promise<string> {
     const { what, file } = options
-    const isLarge = file !== undefined && fitting([file]) === 0
+    const isLarge = file !== undefined && countFittingEntries([file]) === 0
     if (isLarge) await this.upload(file)
     const began = performance.now()
     const onEnd = this.#parts.begins?.(what)

@@ -6,10 +6,10 @@ import type { Secret } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, type DesiredState, removal } from './content.ts'
 import { checkName, checkPath } from './names.ts'
-import type { Lack } from './obstacles.ts'
+import type { MissingPrerequisite } from './obstacles.ts'
 import { hashedPassword, type Password, plainPassword } from './password.ts'
 import { heading, section } from './path-state.ts'
-import { lackedBy, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
+import { parseMissing, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
 
 export type UserState = {
   readonly uid: number
@@ -55,7 +55,7 @@ const processesScript = sh`set --; for process in /proc/[0-9]*; do [ ! "$process
 grep -sE '^(Name|Uid):' "$@" /dev/null; :`
 
 /** Reports a process that runs as the user, which blocks usermod and userdel. */
-function findProcess(output: string, name: string, uid: string): readonly Lack[] {
+function findProcess(output: string, name: string, uid: string): readonly MissingPrerequisite[] {
   const processes = section(output, 'processes').matchAll(
     /^\/proc\/(\d+)\/status:Name:\t(.*)\n.*:Uid:\t(\d+\t\d+\t\d+)/gm,
   )
@@ -75,14 +75,19 @@ function entries(output: string, name: 'passwd' | 'group'): readonly Entry[] {
 }
 
 /** Reports a declared uid or gid that already belongs to another account. */
-function findIdClash(accounts: readonly Entry[], name: string, label: string, id: number | undefined): readonly Lack[] {
+function findIdClash(
+  accounts: readonly Entry[],
+  name: string,
+  label: string,
+  id: number | undefined,
+): readonly MissingPrerequisite[] {
   const holders = accounts.filter(({ fields }) => fields[1] === String(id)).map(entry => entry.name)
   return holders.includes(name) ? [] : holders.map(detail => ({ kind: 'free-id', id: `${label} ${id}`, detail }))
 }
 
 const groupProbe = (
   name: string,
-  findObstacles: (output: string, gid?: string) => readonly Lack[],
+  findObstacles: (output: string, gid?: string) => readonly MissingPrerequisite[],
 ): HostProbe<GroupState> =>
   accounts(output => {
     const gid = entries(output, 'group').find(entry => entry.name === name)?.fields[1]
@@ -106,7 +111,7 @@ const userProbe = (name: string, options: UserProbeOptions): HostProbe<UserState
   const parse: HostProbe<UserState>['parse'] = output => {
     const found = entries(output, 'passwd').find(entry => entry.name === name)
     const groups = entries(output, 'group')
-    const lacks = lackedBy(
+    const lacks = parseMissing(
       section(output, 'missing'),
       keys.map(key => `? ${key}`),
     ).concat(findIdClash(entries(output, 'passwd'), name, 'uid', declaredUid))

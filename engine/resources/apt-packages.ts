@@ -12,7 +12,7 @@ import {
   dpkgProbe,
   type PackageState,
   type PackagesState,
-  remainsProbe,
+  purgeProbe,
   replacingProbe,
   wantedProbe,
   withoutArchitecture,
@@ -248,7 +248,7 @@ export function aptPackagesAbsent(
   return {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
-    probe: remainsProbe(names),
+    probe: purgeProbe(names),
     diff: current =>
       current.is === 'absent' ? [] : Object.entries(current.state).map(([name, state]) => describePurge(name, state)),
     apply: async (on, current) => {

@@ -9,7 +9,7 @@ import { quote } from '../shell/quote.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { bytes, type Content, compare, sha256 } from './content.ts'
-import { noteSlip } from './declaring.ts'
+import { addRoleWarning } from './declaring.ts'
 import { pathProbe } from './file.ts'
 import { checkName, checkPath } from './names.ts'
 import { sumInputs } from './systemd-probe.ts'
@@ -98,7 +98,7 @@ const guardsOf = (options: CommandOptions): readonly string[] =>
 function noteIgnoredGuards(options: CommandOptions): void {
   const [used, ...ignored] = guardsOf(options)
   if (ignored.length > 0)
-    noteSlip(`the command ${options.id} has ${used}, so it ignores ${ignored.join(' and ')}. Keep one guard.`)
+    addRoleWarning(`the command ${options.id} has ${used}, so it ignores ${ignored.join(' and ')}. Keep one guard.`)
 }
 
 /** Probes are logged, so they get no secrets. */

@@ -1,7 +1,7 @@
 /** Wraps every call from a user's role into the catalogue. */
 import { type AnyResource, absent, type Ref } from '../resource/resource.ts'
 import { refusePlaceholders, strictly } from '../shell/placeholder.ts'
-import { mayBring } from './prerequisites.ts'
+import { mayProvide } from './prerequisites.ts'
 
 type Factory = (...args: readonly unknown[]) => unknown
 
@@ -28,19 +28,19 @@ export function declaring(make: Factory): Factory {
 }
 
 /** A likely mistake in a role. It is only a warning, because existing roles with such mistakes must keep working. */
-export interface Slip {
+export interface RoleWarning {
   readonly text: string
   readonly stack: string
 }
 
-const mistakes: Slip[] = []
+const mistakes: RoleWarning[] = []
 
-export function noteSlip(text: string): void {
+export function addRoleWarning(text: string): void {
   mistakes.push({ text, stack: new Error().stack ?? '' })
 }
 
 /** Returns the mistakes recorded since the last call. */
-export const takeSlips = (): readonly Slip[] => mistakes.splice(0)
+export const takeRoleWarnings = (): readonly RoleWarning[] => mistakes.splice(0)
 
 let undefinedTexts: string[] | undefined
 
@@ -78,6 +78,6 @@ const ignoredKinds = new Set(['systemd-unit', 'user', 'reboot'])
 const mayReappear: NonNullable<AnyResource['unsure']> = function (this: AnyResource, current, will) {
   if (this.probe.of === 'api' || this.diff(current, will).length > 0 || this.diff(absent, will).length > 0)
     return undefined
-  const cause = will.earlier?.().findLast((other: Ref) => !ignoredKinds.has(other.kind) && mayBring(other, this))
+  const cause = will.earlier?.().findLast((other: Ref) => !ignoredKinds.has(other.kind) && mayProvide(other, this))
   return cause && `${cause.kind} ${cause.id} may change it`
 }

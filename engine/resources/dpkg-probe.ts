@@ -77,7 +77,7 @@ function isAutomatic(lines: readonly string[], name: string): boolean {
 }
 
 /** For packages that must be purged. Also finds those that have only their configuration left. */
-export const remainsProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
+export const purgeProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
   ...dpkgProbe(names),
   parse: output => resultOf(readStates(output, names, { ...statuses, c: 'config-files' })),
 })

@@ -1,7 +1,7 @@
 /** Options whose meaning depends on what a host has: an owner without a group, `preserve` and `follow`. */
 import type { Failure, Json } from '../report/events.ts'
 import type { Absent, Present, Resource, WillChange } from '../resource/resource.ts'
-import type { Lack } from './obstacles.ts'
+import type { MissingPrerequisite } from './obstacles.ts'
 import type { PathState } from './path-state.ts'
 
 export interface PreserveOption {
@@ -26,7 +26,7 @@ export function adaptToHost<O extends Options, S extends Json>(
   make: (options: O) => Resource<S>,
 ): Resource<S> {
   const declared = make(options)
-  if (!options.preserve && !options.follow && loneUser(options) === undefined) return declared
+  if (!options.preserve && !options.follow && userWithoutGroup(options) === undefined) return declared
   const adapt = (current: Present<S> | Absent, will?: WillChange): Resource<S> => {
     const overrides = overridesFor(options, current, will)
     return Object.keys(overrides).length > 0 ? make({ ...options, ...overrides }) : declared
@@ -66,13 +66,16 @@ function findLinkBlocker(
 }
 
 /** An owner that is a name without a group. */
-export const loneUser = ({ owner }: Pick<Options, 'owner'>): string | undefined =>
+export const userWithoutGroup = ({ owner }: Pick<Options, 'owner'>): string | undefined =>
   typeof owner === 'string' && !/:|^(\d+|root)$/.test(owner) ? owner : undefined
 
-const isImpliedGroup = (options: Options, { kind, id }: Lack): boolean => kind === 'group' && id === loneUser(options)
+const isImpliedGroup = (options: Options, { kind, id }: MissingPrerequisite): boolean =>
+  kind === 'group' && id === userWithoutGroup(options)
 
 function overridesFor(options: Options, current: Present<Json> | Absent, will?: WillChange): Partial<Options> {
-  const group: Lack | undefined = current.lacks?.find(lack => isImpliedGroup(options, lack) && !will?.change(lack))
+  const group: MissingPrerequisite | undefined = current.lacks?.find(
+    lack => isImpliedGroup(options, lack) && !will?.change(lack),
+  )
   // Only resources with the state of a path have `preserve` and `follow`.
   const found = current.is === 'present' ? (current.state as PathState) : undefined
   const isPreserved = options.preserve && (found?.type === 'file' || found?.type === 'directory')

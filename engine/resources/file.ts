@@ -30,7 +30,7 @@ import {
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
 import { batchScript, type PathState, pathScript, readMark, readPath } from './path-state.ts'
-import { accountsOf, lackedBy, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
+import { accountsOf, parseMissing, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
 import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
 
 export interface FileOptions extends PreserveOption, FollowOption, WriteOptions {
@@ -69,7 +69,7 @@ export function pathProbe(path: string, owner = 'root:root', others: readonly st
       const found = readPath(output, resolved ?? path)
       const folder = dirname(resolved ?? path)
       const prerequisites = [`trusted-path ${folder}`, `writable ${folder}`, ...keys.slice(1)]
-      const lacks = lackedBy(output, [`! ${folder}`, ...prerequisites.map(key => `? ${key}`)])
+      const lacks = parseMissing(output, [`! ${folder}`, ...prerequisites.map(key => `? ${key}`)])
       const folderGroup = readMark(output, `? setgid ${folder}`) ?? 'root'
       const missing = folderGroup === 'root' ? absent : { ...absent, folderGroup }
       const result = found ? present(resolved ? { ...found, resolved } : found) : missing

@@ -4,12 +4,12 @@ import type { Absent, Present, Ref } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 
 /** A missing prerequisite, and what the probe found in its place. */
-export interface Lack extends Ref {
+export interface MissingPrerequisite extends Ref {
   readonly detail?: string
 }
 
 /** The error for each kind of obstacle. */
-export const obstacles: Readonly<Record<string, (subject: string, lack: Lack) => Failure>> = {
+export const obstacles: Readonly<Record<string, (subject: string, lack: MissingPrerequisite) => Failure>> = {
   writable: (subject, { id }) => ({
     code: 'path-read-only',
     message: `${subject} cannot be changed, because ${id} is read-only`,

@@ -4,7 +4,7 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { adaptToHost, loneUser } from './existing.ts'
+import { adaptToHost, userWithoutGroup } from './existing.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { accountsOf, prerequisiteMissing, whyUnpredictable, withPrerequisites, writesAt } from './prerequisites.ts'
 
@@ -95,7 +95,7 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
 function rulesOf({ owner, mode, fileMode, recursive }: PermissionsOptions): readonly Rule[] {
   if (fileMode !== undefined && !recursive) throw new TypeError('permissions: fileMode needs recursive: true')
   const rules = [
-    ...(owner === undefined ? [] : [ownerRule(ownerPair(owner), loneUser({ owner }) !== undefined)]),
+    ...(owner === undefined ? [] : [ownerRule(ownerPair(owner), userWithoutGroup({ owner }) !== undefined)]),
     ...(mode === undefined ? [] : [modeRule('mode', mode, recursive ? ['-type', 'd'] : ['!', '-type', 'l'])]),
     ...(fileMode === undefined ? [] : [modeRule('fileMode', fileMode, ['-type', 'f'])]),
   ]

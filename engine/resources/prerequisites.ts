@@ -2,7 +2,7 @@ import type { Failure, Json } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import type { Ref, WillChange } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { type Lack, obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
+import { type MissingPrerequisite, obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
 import { readMark } from './path-state.ts'
 
 /** Kinds whose changes provide nothing that another resource may need. */
@@ -34,9 +34,9 @@ function overlap(id: string, path: string): boolean {
 }
 
 /** Whether an earlier change may provide a prerequisite. Packages, commands and services may provide anything. */
-export function mayBring(earlier: Ref, needed: Ref): boolean {
+export function mayProvide(earlier: Ref, needed: Ref): boolean {
   if (needed.kind in obstacles) return mayRemoveObstacle(earlier, needed)
-  if (needed.kind === 'path') return ['file', 'directory'].some(kind => mayBring(earlier, { kind, id: needed.id }))
+  if (needed.kind === 'path') return ['file', 'directory'].some(kind => mayProvide(earlier, { kind, id: needed.id }))
   const isPath = needed.kind === 'file' || needed.kind === 'directory'
   switch (earlier.kind) {
     case 'directory':
@@ -61,7 +61,7 @@ export function mayBring(earlier: Ref, needed: Ref): boolean {
   }
 }
 
-function mayRemoveObstacle(earlier: Ref, { kind, id, detail }: Lack): boolean {
+function mayRemoveObstacle(earlier: Ref, { kind, id, detail }: MissingPrerequisite): boolean {
   if (kind === 'idle-user') return !['file', 'directory', 'user', 'group', 'authorized-keys'].includes(earlier.kind)
   if (earlier.kind === 'user' || earlier.kind === 'group') return earlier.id === detail
   const kinds = kind === 'trusted-path' ? ['file', 'directory', 'permissions'] : ['mount']
@@ -71,7 +71,7 @@ function mayRemoveObstacle(earlier: Ref, { kind, id, detail }: Lack): boolean {
 /** Whether an earlier change may create, alter or remove something at or below `path`. */
 export function writesAt(earlier: Ref, path: string): boolean {
   if (earlier.kind === 'file' || earlier.kind === 'directory') return isWithin(earlier.id, path)
-  return earlier.kind !== 'systemd-unit' && mayBring(earlier, { kind: 'file', id: path })
+  return earlier.kind !== 'systemd-unit' && mayProvide(earlier, { kind: 'file', id: path })
 }
 
 /** Whether an earlier change may alter the installed or the available packages. */
@@ -113,7 +113,7 @@ export function prerequisiteMissing(
   will: WillChange,
 ): Failure | undefined {
   // Check for a resource with the same id first: that is the usual case, and fast even with thousands of files.
-  const willBeProvided = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayBring(other, one))
+  const willBeProvided = (one: Ref) => will.change(one) || will.earlier?.().some(other => mayProvide(other, one))
   const needed = lacks?.find(one => !willBeProvided(one))
   const describe = obstacles[needed?.kind ?? '']
   if (needed && describe) return describe(subject, needed)
@@ -127,7 +127,7 @@ export function prerequisiteMissing(
 }
 
 /** Converts a probe's lines about missing things: `! /srv/site` is a folder, `? user web` an account. */
-export function lackedBy(output: string, lines: readonly string[]): readonly Lack[] {
+export function parseMissing(output: string, lines: readonly string[]): readonly MissingPrerequisite[] {
   return lines.flatMap(line => {
     const detail = readMark(output, line)
     if (detail === undefined) return []
@@ -171,7 +171,7 @@ export const withPrerequisites = <S extends Json>(probe: HostProbe<S>, keys: rea
   parse: output => {
     const [missing = ''] = /^(\? .*\n?)*/.exec(output) ?? []
     const result = probe.parse(output.slice(missing.length))
-    const lacks = lackedBy(
+    const lacks = parseMissing(
       missing,
       keys.map(key => `? ${key}`),
     )

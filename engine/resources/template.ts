@@ -6,7 +6,7 @@ import { AndamioError } from '../errors.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import { Secret } from '../shell/secret.ts'
 import type { Content } from './content.ts'
-import { noteSlip } from './declaring.ts'
+import { addRoleWarning } from './declaring.ts'
 
 /** Data for a template: plain values, with late values and secrets at any depth. */
 export type TemplateData = { readonly [name: string]: unknown }
@@ -40,7 +40,9 @@ export function template(path: URL | string, data: TemplateData): Content {
 export function render(source: string, data: TemplateData, name = 'template'): Content {
   const [jinja] = (!source.includes('<%') && /\{\{-?\s*[A-Za-z_].*?\}\}|\{%.*?%\}/.exec(source)) || []
   if (jinja)
-    noteSlip(`${basename(name)} is not rendered as Jinja, so ${jinja} stays as it is. Write Eta tags: <%= name %>`)
+    addRoleWarning(
+      `${basename(name)} is not rendered as Jinja, so ${jinja} stays as it is. Write Eta tags: <%= name %>`,
+    )
   return combine(data, plain => renderNow(source, plain, name))
 }
 

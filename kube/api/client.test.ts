@@ -7,15 +7,15 @@ import { LeaseRefused } from '../../engine/resource/writer.ts'
 import { ApiClient, withRetries } from './client.ts'
 import { ClusterReader } from './reader.ts'
 import { refusal, ScriptedServer } from './testing/scripted-server.ts'
-import { Wire } from './wire.ts'
+import { Transport } from './transport.ts'
 import { ClusterWriter } from './writer.ts'
 
 let server: ScriptedServer
-let wire: Wire
+let wire: Transport
 let client: ApiClient
 beforeEach(async () => {
   server = await ScriptedServer.start()
-  wire = new Wire(server.endpoint())
+  wire = new Transport(server.endpoint())
   client = new ApiClient(wire)
 })
 afterEach(async () => {
@@ -29,7 +29,7 @@ const getNode = 'GET /api/v1/nodes/cp'
 const nodeAnswer = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'cp' } }
 
 test('with failsFast, a request to a closed port is not retried', async () => {
-  const closed = new Wire({ ...server.endpoint(), port: await findFreePort() })
+  const closed = new Transport({ ...server.endpoint(), port: await findFreePort() })
   const reader = new ClusterReader(new ApiClient(closed, undefined, undefined, { failsFast: true }))
   const send = vi.spyOn(closed, 'send')
   for (const attempts of [1, 2]) {
@@ -138,14 +138,14 @@ describe('the connection', () => {
   })
 
   test('sends nothing to a server of another authority, and does not report absent', async () => {
-    const untrusting = new ApiClient(new Wire(server.endpoint((await makeAuthority('other', 1)).certificate)))
+    const untrusting = new ApiClient(new Transport(server.endpoint((await makeAuthority('other', 1)).certificate)))
     const reading = new ClusterReader(untrusting).get(node)
     await expect(reading).rejects.toMatchObject({ failure: { code: 'cluster-unreachable' }, exit: 69 })
     untrusting.close()
   })
 
   test('reads changed credentials again, once for all pending requests', async () => {
-    const old = new Wire(server.endpoint((await makeAuthority('other', 1)).certificate))
+    const old = new Transport(server.endpoint((await makeAuthority('other', 1)).certificate))
     let reads = 0
     const renewing = new ApiClient(old, async () => {
       reads++

@@ -7,10 +7,10 @@ import { AndamioError } from '../../engine/errors.ts'
 import { ApiRefusal, type ApiStatus, ApiUnreachable, isCertificateError, isNotFound, isSchemaError } from './errors.ts'
 import { builtInKind, groupPath, type ServedKind } from './kinds.ts'
 import type { KindRef } from './objects.ts'
-import { ResponseTooLarge, type Wire, type WireRequest, type WireResponse } from './wire.ts'
+import { ResponseTooLarge, type Transport, type TransportRequest, type TransportResponse } from './transport.ts'
 
 interface Call {
-  readonly method: WireRequest['method']
+  readonly method: TransportRequest['method']
   readonly path: string
   readonly query?: Readonly<Record<string, string | undefined>>
   readonly body?: unknown
@@ -28,20 +28,20 @@ const concurrentWrites = 16
 /** JSON requests to the API with retries. Maps kinds to paths, and failures to errors with advice. */
 export class ApiClient {
   /** Returns a new connection if the cluster's credentials have changed. */
-  readonly #renew: () => Promise<Wire | undefined>
+  readonly #renew: () => Promise<Transport | undefined>
   /** Rejects if this run may no longer write, or cannot know whether it may; the write then fails with that error. */
   readonly #mayWrite: () => Promise<void>
   readonly #kinds = new Map<string, Promise<readonly ServedKind[]>>()
   readonly #limit = pLimit(concurrentWrites)
   /** A request to a closed port is not retried. */
   readonly #failsFast: boolean
-  #wire: Wire
+  #wire: Transport
   #earlierRoundTrips = 0
   #renewing: Promise<void> | undefined
 
   constructor(
-    wire: Wire,
-    renew: () => Promise<Wire | undefined> = async () => undefined,
+    wire: Transport,
+    renew: () => Promise<Transport | undefined> = async () => undefined,
     mayWrite: () => Promise<void> = async () => undefined,
     { failsFast = false } = {},
   ) {
@@ -51,7 +51,7 @@ export class ApiClient {
     this.#mayWrite = mayWrite
   }
 
-  get endpoint(): Wire['endpoint'] {
+  get endpoint(): Transport['endpoint'] {
     return this.#wire.endpoint
   }
 
@@ -81,8 +81,8 @@ export class ApiClient {
   }
 
   /** Returns any status. `check` throws for an invalid response; the request is then retried. */
-  async send(call: Call, check: (response: WireResponse) => void = () => undefined): Promise<WireResponse> {
-    const request: WireRequest = {
+  async send(call: Call, check: (response: TransportResponse) => void = () => undefined): Promise<TransportResponse> {
+    const request: TransportRequest = {
       method: call.method,
       path: call.path + queryOf(call.query),
       timeoutSeconds: call.timeoutSeconds ?? 15,
@@ -98,7 +98,7 @@ export class ApiClient {
       hasPeers: wire.endpoint.hasPeers ?? false,
       failsFast: this.#failsFast,
     }
-    const exchange = async (): Promise<WireResponse> => {
+    const exchange = async (): Promise<TransportResponse> => {
       if (isWrite(call))
         await this.#mayWrite().catch((reason: unknown) => {
           throw new NotPermitted(reason)
@@ -120,7 +120,7 @@ export class ApiClient {
   }
 
   /** True if the cluster's credentials differ from those that `used` was opened with: the cluster was reset. */
-  async #renewed(used: Wire): Promise<boolean> {
+  async #renewed(used: Transport): Promise<boolean> {
     // Concurrent requests fail together; the first of them reads the credentials again.
     if (this.#wire === used) {
       this.#renewing ??= this.#reconnect(used)
@@ -131,7 +131,7 @@ export class ApiClient {
     return this.#wire !== used
   }
 
-  async #reconnect(used: Wire): Promise<void> {
+  async #reconnect(used: Transport): Promise<void> {
     const wire = await this.#renew()
     if (!wire || wire.endpoint.ca + wire.endpoint.cert === used.endpoint.ca + used.endpoint.cert) return
     used.close()
@@ -176,7 +176,7 @@ export class ApiClient {
  * answers 403 to everyone, its own administrator included. `/readyz` distinguishes this from a real refusal: every user
  * may read it (`system:public-info-viewer`), and it is not 200 before the roles are loaded.
  */
-async function sendWithStartupCheck(wire: Wire, request: WireRequest): Promise<WireResponse> {
+async function sendWithStartupCheck(wire: Transport, request: TransportRequest): Promise<TransportResponse> {
   const response = await wire.send(request)
   if (response.status !== 403) return response
   const isReadiness = request.path.startsWith(readiness.path)
@@ -187,7 +187,7 @@ async function sendWithStartupCheck(wire: Wire, request: WireRequest): Promise<W
   return { ...response, status: 503, body: JSON.stringify(body) }
 }
 
-const readiness: WireRequest = { method: 'GET', path: '/readyz', timeoutSeconds: 15, headers: {} }
+const readiness: TransportRequest = { method: 'GET', path: '/readyz', timeoutSeconds: 15, headers: {} }
 
 /**
  * A dry run counts as a read, whatever its method: probes make them, and asking for permission to write is itself a
@@ -245,8 +245,8 @@ class NotPermitted extends Error {
 }
 
 class TransientError extends Error {
-  readonly response: WireResponse
-  constructor(response: WireResponse) {
+  readonly response: TransportResponse
+  constructor(response: TransportResponse) {
     super(`status ${response.status}`)
     this.response = response
   }
@@ -257,10 +257,10 @@ class TransientError extends Error {
  * response or throws the last error.
  */
 export async function withRetries(
-  send: () => Promise<WireResponse>,
+  send: () => Promise<TransportResponse>,
   { conflicts, hasPeers, failsFast }: RetryPolicy,
-): Promise<WireResponse> {
-  const attempt = async (): Promise<WireResponse> => {
+): Promise<TransportResponse> {
+  const attempt = async (): Promise<TransportResponse> => {
     const response = await send()
     if (isSchemaError(response.status, response.body)) return response
     if (transientStatuses.has(response.status) || (conflicts && response.status === 409))
@@ -292,7 +292,7 @@ export async function withRetries(
 }
 
 /** The API server sends whole seconds only, as client-go expects. */
-function retryAfterSeconds({ headers }: WireResponse): number {
+function retryAfterSeconds({ headers }: TransportResponse): number {
   const value = headers['retry-after']
   return value !== undefined && /^\d+$/.test(value) ? Number(value) : 0
 }

@@ -9,7 +9,7 @@ import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.t
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { ApiClient } from './client.ts'
 import { ClusterReader } from './reader.ts'
-import { Wire } from './wire.ts'
+import { Transport } from './transport.ts'
 import { ClusterWriter } from './writer.ts'
 
 /** Group whose hosts run the control plane. */
@@ -38,7 +38,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
   async open(lab: Reach): Promise<Answer<ApiSession<ClusterReader, ClusterWriter>>> {
     const found = await adminConf(lab)
     if (found.is !== 'present') return found
-    const renew = async (): Promise<Wire | undefined> => {
+    const renew = async (): Promise<Transport | undefined> => {
       const reloaded = await adminConf(lab)
       return reloaded.is === 'present' ? wireTo(lab, reloaded.state) : undefined
     }
@@ -127,7 +127,7 @@ function parseReachedConf(lab: Reach, host: string, text: string): Answer<Reache
  * Each new connection goes to the next control plane that accepts it, so a retried request fails over from a dead one.
  * The API's certificate is verified on both routes, directly and through SSH.
  */
-function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Wire {
+function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Transport {
   const { ca, cert, key } = conf
   const hosts = new Set([host, ...lab.hostsOf(controlPlaneGroup)])
   const tunnels = [...hosts].flatMap(name => lab.tunnelTo(name) ?? [])
@@ -137,7 +137,7 @@ function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Wi
     return tunnel(conf.port).catch(error => (left > 1 ? connect(left - 1) : Promise.reject(error)))
   }
   const endpoint = { host: address, port, serverName, ca, cert, key, hasPeers: tunnels.length > 1 }
-  return new Wire(endpoint, tunnels.length > 0 ? () => connect() : undefined)
+  return new Transport(endpoint, tunnels.length > 0 ? () => connect() : undefined)
 }
 
 type Lab = RoleView['lab']

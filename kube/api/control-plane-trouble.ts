@@ -1,6 +1,6 @@
 import type { Pod } from './objects.ts'
 import type { ClusterReader } from './reader.ts'
-import { formatRestarts, type PodStanding, podStanding } from './readiness.ts'
+import { formatRestarts, type PodState, podState } from './readiness.ts'
 
 /** If one of these components fails, the only symptom is that other objects stop changing. */
 const requiredComponents = ['kube-controller-manager', 'kube-scheduler']
@@ -34,7 +34,7 @@ export function troubleIn(pods: readonly Pod[], now: Date): string | undefined {
 const componentOf = ({ metadata }: Pod): string => metadata.labels?.component ?? metadata.name
 
 function describeTrouble(pod: Pod, now: Date): string | undefined {
-  const state = podStanding(pod)
+  const state = podState(pod)
   const description = state.ready
     ? wasJustRestarted(pod, state, now)
       ? 'was restarted just now'
@@ -45,13 +45,13 @@ function describeTrouble(pod: Pod, now: Date): string | undefined {
   return `${componentOf(pod)} on ${pod.spec.nodeName ?? '?'} ${description}${restarts === '' ? '' : ` (${restarts})`}`
 }
 
-const describeNotReady = ({ reason, message }: PodStanding): string => {
+const describeNotReady = ({ reason, message }: PodState): string => {
   if (reason === 'NotReady') return 'runs and is not ready'
   // The message of CrashLoopBackOff adds only the delay and the pod's name.
   return reason === 'CrashLoopBackOff' || message === undefined ? `is in ${reason}` : `is in ${reason}: ${message}`
 }
 
-function wasJustRestarted({ status }: Pod, { restarts }: PodStanding, now: Date): boolean {
+function wasJustRestarted({ status }: Pod, { restarts }: PodState, now: Date): boolean {
   const started = (status.containerStatuses ?? []).flatMap(({ state }) =>
     state?.running?.startedAt ? [Date.parse(state.running.startedAt)] : [],
   )

@@ -4,16 +4,16 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { ApiClient } from './client.ts'
 import { ClusterReader } from './reader.ts'
 import { ScriptedServer } from './testing/scripted-server.ts'
-import { Wire } from './wire.ts'
+import { Transport } from './transport.ts'
 
 let server: ScriptedServer
-let wire: Wire
+let wire: Transport
 /** The connection below the wire, which could be a tunnel. */
 let tunnel: Socket | undefined
 beforeEach(async () => {
   server = await ScriptedServer.start()
   tunnel = undefined
-  wire = new Wire(server.endpoint(), async () => {
+  wire = new Transport(server.endpoint(), async () => {
     tunnel = connect(server.endpoint().port, '127.0.0.1')
     return tunnel
   })

@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { ApiClient } from './client.ts'
 import { refusal, ScriptedServer } from './testing/scripted-server.ts'
-import { Wire } from './wire.ts'
+import { Transport } from './transport.ts'
 import { ClusterWriter } from './writer.ts'
 
 let server: ScriptedServer
 let client: ApiClient
 beforeEach(async () => {
   server = await ScriptedServer.start()
-  client = new ApiClient(new Wire(server.endpoint()))
+  client = new ApiClient(new Transport(server.endpoint()))
 })
 afterEach(async () => {
   client.close()

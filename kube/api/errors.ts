@@ -51,7 +51,7 @@ export class ApiUnreachable extends AndamioError {
 
 export const isNotFound = (error: unknown): boolean => error instanceof ApiRefusal && error.status === 404
 
-export const isAlreadyThere = (error: unknown): boolean =>
+export const isAlreadyExists = (error: unknown): boolean =>
   error instanceof ApiRefusal && error.reason === 'AlreadyExists'
 
 /** The kind's CRD does not exist, so neither does any object of it. */
@@ -59,12 +59,12 @@ export const isUnknownKind = (error: unknown): boolean =>
   error instanceof AndamioError && error.failure.code === 'unknown-kind'
 
 /** A transient error (no response, 429 or 5xx): a retry may succeed. */
-export const isPassing = (error: unknown): error is AndamioError =>
+export const isTransient = (error: unknown): error is AndamioError =>
   error instanceof ApiUnreachable || (error instanceof ApiRefusal && (error.status === 429 || error.status >= 500))
 
 /** Describes a transient error for the progress line of a wait. Rethrows any other error. */
 export function reasonToWait(error: unknown): string {
-  if (!isPassing(error)) throw error
+  if (!isTransient(error)) throw error
   const cause = error.failure.cause ?? error.message
   return error instanceof ApiUnreachable ? `the API does not answer: ${cause}` : cause
 }

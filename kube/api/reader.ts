@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SubjectAccessReviewSpec } from 'kubernetes-types/authorization/v1.js'
 import type { ApiClient } from './client.ts'
-import { ApiRefusal, isAlreadyThere, isNotFound, isUnknownKind } from './errors.ts'
+import { ApiRefusal, isAlreadyExists, isNotFound, isUnknownKind } from './errors.ts'
 import { builtIn, groupPath, pathOf, type ServedKind } from './kinds.ts'
 import type { AnyObject, KindRef, KubeObject, ObjectRef, Pod } from './objects.ts'
 
@@ -151,7 +151,7 @@ export class ClusterReader {
       })
     } catch (error) {
       // The name is checked last, after validation and admission.
-      if (!isAlreadyThere(error)) throw error
+      if (!isAlreadyExists(error)) throw error
     }
   }
 
@@ -257,7 +257,7 @@ export class ClusterReader {
   }
 
   /** Sends a GET to a pod through the API server's proxy. Returns the response body, whatever the status. */
-  async askPod(namespace: string, pod: string, port: number, path: string): Promise<string> {
+  async getFromPod(namespace: string, pod: string, port: number, path: string): Promise<string> {
     const to = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods/${encodeURIComponent(pod)}:${port}/proxy${path}`
     return (await this.client.send({ method: 'GET', path: to, accept: '*/*' })).body
   }

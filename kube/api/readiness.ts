@@ -25,7 +25,7 @@ export function readiness(node: Node): Readiness {
 }
 
 /** State of a pod, from its kubelet's report on its containers. */
-export interface PodStanding {
+export interface PodState {
   readonly ready: boolean
   /** One word, as in kubectl: `CrashLoopBackOff`, `Unschedulable`, `Completed`. */
   readonly reason: string
@@ -38,11 +38,11 @@ export interface PodStanding {
 }
 
 /** A completed pod counts as ready. */
-export function podStanding(pod: Pod): PodStanding {
+export function podState(pod: Pod): PodState {
   const { metadata, status } = pod
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])]
   const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
-  const makeState = (reason: string, more: Partial<PodStanding> = {}) => ({ ready: false, reason, restarts, ...more })
+  const makeState = (reason: string, more: Partial<PodState> = {}) => ({ ready: false, reason, restarts, ...more })
   if (metadata.deletionTimestamp !== undefined) return makeState('Terminating')
   if (status.phase === 'Succeeded') return makeState('Completed', { ready: true })
   if (status.phase === 'Failed') return makeState(status.reason ?? 'Failed')
@@ -71,7 +71,7 @@ export const formatRestarts = (restarts: number): string =>
 
 /** Whether a pod is ready; if not, the reason of its first failing container: `web: ImagePullBackOff: ...`. */
 export function podReadiness(pod: Pod): Readiness {
-  const state = podStanding(pod)
+  const state = podState(pod)
   if (state.ready) return ready
   const { container, reason, message, restarts } = state
   const summary = [container, reasonDescriptions[reason] ?? reason, message].filter(Boolean).join(': ')

@@ -8,7 +8,7 @@ import { knownHostLine } from '../../engine/connection/known-hosts.ts'
 import { reconnecting } from '../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
-import { type FaultyWire, startFaultyWire } from '../../engine/connection/testing/faulty-wire.ts'
+import { type FaultyProxy, startFaultyProxy } from '../../engine/connection/testing/faulty-proxy.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
@@ -32,7 +32,7 @@ const identity = await makeServer(authority, ['kubernetes'], 1)
 let user: KeyPair
 let bastion: Sshd
 let controlPlane: Sshd
-let wire: FaultyWire
+let wire: FaultyProxy
 let server: Http2SecureServer
 let run: Run
 let requests: string[]
@@ -42,7 +42,7 @@ beforeAll(async () => {
   user = makeKey(folder, 'user')
   bastion = await startSshd(folder, { host: [host], user })
   controlPlane = await startSshd(folder, { host: [host], user })
-  wire = await startFaultyWire(bastion.port)
+  wire = await startFaultyProxy(bastion.port)
   writeFileSync(join(folder, 'known_hosts'), knownHostLine('here', host.publicKey))
 })
 afterAll(() => Promise.all([wire.close(), bastion.close(), controlPlane.close()]))

@@ -5,7 +5,7 @@ import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import { type Answer, absent, type Reach } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
 import { watchControlPlane } from './control-plane-trouble.ts'
-import { ApiRefusal, isAlreadyThere, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
+import { ApiRefusal, isAlreadyExists, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
 import { pathOf } from './kinds.ts'
 import type { AnyObject, ObjectRef } from './objects.ts'
 import { applyTimeoutSeconds, ClusterReader, fieldManager } from './reader.ts'
@@ -21,7 +21,7 @@ const noHost: ReadOnHost = async () => absent
 const portLimitSeconds = 900
 
 /** State of a condition: true, or what is missing. */
-export type Met = true | string
+export type ConditionResult = true | string
 
 /** Write access to the cluster, including reads. */
 export class ClusterWriter extends ClusterReader {
@@ -100,7 +100,7 @@ export class ClusterWriter extends ClusterReader {
     try {
       await this.client.call({ method: 'POST', path, query: { fieldManager }, body: object })
     } catch (error) {
-      if (!isAlreadyThere(error)) throw error
+      if (!isAlreadyExists(error)) throw error
     }
   }
 
@@ -153,7 +153,7 @@ export class ClusterWriter extends ClusterReader {
    * changes, with problems of the control plane first. Throws `wait-timeout` with the last reason. Transient API errors
    * do not end the wait.
    */
-  async until(what: string, limitSeconds: number, check: () => Promise<Met>): Promise<void> {
+  async until(what: string, limitSeconds: number, check: () => Promise<ConditionResult>): Promise<void> {
     const signal = this.#signal
     const controlPlane = watchControlPlane(this)
     const onChange = (missing: string) => this.waiting(what, limitSeconds, missing)

@@ -7,7 +7,7 @@ import { etcdCaFiles, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
 import { pullScript } from '../kubeadm/images-pulled.ts'
 import { clearNodeScript } from '../kubeadm/wipe.ts'
-import { companionsOf, etcdImage } from '../versions.ts'
+import { componentVersionsOf, etcdImage } from '../versions.ts'
 import { type Backup, controlPlaneSection, readSection } from './archive.ts'
 import { copyOutput, unpackFolder } from './folders.ts'
 import type { StoredSnapshot } from './stored-snapshots.ts'
@@ -71,7 +71,7 @@ export async function stageEtcd(
   await stageBackup(on, backup)
   if (snapshot) await copyOutput(snapshot.on, snapshot.print, on, file)
   const peer = `https://${address}:2380`
-  const { etcd } = companionsOf(snapshot?.kubernetesVersion ?? backup.kubernetesVersion)
+  const { etcd } = componentVersionsOf(snapshot?.kubernetesVersion ?? backup.kubernetesVersion)
   const script = sh`${raw(inImageScript(etcdImage(etcd)))}
 etcdutl() (exec_in_image etcdutl "$@")
 status=$(etcdutl snapshot status ${file})

@@ -6,7 +6,7 @@ import { cluster } from '../api/cluster.ts'
 import { reasonToWait } from '../api/errors.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import type { ClusterWriter, Met } from '../api/writer.ts'
+import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 
 /** Read access to the cluster; the check fails if there is none. */
 export async function clusterOf(run: Run): Promise<ClusterReader> {
@@ -51,7 +51,7 @@ export async function until(
   run: WaitingRun,
   what: string,
   limitSeconds: number,
-  check: () => Promise<Met>,
+  check: () => Promise<ConditionResult>,
 ): Promise<number> {
   const began = performance.now()
   const seconds = () => (performance.now() - began) / 1000

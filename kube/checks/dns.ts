@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram'
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { within } from '../../engine/connection/failures.ts'
+import { openWithTimeout } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback, type Ports } from '../../engine/play/ports.ts'
 
@@ -47,7 +47,7 @@ export interface Reply {
 
 /** Resolves `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
 export async function lookUp(connect: () => Promise<Duplex>, seconds: number): Promise<Reply> {
-  const stream = await within(seconds, connect()).catch((error: Error) => error)
+  const stream = await openWithTimeout(seconds, connect()).catch((error: Error) => error)
   if (stream instanceof Error) {
     const why = stream.message.replace('(SSH) Channel open failure: ', '').replace(' to it', '')
     if (stream instanceof AndamioError) return { is: 'not sent', why }

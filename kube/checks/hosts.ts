@@ -1,11 +1,11 @@
 import { type Check, skipUnless } from '../../engine/play/checks.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { byUp } from '../../engine/play/run-parts.ts'
+import { adviseUp } from '../../engine/play/run-parts.ts'
 import type { Node, Pod } from '../api/objects.ts'
 import { type Boot, bootScript, readBoot } from '../nodes/node-reported.ts'
 import { clusterOf, until } from './cluster-reader.ts'
-import { unsettled } from './nodes.ts'
+import { findUnready } from './nodes.ts'
 
 const stopSeconds = 120
 const rebootSeconds = 600
@@ -36,7 +36,7 @@ export async function startHosts(run: Run): Promise<void> {
   try {
     await hosts().perform(run)
   } finally {
-    if (run.signal.aborted) run.remind(`A check has stopped a host. ${byUp(run, 'Start it')}`)
+    if (run.signal.aborted) run.remind(`A check has stopped a host. ${adviseUp(run, 'Start it')}`)
   }
 }
 
@@ -56,7 +56,7 @@ export async function underPowerFailure(
   write: (run: Run, fault: () => Promise<unknown>, through: string) => Promise<string>,
 ): Promise<string> {
   const through = run.lab.groups.get('workers')?.find(name => name !== worker) ?? worker
-  const fault = () => cutPower(run, worker).then(() => settled(run))
+  const fault = () => cutPower(run, worker).then(() => waitUntilLabReady(run))
   return `${worker}: ${await write(run, fault, through)}`
 }
 
@@ -77,7 +77,7 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
 }
 
 /** Waits until everything in the lab runs, and ignores reports from before the hosts' last start. */
-export async function settled(run: Run): Promise<number> {
+export async function waitUntilLabReady(run: Run): Promise<number> {
   const nodes = run.lab.groups.get('cluster') ?? []
   const reader = await clusterOf(run)
   let boots: ReadonlyMap<string, Boot> = new Map()
@@ -90,7 +90,7 @@ export async function settled(run: Run): Promise<number> {
       reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
       reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     ])
-    return unsettled(nodes, liveNodes, pods, boots) ?? true
+    return findUnready(nodes, liveNodes, pods, boots) ?? true
   })
 }
 

@@ -10,14 +10,14 @@ import type { Run } from '../../engine/play/run.ts'
 import { NoResponse, until, type WaitingRun } from './cluster-reader.ts'
 
 /** How to reach the host of a URL. */
-export interface Way {
+export interface ConnectOptions {
   /** IP address of the URL's host, so that its name needs no resolution. */
   readonly address?: string
   /** The CA that signed the host's certificate, PEM. */
   readonly ca?: string
 }
 
-interface HttpOptions extends Way {
+interface HttpOptions extends ConnectOptions {
   readonly headers?: OutgoingHttpHeaders
   /** Accepts any certificate. Only for a request without credentials. */
   readonly insecure?: boolean

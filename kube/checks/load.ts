@@ -2,9 +2,9 @@ import { setInterval } from 'node:timers/promises'
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { until } from './cluster-reader.ts'
-import { readBodyPrefix, reason, sendRequest, type Way } from './http.ts'
+import { type ConnectOptions, readBodyPrefix, reason, sendRequest } from './http.ts'
 
-interface Request extends Way {
+interface Request extends ConnectOptions {
   readonly method?: 'GET' | 'POST' | 'PUT'
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>

@@ -102,7 +102,7 @@ export class Namespace {
   }
 
   /** Sends load until the autoscaler of this name has added a ready pod. The check fails if a request does. */
-  async grownUnder(
+  async scaleUpUnderLoad(
     run: Run,
     app: string,
     request: Parameters<typeof underLoad>[1],

@@ -27,7 +27,7 @@ export const nodesAndPods: Check = {
         reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
         reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
       ])
-      const missing = unsettled(run.lab.groups.get('cluster') ?? [], nodes, pods, boots)
+      const missing = findUnready(run.lab.groups.get('cluster') ?? [], nodes, pods, boots)
       if (missing !== undefined) return notYet(missing)
       return `${nodes.length} nodes Ready (${nodes.map(describeNode).join(', ')}), ${pods.length} pods run`
     })
@@ -52,7 +52,7 @@ async function readBoots(run: Run): Promise<ReadonlyMap<string, Boot>> {
 }
 
 /** What is not ready yet, or was last reported before its host restarted; undefined if everything is ready. */
-export function unsettled(
+export function findUnready(
   hosts: readonly string[],
   nodes: readonly Node[],
   pods: readonly Pod[],

@@ -15,7 +15,7 @@ export const scene = (id: string, title: string, action: () => Promise<void>): C
 })
 
 /** A check with commands to show before and after it. */
-export const followed = (check: Check, after: () => Promise<void>, before?: () => Promise<void>): Check => ({
+export const withCommands = (check: Check, after: () => Promise<void>, before?: () => Promise<void>): Check => ({
   ...check,
   async look(run) {
     await before?.()
@@ -28,14 +28,14 @@ export const followed = (check: Check, after: () => Promise<void>, before?: () =
 /** Shows and runs a command of kubectl on the control plane. */
 export const onMaster = async (run: Run, args: string): Promise<void> => {
   const host = pickControlPlane(run)
-  typed(run, `kubectl ${args}`, host)
-  printed(run, await kubectl(run, args))
+  showCommand(run, `kubectl ${args}`, host)
+  showOutput(run, await kubectl(run, args))
 }
 
 /** Shows and runs a command on a host. */
 export async function onHost(run: Run, host: string, command: string): Promise<void> {
-  typed(run, command, host)
-  printed(run, await outputOf(run, host, command))
+  showCommand(run, command, host)
+  showOutput(run, await outputOf(run, host, command))
 }
 
 /** Output of a command of kubectl on the control plane, also after an interrupt; the check fails if the command does. */
@@ -71,8 +71,8 @@ export async function outputOf(run: Run, host: string, script: string): Promise<
 const showLine = (run: Run, text: string): void => run.emit({ type: 'notice', level: 'info', text, shown: true })
 
 /** Printed before the command runs, so that the viewer sees what the demo waits for. */
-export const typed = (run: Run, command: string, on = ''): void => showLine(run, `${on}$ ${command}`)
+export const showCommand = (run: Run, command: string, on = ''): void => showLine(run, `${on}$ ${command}`)
 
-export function printed(run: Run, output: string): void {
+export function showOutput(run: Run, output: string): void {
   for (const line of output.split('\n')) if (line.trim() !== '') showLine(run, line)
 }

@@ -1,5 +1,5 @@
 import type { Node, Pod } from '../api/objects.ts'
-import { podStanding, readiness } from '../api/readiness.ts'
+import { podState, readiness } from '../api/readiness.ts'
 import { stringsAt } from '../manifest/references.ts'
 
 /** A pod that shares its node with another of its ReplicaSet, although it prefers a node of its own and one is free. */
@@ -23,7 +23,7 @@ export function findCrowdedPods(pods: readonly Pod[], nodes: readonly Node[]): r
     const used = replicas.map(({ spec }) => spec.nodeName)
     const pod = replicas.find(({ spec }, index) => used.indexOf(spec.nodeName) < index)
     const freeNode = schedulable.find(({ metadata }) => !used.includes(metadata.name))?.metadata.name
-    return pod && freeNode && replicas.every(replica => podStanding(replica).ready) ? [{ pod, freeNode }] : []
+    return pod && freeNode && replicas.every(replica => podState(replica).ready) ? [{ pod, freeNode }] : []
   })
 }
 

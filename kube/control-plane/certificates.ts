@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import { isDue, namesOf, parseCertificate, sortNames } from '../../engine/pki/standing.ts'
+import { isDue, namesOf, parseCertificate, sortNames } from '../../engine/pki/renewal.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
 import type { Difference } from '../kubeadm/compare.ts'

@@ -9,7 +9,7 @@ import { readiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { type AddonSettings, addons, parseAddon } from '../kubeadm/addons.ts'
 import { compareFields, compareLines, compareYaml, type Difference, parseMapping } from '../kubeadm/compare.ts'
-import { endpointOf, type NodeSettings, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
+import { type DesiredSettings, endpointOf, type NodeSettings, resolveSettings } from '../kubeadm/config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
 import { statusOf } from '../manifest/status.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
@@ -31,7 +31,7 @@ type State = { readonly changes: readonly Difference[]; readonly isRecorded: boo
  * The settings that kubeadm keeps in the API: its own ConfigMaps, which joins read, and those of kube-proxy and CoreDNS
  * with their containers. Objects that are missing are restored by the init and by the role `addons`.
  */
-export function clusterSettings(wanted: WantedSettings, addon: AddonSettings): Resource<State, NodesWriter> {
+export function clusterSettings(wanted: DesiredSettings, addon: AddonSettings): Resource<State, NodesWriter> {
   const { host } = wanted
   const settings = resolveSettings(wanted)
   let rendering: Rendering | undefined

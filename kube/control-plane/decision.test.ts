@@ -137,7 +137,7 @@ test.each(['missing', 'empty'] as const)('keys with %s data are refused with bot
 })
 
 test.each<[string, Partial<Evidence>, string | undefined]>([
-  ['an unfinished init', { cluster: 'demo', sharedFiles, isUnfinished: true, isFounding: true }, undefined],
+  ['an unfinished init', { cluster: 'demo', sharedFiles, isUnfinished: true, isInitializing: true }, undefined],
   ['a restored backup', { sharedFiles, hasData: true, otherFolder: '/var/lib/etcd-old' }, undefined],
   ["the user's own CA", { sharedFiles }, undefined],
   ['a manual kubeadm reset', { cluster: 'demo' }, undefined],

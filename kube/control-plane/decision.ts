@@ -173,7 +173,7 @@ function findPartialCluster(
   findings: Findings,
 ): { readonly hosts: readonly string[]; readonly failure: Failure } | undefined {
   const ours = listEvidence(findings).filter(
-    ({ cluster = lab.name, isFounding }) => cluster === lab.name && !isFounding,
+    ({ cluster = lab.name, isInitializing }) => cluster === lab.name && !isInitializing,
   )
   // Keys on a host that has never been in the cluster are the user's own CA, which an init uses.
   const hadData = (found: Evidence): boolean => hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)

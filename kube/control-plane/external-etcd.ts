@@ -9,11 +9,11 @@ import { compareYaml, type Difference } from '../kubeadm/compare.ts'
 import {
   configScript,
   criSocket,
+  type DesiredSettings,
   type Flags,
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  type WantedSettings,
 } from '../kubeadm/config.ts'
 import { clearNodeScript } from '../kubeadm/wipe.ts'
 import { filesScript, type NodesWriter, nodes as nodesTarget, onNodes, parseFiles } from '../nodes/target.ts'
@@ -77,7 +77,7 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
 const becomesMember = [{ attribute: 'member', before: null, after: 'voting' }]
 
 /** Starts the first member, with the CA and the data that its host has after a restore or an interrupted run. */
-export function initEtcd(desired: WantedSettings): Resource<boolean, NodesWriter> {
+export function initEtcd(desired: DesiredSettings): Resource<boolean, NodesWriter> {
   return task({ kind: 'etcd-member', id: desired.host }, nodesTarget, becomesMember, async nodes => {
     await startMember(await nodes.shell(desired.host), resolveSettings(desired).now(), {})
     await finish(nodes, desired.host)
@@ -90,7 +90,7 @@ fi`
 
 /** Adds a member, one host at a time. It is a learner until it has all data, so a failure cannot break the quorum. */
 export function joinEtcd(
-  desired: WantedSettings,
+  desired: DesiredSettings,
   memberHosts: readonly string[],
   holders: Holders,
 ): Resource<boolean, NodesWriter> {
@@ -131,7 +131,7 @@ async function finish(nodes: NodesWriter, host: string): Promise<void> {
 }
 
 /** Gives the first control plane etcd's CA and a client certificate, which `kubeadm init` expects to find. */
-export async function admitClient(on: HostWriter, desired: WantedSettings, holders: Holders): Promise<void> {
+export async function admitClient(on: HostWriter, desired: DesiredSettings, holders: Holders): Promise<void> {
   const settings = resolveSettings(desired).now()
   await copySharedFiles(await on.on(nodesTarget), holders, on)
   const script = sh`mkdir -p ${paths.ours}

@@ -1,6 +1,6 @@
 import { stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
-import { isDue, parseCertificate } from '../../engine/pki/standing.ts'
+import { isDue, parseCertificate } from '../../engine/pki/renewal.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import { type Answer, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
@@ -8,12 +8,12 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { readAdminConf } from '../api/cluster.ts'
 import { compareFields, compareYaml, type Difference } from '../kubeadm/compare.ts'
 import {
+  type DesiredSettings,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   patchesScript,
   resolveSettings,
-  type WantedSettings,
 } from '../kubeadm/config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
 import {
@@ -29,7 +29,7 @@ import {
 import { compareServer, renewal } from './certificates.ts'
 
 interface Kubelet {
-  readonly settings: WantedSettings
+  readonly settings: DesiredSettings
   /** The API server that it uses: `10.0.0.10:6443`. */
   readonly server: Late<string>
   /** The cluster's CA. Absent if the host is not a node yet, or is about to join again. */

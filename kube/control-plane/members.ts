@@ -6,7 +6,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { addons } from '../kubeadm/addons.ts'
-import { configScript, nodePaths, resolveSettings, type WantedSettings } from '../kubeadm/config.ts'
+import { configScript, type DesiredSettings, nodePaths, resolveSettings } from '../kubeadm/config.ts'
 import { type KubeadmJoin, kubeadmJoin, type Worker } from '../kubeadm/join.ts'
 import { drainNode, findDrainLosses } from '../kubeadm/only-nodes.ts'
 import { expectPresent, type NodesWriter, nodes, onNodes } from '../nodes/target.ts'
@@ -91,7 +91,7 @@ async function drainAndRemove(api: ClusterWriter, name: string, remove: () => Pr
 }
 
 interface ControlPlaneJoin extends Omit<KubeadmJoin, 'controlPlane'> {
-  readonly settings: WantedSettings
+  readonly settings: DesiredSettings
   /** Hosts that are members by the time of the join. */
   readonly through: readonly string[]
   readonly sharedFiles: readonly string[]

@@ -9,7 +9,7 @@ import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type Component, components } from '../kubeadm/config.ts'
-import { type NodesWriter, turns } from '../nodes/target.ts'
+import { createQueue, type NodesWriter } from '../nodes/target.ts'
 import { restartAnnotation, restartComponents } from './restart.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
@@ -74,7 +74,7 @@ function restart(flags: Partial<Record<Component, string>>, image?: string): Pro
     shell: async (host: string) => ({ host, run, waiting: () => undefined }),
     read: async () => present(recordedEtcd('healthy')),
     hostsOf: () => [],
-    inTurn: turns(),
+    inTurn: createQueue(),
     once: async () => undefined,
   } as unknown as NodesWriter
   const manifests = new Map(

@@ -8,12 +8,12 @@ import {
   components,
   componentsOf,
   configScript,
+  type DesiredSettings,
   encryptionFlag,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  type WantedSettings,
 } from '../kubeadm/config.ts'
 import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
 import { Rendering, recordOf } from '../kubeadm/render.ts'
@@ -24,7 +24,7 @@ import { restartAnnotation, restartComponents } from './restart.ts'
 import { copySharedFiles, type Holders } from './shared-files.ts'
 
 interface StaticPods {
-  readonly settings: WantedSettings
+  readonly settings: DesiredSettings
   /** Only a member has static pods to compare before its init or join has ended. */
   readonly is: 'member' | 'first' | 'joiner'
   readonly holders: Holders

@@ -22,7 +22,7 @@ export interface Evidence extends EtcdData {
   /** An init or join of ours has begun and not ended. */
   readonly isUnfinished: boolean
   /** The unfinished operation is `kubeadm init`. */
-  readonly isFounding: boolean
+  readonly isInitializing: boolean
   readonly hasKubelet: boolean
   readonly ca: string | undefined
   /** The version of the host's kubeadm. */
@@ -64,7 +64,7 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
     ...parseEtcdData(files, paths),
     usesExternalEtcd: config.startsWith(`${componentsMark} kube-apiserver`),
     isUnfinished: exists(paths.initBegun) || exists(paths.joinBegun),
-    isFounding: exists(paths.initBegun),
+    isInitializing: exists(paths.initBegun),
     hasKubelet: exists(paths.kubeletConf),
     ca: files.get(paths.ca),
     version: /^\d+\.\d+\.\d+/.exec(text('version'))?.[0],

@@ -6,7 +6,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
 import { type AnyObject, type ManagedFields, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import { clusterOf, until, writerOf } from '../checks/cluster-reader.ts'
-import { settled, startHosts } from '../checks/hosts.ts'
+import { startHosts, waitUntilLabReady } from '../checks/hosts.ts'
 import { etcdHostsOf } from '../control-plane/etcd.ts'
 import { type Component, components, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { isOurApply } from '../manifest/ownership.ts'
@@ -194,7 +194,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     },
     remains: async (run, { host }) => run.found.get(host)?.is !== 'running',
     undo: async (run, { host }) => run.found.get(host)?.is === 'stopped' && startHosts(run),
-    recover: settled,
+    recover: waitUntilLabReady,
   },
   'no-forwarding': {
     part: ({ host }) => `IP forwarding on ${host}`,

@@ -14,7 +14,7 @@ import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
 import { packageSources, withoutLogins } from './package-sources.ts'
-import type { GoSupply } from './program.ts'
+import type { GoToolchainSource } from './program.ts'
 import { areBuildsUntrusted, openStore, removeStore } from './store.ts'
 import { runTool, tryTool } from './tool.ts'
 
@@ -27,7 +27,7 @@ export interface BuildEnvironment {
   /** Folder for the layers of users' images, so that an edit repeats only the instructions that it affects. */
   readonly layerFolder?: string
   /** Without it, Go programs need an installed Go. */
-  readonly go?: GoSupply
+  readonly go?: GoToolchainSource
   readonly emit?: Emit
   readonly signal?: AbortSignal
 }
@@ -109,7 +109,7 @@ export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
   context.program?.runtime ? [buildContext(context.program.runtime, context.platform), context] : [context]
 
 /** Throws if this machine lacks something that it needs to build those images that are not in the cache. Reads only. */
-export async function needToBuild(
+export async function requireBuildTools(
   contexts: readonly ImageContext[],
   environment: BuildEnvironment = {},
 ): Promise<void> {
@@ -255,8 +255,8 @@ const buildah: Builder = {
     // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
     const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...request, dockerfile }, image)]
-    await store.buildah(['bud', ...options], { lent: [context, dockerfile], env })
-    await store.buildah(['push', '--quiet', image, `oci:${into}`], { lent: [into] })
+    await store.buildah(['bud', ...options], { visiblePaths: [context, dockerfile], env })
+    await store.buildah(['push', '--quiet', image, `oci:${into}`], { visiblePaths: [into] })
   },
 }
 

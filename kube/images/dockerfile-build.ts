@@ -8,10 +8,10 @@ import { adaptDockerfile, type BuildStep, buildOptions, followBuild, put } from 
 import { finish, layersOf, leaveOut, refuseSecrets } from './built-layout.ts'
 import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
 import { type PackageSources, packageSources, sourcesFolder, withoutLogins } from './package-sources.ts'
-import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store, type StoreOrder } from './store.ts'
+import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store, type StoreOptions } from './store.ts'
 
 /** A build of a Dockerfile with base images. */
-export interface DockerfileOrder extends StoreOrder {
+export interface DockerfileBuildOptions extends StoreOptions {
   /** The Dockerfile's path, for errors. */
   readonly file: string
   readonly text: string
@@ -32,7 +32,7 @@ export interface DockerfileOrder extends StoreOrder {
  * this machine (package-sources.ts). Throws `image-build-failed` with the line of the instruction that failed.
  */
 export async function buildDockerfile(
-  request: DockerfileOrder,
+  request: DockerfileBuildOptions,
   run: RunBuilder,
   onStep: (step: BuildStep) => void = () => undefined,
 ): Promise<void> {
@@ -47,7 +47,7 @@ export async function buildDockerfile(
     await build(store, request, { images, sources }, onStep)
     const shared = await layersOf(bases)
     await leaveOut(into, shared)
-    await store.buildah(['push', '--quiet', nameInStore(request), `oci:${into}`], { lent: [into] })
+    await store.buildah(['push', '--quiet', nameInStore(request), `oci:${into}`], { visiblePaths: [into] })
     await finish(into, [...Object.keys(sources.variables), ...Object.keys(request.args ?? {})], shared)
     await refuseSecrets(into, sources.secrets, file, shared)
   } finally {
@@ -55,14 +55,14 @@ export async function buildDockerfile(
   }
 }
 
-const nameInStore = ({ layerCache }: DockerfileOrder): string =>
+const nameInStore = ({ layerCache }: DockerfileBuildOptions): string =>
   `localhost/andamio-build/image:${layerCache?.tag ?? 'latest'}`
 
 /**
  * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would
  * complete a short name in another way than Docker does. A persistent store gets each of them once, as Docker's does.
  */
-async function importBases(store: Store, images: readonly BaseImage[], request: DockerfileOrder): Promise<void> {
+async function importBases(store: Store, images: readonly BaseImage[], request: DockerfileBuildOptions): Promise<void> {
   for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
     const origin = `${request.platform} ${request.bases?.get(reference) ?? reference}`
     const record = store.layerCache && join(store.layerCache.folder, baseRecords, sha256(reference))
@@ -89,7 +89,7 @@ export async function hasPulled(layerFolder: string, reference: string): Promise
 async function importBase(
   { buildah, download }: Store,
   base: BaseImage,
-  { bases, scratch, platform, file }: DockerfileOrder,
+  { bases, scratch, platform, file }: DockerfileBuildOptions,
 ): Promise<void> {
   const { reference } = base
   const folder = bases?.get(reference)
@@ -101,14 +101,17 @@ async function importBase(
       throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
     })
   // buildah makes a name from the path, and refuses a path with capitals or `/.`.
-  const id = await buildah(['pull', '--quiet', folder ? 'oci:base' : 'dir:base'], { cwd: scratch, lent: [copy] })
+  const id = await buildah(['pull', '--quiet', folder ? 'oci:base' : 'dir:base'], {
+    cwd: scratch,
+    visiblePaths: [copy],
+  })
   await buildah(['tag', id.trim(), isPinned(base) ? aliasOf(base) : reference])
   await rm(copy, { recursive: true, force: true })
 }
 
 async function build(
   store: Store,
-  request: DockerfileOrder,
+  request: DockerfileBuildOptions,
   { images, sources }: { readonly images: readonly BaseImage[]; readonly sources: PackageSources },
   onStep: (step: BuildStep) => void,
 ): Promise<void> {
@@ -140,8 +143,8 @@ async function build(
   ]
   const log = followBuild(file, stages, onStep)
   const onLine = (line: string) => log.onLine(maskSecrets(line, sources))
-  const lent = [context, dockerfile, settings]
-  await store.buildah(['bud', ...options, context], { lent, env: sources.proxies, onLine }).catch(() => {
+  const visiblePaths = [context, dockerfile, settings]
+  await store.buildah(['bud', ...options, context], { visiblePaths, env: sources.proxies, onLine }).catch(() => {
     throw log.failure('it uses the same sources as this machine, so check that the same command loads them here.')
   })
 }

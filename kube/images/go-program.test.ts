@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { compileGo, goProgram } from './go-program.ts'
-import type { GoSupply } from './program.ts'
+import type { GoToolchainSource } from './program.ts'
 import { onlyPrograms } from './testing/only-programs.ts'
 
 const program = onlyPrograms()
@@ -14,7 +14,7 @@ const fakeGo = (version: string) =>
   `if [ "$1" = version ]; then echo go version go${version} linux/amd64; else echo ${version} >built-by; fi`
 
 /** Returns the version that has compiled the program. */
-async function build(installed: string, fetch: GoSupply['fetch']): Promise<string> {
+async function build(installed: string, fetch: GoToolchainSource['fetch']): Promise<string> {
   program('go', fakeGo(installed))
   const folder = writeFolder({ 'go.mod': 'module hello\n' })
   const supply = { find: async () => undefined, canFetch: async () => true, fetch }

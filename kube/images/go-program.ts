@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import type { GoSupply, GoVariables, ImageProgram, ImageSource } from './program.ts'
+import type { GoToolchainSource, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { runTool, sums, tryTool } from './tool.ts'
 
 /** With these tags, programs that use cgo share their compiled packages with those that do not. */
@@ -51,7 +51,12 @@ export const goProgram: ImageProgram = {
 }
 
 /** Compiles the program into a folder. With `emit`, it reports the packages that Go's cache lacks, and the time left. */
-export async function compileGo(source: ImageSource, into: string, supply?: GoSupply, emit?: Emit): Promise<void> {
+export async function compileGo(
+  source: ImageSource,
+  into: string,
+  supply?: GoToolchainSource,
+  emit?: Emit,
+): Promise<void> {
   const { name, folder, platform } = source
   const provideGo = await chooseGo(source, supply)
   const [GOOS = '', GOARCH = ''] = platform.split('/')
@@ -110,7 +115,7 @@ function moduleName(folder: string): string {
 const oldestGoMinor = 21
 
 /** Returns a function that provides Go, downloading it only if necessary. Reads only. Throws `go-missing`. */
-async function chooseGo({ name }: ImageSource, supply?: GoSupply): Promise<() => Promise<GoVariables>> {
+async function chooseGo({ name }: ImageSource, supply?: GoToolchainSource): Promise<() => Promise<GoVariables>> {
   const found = await supply?.find()
   if (found) return async () => found
   const { code, stdout, stderr } = await tryTool('go', ['version'], { timeoutSeconds: 20 })

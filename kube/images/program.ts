@@ -14,7 +14,7 @@ export interface ImageSource {
 export type GoVariables = Readonly<Record<string, string>>
 
 /** Provides a Go toolchain on machines that have none of their own. */
-export interface GoSupply {
+export interface GoToolchainSource {
   /** Finds a toolchain that needs no download. Reads only. */
   find(): Promise<GoVariables | undefined>
   canFetch(): Promise<boolean>
@@ -32,9 +32,9 @@ export interface ImageProgram {
   /** Everything besides the files of the build context that affects the program, each as one text. Reads only. */
   identity(folder: string): readonly string[]
   /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
-  needs?(source: ImageSource, go?: GoSupply): Promise<void>
+  needs?(source: ImageSource, go?: GoToolchainSource): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
-  build(source: ImageSource, into: string, go?: GoSupply, emit?: Emit): Promise<void>
+  build(source: ImageSource, into: string, go?: GoToolchainSource, emit?: Emit): Promise<void>
   /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
   compilation?(source: ImageSource): ImageBuild
   /** What the program runs on: a build like `compilation`, whose last stage holds the same files. */

@@ -17,7 +17,7 @@ interface RunOptions {
 /** Runs a program to its end, and throws if it fails. */
 export type RunBuilder = (program: string, args: readonly string[], options: RunOptions) => Promise<string>
 
-export interface StoreOrder {
+export interface StoreOptions {
   /** Empty folder for temporary files. */
   readonly scratch: string
   /** A store that keeps layers between builds, and the tag of this build. */
@@ -27,16 +27,16 @@ export interface StoreOrder {
 
 export interface Store {
   /** The requested layer cache, if this store uses it. */
-  readonly layerCache: StoreOrder['layerCache']
+  readonly layerCache: StoreOptions['layerCache']
   readonly buildah: Buildah
   /** Pulls an image into a new folder, for the transport `dir`. Not confined, because it needs the user's logins. */
   download(reference: string, platform: string, into: string): Promise<void>
 }
 
-/** `lent` are the only paths that a confined command sees. They must be copies, because it can change them. */
+/** `visiblePaths` are the only paths that a confined command sees. They must be copies, because it can change them. */
 type Buildah = (
   args: readonly string[],
-  options?: RunOptions & { readonly lent?: readonly string[] },
+  options?: RunOptions & { readonly visiblePaths?: readonly string[] },
 ) => Promise<string>
 
 /** Whether the Dockerfiles of this run are someone else's, such as a student's submission. */
@@ -51,7 +51,7 @@ type Mode = 'confined' | 'isolated' | 'unshared' | 'none'
  * Returns the best store that works on this machine. The driver `overlay` needs a suitable file system; `vfs` copies the
  * whole image for each container. Throws `no-image-builder` if an untrusted build cannot be confined.
  */
-export async function openStore({ scratch, layerCache, warn }: StoreOrder, run: RunBuilder): Promise<Store> {
+export async function openStore({ scratch, layerCache, warn }: StoreOptions, run: RunBuilder): Promise<Store> {
   // buildah refuses to start without netavark, which Debian only recommends, though a build in a chroot never runs it.
   await mkdir(join(scratch, 'run'))
   await symlink('/bin/false', join(scratch, 'run', 'netavark'))
@@ -95,7 +95,7 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
   const runtime = join(scratch, 'run')
   const runIn =
     (mode: Mode, data: string): Buildah =>
-    (args, { lent = [], ...options } = {}) => {
+    (args, { visiblePaths = [], ...options } = {}) => {
       const store = [
         '--root',
         join(data, driver),
@@ -104,7 +104,12 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
         '--storage-driver',
         driver,
       ]
-      const [program = '', ...rest] = [...enterSandbox(mode, data, [runtime, ...lent]), 'buildah', ...store, ...args]
+      const [program = '', ...rest] = [
+        ...enterSandbox(mode, data, [runtime, ...visiblePaths]),
+        'buildah',
+        ...store,
+        ...args,
+      ]
       const env = { ...options.env, BUILDAH_ISOLATION: 'chroot', CONTAINERS_HELPER_BINARY_DIR: runtime }
       return run(program, rest, { ...options, env }).catch(error => Promise.reject(toBuildahError(error, args)))
     }
@@ -131,10 +136,18 @@ function toBuildahError(error: unknown, args: readonly string[]): unknown {
   })
 }
 
-function enterSandbox(mode: Mode, store: string, lent: readonly string[]): readonly string[] {
+function enterSandbox(mode: Mode, store: string, visiblePaths: readonly string[]): readonly string[] {
   if (mode === 'none') return []
   if (mode === 'unshared') return inNamespaces
-  return [...(isRoot() ? inNamespaces : ['rootlesskit', '--pidns']), 'bash', sandbox, mode, store, ...lent, '--']
+  return [
+    ...(isRoot() ? inNamespaces : ['rootlesskit', '--pidns']),
+    'bash',
+    sandbox,
+    mode,
+    store,
+    ...visiblePaths,
+    '--',
+  ]
 }
 
 /** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */

@@ -6,7 +6,7 @@ import { type Eventual, known, Late } from '../../engine/resource/late.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort, proxyPort } from '../api/cluster.ts'
 import { defaultServiceSubnet } from '../nodes/service-subnet.ts'
-import { companionsOf } from '../versions.ts'
+import { componentVersionsOf } from '../versions.ts'
 
 /** Command line flags without their dashes. */
 export type Flags = { readonly [name: string]: Json }
@@ -46,13 +46,13 @@ export interface NodeSettings {
 }
 
 /** The node settings as a role declares them, before the host exists. */
-export interface WantedSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion' | 'etcdServers'> {
+export interface DesiredSettings extends Omit<NodeSettings, 'address' | 'kubernetesVersion' | 'etcdServers'> {
   readonly address: Late<string>
   readonly kubernetesVersion: Eventual<string>
   readonly etcdServers?: Eventual<readonly string[]> | undefined
 }
 
-export const resolveSettings = (desired: WantedSettings): Late<NodeSettings> =>
+export const resolveSettings = (desired: DesiredSettings): Late<NodeSettings> =>
   new Late(`the settings of ${desired.host}`, () => {
     const [address, kubernetesVersion] = [desired.address.value, known(desired.kubernetesVersion)]
     const etcdServers = known(desired.etcdServers)
@@ -157,7 +157,7 @@ function clusterConfiguration(settings: NodeSettings): object {
   const readiness = isHighlyAvailable ? readinessTimeouts : {}
   const encrypting = encryption && { [encryptionFlag]: nodePaths().encryption }
   const { serviceSubnet = defaultServiceSubnet } = settings
-  const { coredns } = companionsOf(kubernetesVersion)
+  const { coredns } = componentVersionsOf(kubernetesVersion)
   const mounts = [...(encryption ? [dirname(nodePaths().encryption)] : []), ...(settings.apiServerMounts ?? [])]
   return {
     apiVersion: kubeadmApi,
@@ -189,7 +189,7 @@ function clusterConfiguration(settings: NodeSettings): object {
 const localEtcd = ({ etcdVersion, kubernetesVersion, isHighlyAvailable, flags }: NodeSettings): object => ({
   local: {
     dataDir: '/var/lib/etcd',
-    imageTag: `${etcdVersion ?? companionsOf(kubernetesVersion).etcd}-0`,
+    imageTag: `${etcdVersion ?? componentVersionsOf(kubernetesVersion).etcd}-0`,
     extraArgs: extraArgs({ ...(isHighlyAvailable && etcdTimeouts), ...flags?.etcd }),
   },
 })
@@ -235,7 +235,7 @@ export type Component = (typeof components)[number]
 
 /** The components that run on a host with these settings. */
 export function componentsOf(
-  settings: Pick<NodeSettings | WantedSettings, 'etcdServers' | 'isEtcdHost'>,
+  settings: Pick<NodeSettings | DesiredSettings, 'etcdServers' | 'isEtcdHost'>,
 ): readonly Component[] {
   if (settings.isEtcdHost) return ['etcd']
   return settings.etcdServers ? components.filter(name => name !== 'etcd') : components

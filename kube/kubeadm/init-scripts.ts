@@ -1,6 +1,6 @@
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { podNetworkGone } from '../nodes/pod-network.ts'
+import { removePodNetworkScript } from '../nodes/pod-network.ts'
 import {
   components,
   configScript,
@@ -58,7 +58,7 @@ done`
 const resetScript = (paths: NodePaths): string => sh`
 kubeadm reset --force --cri-socket ${criSocket}
 rm -f ${paths.initBegun} ${paths.joinBegun}
-${raw(podNetworkGone)}`
+${raw(removePodNetworkScript)}`
 
 /** Removes what kubeadm has created on a node. */
 export async function resetNode(on: HostShell, paths: NodePaths): Promise<void> {

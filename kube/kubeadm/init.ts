@@ -10,18 +10,18 @@ import type { ClusterWriter } from '../api/writer.ts'
 import { nodes } from '../nodes/target.ts'
 import { type ClusterParts, clusterParts, readParts } from './cluster-parts.ts'
 import {
+  type DesiredSettings,
   findForeignAddress,
   type NodePaths,
   type NodeSettings,
   nodePaths,
   resolveSettings,
-  type WantedSettings,
 } from './config.ts'
 import { copyClusterScript, initScript, resetNode, restoreObjectsScript } from './init-scripts.ts'
 import { reportProgress } from './progress.ts'
 import { lostCluster } from './wipe.ts'
 
-interface KubeadmInit extends WantedSettings {
+interface KubeadmInit extends DesiredSettings {
   /** Addresses of the host. */
   readonly own: Late<readonly string[]>
   /** The host is one of several members of an existing control plane: it is never initialized or reset. */

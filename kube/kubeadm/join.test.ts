@@ -20,7 +20,7 @@ import {
   kubeadmJoin,
   readJoinEvidence,
   type Worker,
-  watched,
+  withDelayDiagnosis,
   withJoinToken,
 } from './join.ts'
 
@@ -205,7 +205,11 @@ it('reports causes of delay when they change, and returns the result of the work
     if (next instanceof Error) throw next
     return next
   }
-  const joined = await watched(done, { check, onChange: trouble => reported.push(trouble), everySeconds: 0.001 })
+  const joined = await withDelayDiagnosis(done, {
+    check,
+    onChange: trouble => reported.push(trouble),
+    everySeconds: 0.001,
+  })
   expect(joined).toBe('joined')
   expect(reported.slice(0, 3)).toEqual(['one', undefined, 'two'])
 })
@@ -213,7 +217,7 @@ it('reports causes of delay when they change, and returns the result of the work
 it('adds the last cause of delay to a failure', async () => {
   const { done, fail } = work()
   const failure = { code: 'command-failed', message: 'kubeadm join failed', cause: 'it ended with status 1' }
-  const joining = watched(done, {
+  const joining = withDelayDiagnosis(done, {
     check: async () => 'kube-scheduler on cp is in CrashLoopBackOff',
     onChange: () => fail(new AndamioError(failure, exitCode.failed)),
     everySeconds: 0.001,

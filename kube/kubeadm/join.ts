@@ -217,7 +217,7 @@ async function joinOnce(
   await desired.controlPlane?.prepare(on)
   await withJoinToken(api, desired.host, async token => {
     const what = 'kubeadm join'
-    const { onStderrLine, besides } = reportProgress(on, what, joinLimitSeconds)
+    const { onStderrLine, setPrefix } = reportProgress(on, what, joinLimitSeconds)
     const config = joinConfig({
       lab: desired.lab,
       host: desired.host,
@@ -234,11 +234,11 @@ async function joinOnce(
       onStderrLine,
     })
     const [tokenId = ''] = token.reveal().split('.')
-    await watched(joining, {
+    await withDelayDiagnosis(joining, {
       check: () => joinTrouble(api, tokenId),
       onChange: trouble => {
         if (trouble) onTrouble(trouble)
-        besides(trouble)
+        setPrefix(trouble)
       },
     })
   })
@@ -293,7 +293,10 @@ interface Watch {
 }
 
 /** Runs `work` and watches for causes of delay. If it fails, its error includes the last one. */
-export async function watched<T>(work: Promise<T>, { check, onChange, everySeconds = 5 }: Watch): Promise<T> {
+export async function withDelayDiagnosis<T>(
+  work: Promise<T>,
+  { check, onChange, everySeconds = 5 }: Watch,
+): Promise<T> {
   const stop = new AbortController()
   let latest: string | undefined
   const watching = async (): Promise<void> => {

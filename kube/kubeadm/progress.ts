@@ -4,7 +4,7 @@ export interface Progress {
   /** Receives kubeadm's output. */
   readonly onStderrLine: (line: string) => void
   /** Text to show before the current step; undefined removes it. */
-  besides(what: string | undefined): void
+  setPrefix(what: string | undefined): void
 }
 
 /** Reports the current step of a kubeadm run while it is waited for. */
@@ -19,7 +19,7 @@ export function reportProgress(on: HostShell, what: string, limitSeconds: number
       step = match
       report()
     },
-    besides(text) {
+    setPrefix(text) {
       prefix = text
       report()
     },

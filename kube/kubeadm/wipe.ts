@@ -3,7 +3,7 @@ import type { Reach } from '../../engine/resource/probe.ts'
 import type { Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { podNetworkGone } from '../nodes/pod-network.ts'
+import { removePodNetworkScript } from '../nodes/pod-network.ts'
 import { type NodesWriter, nodes } from '../nodes/target.ts'
 import { criSocket, labLabel, nodePaths } from './config.ts'
 
@@ -24,7 +24,7 @@ for task in $(tasks); do
   ctr --namespace k8s.io tasks delete --force "$task" >/dev/null 2>&1 || ! tasks | grep -xF "$task" >&2 || exit 1
 done
 rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
-${raw(podNetworkGone)}`
+${raw(removePodNetworkScript)}`
 
 /** Wipes a node. If it has data of etcd or keys, they are moved aside. */
 const setAsideScript = (name: string): string => sh`

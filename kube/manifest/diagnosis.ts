@@ -2,7 +2,7 @@
 import { kindOf } from '../api/kinds.ts'
 import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podStanding } from '../api/readiness.ts'
+import { podState } from '../api/readiness.ts'
 import { fieldAt } from './read/reading.ts'
 import { podTemplatePath, referencesOf, stringsAt } from './references.ts'
 import { isObserved } from './status.ts'
@@ -132,7 +132,7 @@ const faults: readonly Fault[] = [
 ]
 
 export function faultOf(pod: Pod): Fault | undefined {
-  const { ready, reason, message = '' } = podStanding(pod)
+  const { ready, reason, message = '' } = podState(pod)
   return ready ? undefined : faults.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
 }
 

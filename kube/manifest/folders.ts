@@ -8,7 +8,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import type { Bundle, Document } from './catalog.ts'
 import { folderType, listFolder, readManifestFile, readText } from './read/files.ts'
 import { parseManifests } from './read/parse.ts'
-import { failedReading, joinReadings, type Reading, refuseMistakes, showPath } from './read/reading.ts'
+import { failedReading, joinReadings, type ParsedManifests, refuseMistakes, showPath } from './read/reading.ts'
 
 /** The project's own manifests. */
 export const manifestsRoot = fileURLToPath(new URL('../../manifests', import.meta.url))
@@ -51,7 +51,7 @@ function listFiles(folder: string): readonly string[] {
 
 const isTemplate = (text: string): boolean => text.includes('<%')
 
-function readFile(path: string, data: TemplateData): Reading {
+function readFile(path: string, data: TemplateData): ParsedManifests {
   try {
     const text = readText(path)
     return isTemplate(text) || isNumbered(basename(path))
@@ -62,10 +62,10 @@ function readFile(path: string, data: TemplateData): Reading {
   }
 }
 
-const lastParsed = new Map<string, { readonly text: string; readonly reading: Reading }>()
+const lastParsed = new Map<string, { readonly text: string; readonly reading: ParsedManifests }>()
 
 /** A run reads each folder several times, and most files render to the same text. */
-function parseOnce(text: string, file: string): Reading {
+function parseOnce(text: string, file: string): ParsedManifests {
   const last = lastParsed.get(file)
   const reading = last?.text === text ? last.reading : parseManifests(text, file, { system: true })
   lastParsed.set(file, { text, reading })
@@ -73,16 +73,16 @@ function parseOnce(text: string, file: string): Reading {
 }
 
 /** Values that are not known yet get placeholders, so that the names of the objects are known in advance. */
-function readTemplate(text: string, file: string, all: TemplateData): Reading {
+function readTemplate(text: string, file: string, all: TemplateData): ParsedManifests {
   // A file gets only the values that it names, so that an unknown value delays only the files that need it.
   const data = Object.fromEntries(Object.entries(all).filter(([key]) => new RegExp(`\\bit\\.${key}\\b`).test(text)))
-  const parse = (content: unknown): Reading =>
+  const parse = (content: unknown): ParsedManifests =>
     parseOnce(content instanceof Secret ? content.reveal() : String(content), file)
   const outline = parse(renderOutline(text, data, file))
   const content = render(text, data, file)
   if (!(content instanceof Late) || content.value !== undefined) return outline
 
-  let complete: Reading | undefined
+  let complete: ParsedManifests | undefined
   const objects = outline.objects.map(
     (document, index): Document => ({
       ...document,

@@ -15,7 +15,15 @@ import { isRoute } from './gateway/routes.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
 import { holdsData, isLabelledByUs, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
-import { findAbandoned, findOutgrown, isSameStore, type Mount, mountsOf, type Store, storesOf } from './readers.ts'
+import {
+  findAbandoned,
+  findReplacedEmptyDirs,
+  isSameStore,
+  type Mount,
+  mountsOf,
+  type Store,
+  storesOf,
+} from './readers.ts'
 import { isClaimOf, stringsAt } from './references.ts'
 
 /** On a workload: the names of its emptyDir volumes that hold data and not scratch files, separated by commas. */
@@ -178,7 +186,7 @@ export async function findUpdateLosses(
   if (!endsPods(live, next, changes)) return access
   const isReplaced =
     kindOf(live) !== 'Job' && changes.some(({ before, after }) => before === 'applied' && after === 'replaced')
-  const names = isReplaced ? storesOf(live).keys() : findOutgrown(live, next)
+  const names = isReplaced ? storesOf(live).keys() : findReplacedEmptyDirs(live, next)
   const deletes = isScaledDown(live, next, changes) && deletesClaims(next, 'whenScaled')
   return [
     ...podDataLosses(live, [...names, ...dataVolumesOf(live), ...dataVolumesOf(next)]),

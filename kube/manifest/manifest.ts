@@ -16,7 +16,7 @@ import {
 import { builtInKind, kindOf } from '../api/kinds.ts'
 import { type AnyObject, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import type { ClusterWriter, Met } from '../api/writer.ts'
+import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
 import type { Catalog, Declared } from './catalog.ts'
 import { claimKind, dataOf, deletesClaims, listPossibleDependents } from './dependents.ts'
@@ -40,7 +40,7 @@ import {
 import { deleteAll } from './prune.ts'
 import { fieldAt, isMapping } from './read/reading.ts'
 import { managesCrds } from './references.ts'
-import { isAwaited, isEnding, statusOf } from './status.ts'
+import { isAwaited, isTerminating, statusOf } from './status.ts'
 import {
   describeUnchangedClaims,
   findPortHolders,
@@ -295,7 +295,7 @@ const ownsData = (
 /** Why an object that equals its manifest would never become ready. */
 function findTerminalState(live: AnyObject): string | undefined {
   if (!isAwaited(live)) return undefined
-  if (isEnding(live)) return 'terminating'
+  if (isTerminating(live)) return 'terminating'
   return ['Job', 'Pod'].includes(kindOf(live)) && statusOf(live).failed ? 'failed' : undefined
 }
 
@@ -346,7 +346,7 @@ async function removeConflicts(
 
 /** Applies the object. What it needs may be so new that the API does not accept it at the first attempt. */
 async function write(on: ClusterWriter, object: AnyObject, place: string): Promise<void> {
-  async function attempt(): Promise<Met> {
+  async function attempt(): Promise<ConditionResult> {
     try {
       await on.apply(object)
       return true

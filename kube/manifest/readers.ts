@@ -103,7 +103,7 @@ const wasMountedBefore = (mount: Mount, before: readonly Mount[]): boolean =>
   before.some(old => !old.isBrief && old.path === mount.path && showsSameFiles(old, mount))
 
 /** The names of the emptyDir volumes whose name or mount path a persistent store takes over. */
-export function findOutgrown(live: AnyObject, next: AnyObject): readonly string[] {
+export function findReplacedEmptyDirs(live: AnyObject, next: AnyObject): readonly string[] {
   const persistent = mountsOf(next).filter(({ store }) => store.type !== 'emptyDir')
   const before = mountsOf(live)
   const isNew = (mount: Mount): boolean => !before.some(old => old.path === mount.path && showsSameFiles(old, mount))

@@ -5,9 +5,9 @@ import { cluster } from '../api/cluster.ts'
 import { gatewayKindOf } from '../api/kinds.ts'
 import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podReadiness, podStanding } from '../api/readiness.ts'
-import type { ClusterWriter, Met } from '../api/writer.ts'
-import { isOfCondition, isOpen } from '../nodes/labels.ts'
+import { podReadiness, podState } from '../api/readiness.ts'
+import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
+import { isOfCondition, isSchedulable } from '../nodes/labels.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
 import type { Declared } from './catalog.ts'
 import {
@@ -47,7 +47,7 @@ async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Statu
   const status = (await readGatewayStatus(reader, live)) ?? statusOf(live)
   if (status.ready || !needsOnlyOpenNodes(live) || !isObserved(live)) return status
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
-  const schedulable = (await listNodes(reader)).filter(isOpen).length
+  const schedulable = (await listNodes(reader)).filter(isSchedulable).length
   return schedulable < count('spec', 'replicas') && count('status', 'availableReplicas') >= schedulable
     ? { ready: true, why: '' }
     : status
@@ -129,7 +129,7 @@ class Rollout {
     this.#objects = objects
   }
 
-  async poll(): Promise<Met> {
+  async poll(): Promise<ConditionResult> {
     const unready = await findUnready(this.#on, this.#objects)
     if (unready.length === 0) return true
     this.#checkRejections(unready)
@@ -154,7 +154,7 @@ class Rollout {
     const faulty = current.find(faultOf)
     if (isPausedByHand(live)) this.#checkPaused(declared, status, [...current, ...outdated])
     else if (faulty) await this.#checkFault(declared, faulty)
-    else if (current.every(pod => podStanding(pod).restarts === 0)) this.#faults.delete(declared)
+    else if (current.every(pod => podState(pod).restarts === 0)) this.#faults.delete(declared)
 
     const pods = [...current, ...outdated]
     const details = await Promise.all([
@@ -179,7 +179,7 @@ class Rollout {
   }
 
   #checkPaused(declared: Declared, { why }: Status, pods: readonly Pod[]): void {
-    const isStarting = pods.some(pod => !podStanding(pod).ready && !faultOf(pod))
+    const isStarting = pods.some(pod => !podState(pod).ready && !faultOf(pod))
     if (isStarting || !this.#stalled.has(declared)) this.#stalled.set(declared, performance.now())
     if (performance.now() - (this.#stalled.get(declared) ?? 0) < pausedSeconds * 1000) return
     const { namespace = '', name } = declared.ref

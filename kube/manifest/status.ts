@@ -20,7 +20,7 @@ type Rule = (spec: Mapping, status: Mapping) => Status
 
 export function statusOf(object: AnyObject): Status {
   const [spec, status] = [(object.spec ?? {}) as Mapping, (object.status ?? {}) as Mapping]
-  if (isEnding(object)) return pending('it is being deleted')
+  if (isTerminating(object)) return pending('it is being deleted')
   if (!isObserved(object)) return pending('its controller has not seen the change yet')
   const kind = kindOf(object)
   if (kind === 'Deployment' && spec.paused && !isPausedByHand(object)) return ready
@@ -34,7 +34,7 @@ export const isPausedByHand = (object: AnyObject): boolean =>
   !isSetByUs(object, 'spec', 'paused')
 
 /** A deleted volume goes on working for as long as its claim exists. */
-export const isEnding = (object: AnyObject): boolean =>
+export const isTerminating = (object: AnyObject): boolean =>
   object.metadata.deletionTimestamp !== undefined &&
   !(kindOf(object) === 'PersistentVolume' && fieldAt(object, ['status', 'phase']) === 'Bound')
 

@@ -3,7 +3,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { neverApplied } from '../../engine/resources/assertion.ts'
 import { apiAddressOf, controlPlaneGroup } from '../api/cluster.ts'
-import { dropping, type Packet, readPacketFilter } from './packet-filter.ts'
+import { findDroppingChain, type Packet, readPacketFilter } from './packet-filter.ts'
 import { podSubnet } from './pod-network.ts'
 
 type FirewallState = {
@@ -71,7 +71,7 @@ function dropsOf(view: RoleView, output: string): FirewallState['drops'] {
   const address = view.lab.addressOf(view.host).value
   const nic = new RegExp(` (\\S+) +inet ${address}/`).exec(output)?.[1]
   const drops = [...packetsOf(view, address, nic)].flatMap(([what, packet]) => {
-    const found = dropping(tables, packet)
+    const found = findDroppingChain(tables, packet)
     return found ? [[what, { what, ...buildAllowCommands(found, packet) }] as const] : []
   })
   return [...new Map(drops).values()]
@@ -99,7 +99,7 @@ function* packetsOf(
   yield ['pods through it', { ...podToPod, hook: 'forward', in: 'flannel.1', out: 'cni0' }]
 }
 
-type DroppingChain = NonNullable<ReturnType<typeof dropping>>
+type DroppingChain = NonNullable<ReturnType<typeof findDroppingChain>>
 
 /** Name of the firewall, and commands for it; for a chain of an unknown program, a rule to insert first. */
 function buildAllowCommands(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { absent, present } from '../../engine/resource/resource.ts'
 import type { Node } from '../api/objects.ts'
-import { controlPlaneTaint, type Marks, nodeMarks, parseMarks, patchOf, stateOf } from './labels.ts'
+import { controlPlaneTaint, type LabelsAndTaints, nodeMarks, parseMarks, patchOf, stateOf } from './labels.ts'
 
 const theirs = { key: 'theirs', effect: 'NoExecute' }
 const plain = { metadata: { name: 'n', resourceVersion: '7', labels: { theirs: 'a' } }, spec: { taints: [theirs] } }
@@ -19,8 +19,8 @@ function merge(target: unknown, patch: unknown): unknown {
   return merged
 }
 
-const apply = (to: Node, marks: Marks) => merge(to, patchOf(to, marks)) as Node
-const changes = (of: Node | undefined, marks: Marks, joins = false) =>
+const apply = (to: Node, marks: LabelsAndTaints) => merge(to, patchOf(to, marks)) as Node
+const changes = (of: Node | undefined, marks: LabelsAndTaints, joins = false) =>
   nodeMarks('n', marks, join)
     .diff(of ? present(stateOf(of)) : absent, { change: () => joins })
     .map(({ attribute, before, after }) => `${attribute}: ${before} -> ${after}`)

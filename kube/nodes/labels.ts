@@ -5,7 +5,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
 /** Values by `label KEY` or `taint KEY:EFFECT`. Null stands for one that must not exist. */
-export type Marks = { readonly [name: string]: string | null }
+export type LabelsAndTaints = { readonly [name: string]: string | null }
 
 /** Names the labels and taints that the inventory has set, so that only those are removed when it drops them. */
 const ownedAnnotation = 'andamio.dev/node-marks'
@@ -16,7 +16,7 @@ const keyPattern = /^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?\/)?[a-zA-Z0-9]([-\w.]
 const valuePattern = /^([a-zA-Z0-9]([-\w.]{0,61}[a-zA-Z0-9])?)?$/
 
 /** Taints are written as for `kubectl taint`: `gpu=yes:NoSchedule`. Throws `TypeError` for what the API would reject. */
-export function parseMarks(labels: { readonly [key: string]: unknown }, taints: readonly string[]): Marks {
+export function parseMarks(labels: { readonly [key: string]: unknown }, taints: readonly string[]): LabelsAndTaints {
   const labelEntries = Object.entries(labels).map(([key, value]) => {
     if (keyPattern.test(key) && valuePattern.test(String(value))) return [`label ${key}`, String(value)]
     throw new TypeError(`not a valid label: ${key}=${value}`)
@@ -37,10 +37,10 @@ export const isOfCondition = ({ key }: Taint): boolean =>
   key.startsWith('node.kubernetes.io/') && key !== 'node.kubernetes.io/unschedulable'
 
 /** False if a cordon, or a taint that will not clear by itself, keeps ordinary pods off the node. */
-export const isOpen = ({ spec }: Node): boolean =>
+export const isSchedulable = ({ spec }: Node): boolean =>
   !spec.unschedulable && (spec.taints ?? []).every(taint => taint.effect === 'PreferNoSchedule' || isOfCondition(taint))
 
-type State = { readonly marks: Marks; readonly owned: readonly string[] }
+type State = { readonly marks: LabelsAndTaints; readonly owned: readonly string[] }
 
 export const stateOf = ({ metadata, spec }: Node): State => ({
   marks: Object.fromEntries([
@@ -50,13 +50,13 @@ export const stateOf = ({ metadata, spec }: Node): State => ({
   owned: metadata.annotations?.[ownedAnnotation]?.split(',').filter(Boolean) ?? [],
 })
 
-const withRemovals = (desired: Marks, { owned }: State): Marks => ({
+const withRemovals = (desired: LabelsAndTaints, { owned }: State): LabelsAndTaints => ({
   ...Object.fromEntries(owned.map(name => [name, null])),
   ...desired,
 })
 
 /** The labels and taints of a node. Those that others have set stay. `join` may replace the node with a new one. */
-export function nodeMarks(host: string, desired: Marks, join: Ref): Resource<State, ClusterWriter> {
+export function nodeMarks(host: string, desired: LabelsAndTaints, join: Ref): Resource<State, ClusterWriter> {
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name: host }
   const fresh: State = { marks: controlPlaneTaint in desired ? { [controlPlaneTaint]: '' } : {}, owned: [] }
   return {
@@ -91,7 +91,7 @@ export function nodeMarks(host: string, desired: Marks, join: Ref): Resource<Sta
   }
 }
 
-export function patchOf(node: Node, desired: Marks): object {
+export function patchOf(node: Node, desired: LabelsAndTaints): object {
   const marks = Object.entries(withRemovals(desired, stateOf(node)))
   const labels = marks.flatMap(([name, value]) => (name.startsWith('label ') ? [[name.slice(6), value]] : []))
   const taints = marks.flatMap(([name, value]) => {

@@ -97,7 +97,7 @@ function iptablesChains(saved: string): Chains {
  * Finds the chain that certainly drops a packet. Rules that are not understood never count as a drop, nor does the
  * default policy of iptables' FORWARD chain: Flannel and kube-proxy add rules there that let pods pass.
  */
-export function dropping(
+export function findDroppingChain(
   tables: readonly FilterTable[],
   packet: Packet,
 ): { readonly table: FilterTable; readonly chain: string } | undefined {

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { podNetworkGone } from './pod-network.ts'
+import { removePodNetworkScript } from './pod-network.ts'
 
 suiteNeeds('root', 'ip')
 
@@ -20,7 +20,7 @@ touch /etc/cni/net.d/10-flannel.conflist /etc/cni/net.d/99-own.conflist`
 test('removes only the links and addresses of pods from a former node', () => {
   const left =
     inNamespace(`ip link add cni0 type bridge; ip link add flannel.1 type bridge; ip link add mine type bridge
-${podNetworkGone}`)
+${removePodNetworkScript}`)
   expect(left.trim().split('\n')).toEqual([
     'lo',
     'mine',
@@ -33,5 +33,5 @@ ${podNetworkGone}`)
 })
 
 test('does not fail on a host without them', () => {
-  expect(inNamespace(`rm -r /run/flannel /var/lib/cni /etc/cni\n${podNetworkGone}`)).toMatch(/^lo\n/)
+  expect(inNamespace(`rm -r /run/flannel /var/lib/cni /etc/cni\n${removePodNetworkScript}`)).toMatch(/^lo\n/)
 })

@@ -2,7 +2,7 @@ import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import type { Event, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podReadiness, podStanding } from '../api/readiness.ts'
+import { podReadiness, podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
 interface PodsReadyOptions {
@@ -76,7 +76,7 @@ export async function podTroubles(reader: ClusterReader, pods: readonly Pod[]): 
   const problems = pods.map(async pod => {
     const { ready, why } = podReadiness(pod)
     if (ready) return []
-    const { message, reason, container } = podStanding(pod)
+    const { message, reason, container } = podState(pod)
     let detail: string | undefined
     if (container && (reason === 'Error' || reason === 'CrashLoopBackOff'))
       detail = await lastLine(reader, pod, container)

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { write } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { filesScript, isRunning, parseFiles, runningScript, turns } from './target.ts'
+import { createQueue, filesScript, isRunning, parseFiles, runningScript } from './target.ts'
 
 const root = useEmptyFolder()
 
@@ -24,7 +24,7 @@ test('reads whole files or some of their lines, and leaves out missing ones', ()
 })
 
 test('changes one host at a time, and none after a failure', async () => {
-  const inTurn = turns()
+  const inTurn = createQueue()
   const log: string[] = []
   const outcomes = ['cp', 'cp2', 'cp3'].map(host =>
     inTurn(host, async () => {

@@ -36,7 +36,7 @@ export const nodes: ApiTarget<NodesReader, NodesWriter> = {
   group: controlPlaneGroup,
   async open(lab: Reach) {
     const reader = readerOf(lab)
-    const inTurn = turns()
+    const inTurn = createQueue()
     const done = new Map<string, Promise<unknown>>()
     const once: NodesWriter['once'] = (name, work) =>
       done.set(name, done.get(name) ?? work()).get(name) as Promise<unknown>
@@ -85,7 +85,7 @@ export function expectPresent<S>(answer: Answer<S>, what: string): S {
   })
 }
 
-export function turns(): NodesWriter['inTurn'] {
+export function createQueue(): NodesWriter['inTurn'] {
   const limit = pLimit(1)
   let failedOn: string | undefined
   return (host, change) =>

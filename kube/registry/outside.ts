@@ -8,7 +8,7 @@ import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { RegistryClient } from './client.ts'
 import { registryUrl } from './inspect.ts'
-import { pushing, type RegistryReader, type RegistryWriter } from './target.ts'
+import { type RegistryReader, type RegistryWriter, retryingWriter } from './target.ts'
 
 /** A registry other than the lab's, with the account for pushes. */
 export interface OutsideRegistry {
@@ -80,7 +80,7 @@ export function outsideRegistry(place: OutsideRegistry): ApiTarget<RegistryReade
               (error: Error) => unknown(`${registry}: ${error.message}`),
             ),
         },
-        writerFor: () => pushing(client, lab.signal),
+        writerFor: () => retryingWriter(client, lab.signal),
         roundTrips: () => client.roundTrips,
         close: async () => client.close(),
       })

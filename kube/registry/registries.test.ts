@@ -11,7 +11,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { RegistryClient } from './client.ts'
 import type { Image } from './oci-layout.ts'
-import { pushing } from './target.ts'
+import { retryingWriter } from './target.ts'
 import { type RecordedRegistry, recordedRegistries } from './testing/recorded.ts'
 
 const password = 'a password,\nof two lines'
@@ -195,7 +195,7 @@ describe('behaviour that the specifications leave open', () => {
     const tooMany = [429, { 'retry-after': '1' }, 'TOOMANYREQUESTS'] as const
     const client = await scripted({ 'PUT /v2/me/probe/manifests/x': [tooMany, [201]] })
     const began = performance.now()
-    await pushing(client, new AbortController().signal).push('me/probe', 'x', { ...image, blobs: [] })
+    await retryingWriter(client, new AbortController().signal).push('me/probe', 'x', { ...image, blobs: [] })
     client.close()
     expect(performance.now() - began).toBeGreaterThan(1000)
   })

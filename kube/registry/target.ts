@@ -67,7 +67,7 @@ function createSession(
       },
     },
     writerFor: () => ({
-      ...pushing(pusher, lab.signal),
+      ...retryingWriter(pusher, lab.signal),
       async record({ name, tag }) {
         // The probe that follows reports a registry that does not answer.
         const digest = await puller.digestOf(name, tag).catch(() => undefined)
@@ -97,7 +97,7 @@ export interface RegistryWriter {
  * Retries if that may help: a registry that was just restarted may not listen yet, and a public one may send
  * Retry-After. Blobs that were uploaded before are not sent again.
  */
-export const pushing = (client: RegistryClient, signal: AbortSignal): RegistryWriter => ({
+export const retryingWriter = (client: RegistryClient, signal: AbortSignal): RegistryWriter => ({
   push: (repository, tag, image) =>
     pRetry(() => client.push(repository, tag, image), {
       retries: 4,

@@ -32,7 +32,7 @@ export const credentialsFact = (system: string): Fact<Credentials> =>
  * Fact with the addresses at which this machine reaches the lab's applications, provided by the lab's credentials step:
  * that of the load balancer, or those of all workers.
  */
-export const wayInFact = defineFact<readonly string[]>('addresses of the way in')
+export const ingressAddressesFact = defineFact<readonly string[]>('addresses of the way in')
 
 type Tokens = Readonly<Record<string, string>>
 const stored = z.record(z.string().endsWith('Token'), z.string().min(40))

@@ -9,7 +9,7 @@ import {
   showRef,
 } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podStanding } from '../api/readiness.ts'
+import { podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { drainNode, isMovable } from '../kubeadm/only-nodes.ts'
 import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
@@ -89,7 +89,7 @@ export function findMissing(host: string, before: readonly Pod[], now: readonly 
   return [...new Map(owners.map(owner => [owner.uid, owner])).values()].flatMap(({ uid, kind, name }) => {
     const own = (list: readonly Pod[]) =>
       list.filter(pod => controllerOf(pod)?.uid === uid && pod.status.phase !== 'Failed')
-    const countReady = (list: readonly Pod[]) => own(list).filter(pod => podStanding(pod).ready).length
+    const countReady = (list: readonly Pod[]) => own(list).filter(pod => podState(pod).ready).length
     const [readyBefore, readyNow] = [countReady(before), countReady(now)]
     return readyNow < readyBefore && readyNow < own(now).length
       ? [`${kind} ${name}: ${readyNow} of ${readyBefore} pods are ready`]

@@ -1,7 +1,7 @@
 import { ApiRefusal } from '../api/errors.ts'
 import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podStanding } from '../api/readiness.ts'
+import { podState } from '../api/readiness.ts'
 
 const annotationOf = ({ metadata }: Pod, name: string) => metadata.annotations?.[`kubernetes.io/config.${name}`]
 
@@ -20,7 +20,7 @@ export async function checkMirrorPods(api: ClusterReader, node: string): Promise
     const statics = known.filter(pod => annotationOf(pod, 'source') === 'file')
     if (statics.length === 0) return 'the kubelet has not read its manifests yet'
     const isReady = (pod: Pod): boolean =>
-      mirrors.some(mirror => annotationOf(mirror, 'mirror') === annotationOf(pod, 'hash') && podStanding(mirror).ready)
+      mirrors.some(mirror => annotationOf(mirror, 'mirror') === annotationOf(pod, 'hash') && podState(mirror).ready)
     const waiting = statics.filter(pod => !isReady(pod)).map(({ metadata }) => metadata.name)
     return waiting.length === 0 || `not ready: ${waiting.sort().join(', ')}`
   } catch (error) {

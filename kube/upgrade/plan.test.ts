@@ -14,7 +14,7 @@ test('a node is outdated until its last package is replaced; hosts that have not
     worker1: node('1.37.3', '1.37.3', '1.36.8'),
     worker2: node('1.36.8'),
     blank: present(parseInstalled('')),
-    unborn: absent,
+    absentHosts: absent,
   }
   expect(Object.keys(planUpgrade('1.37.3', found(hosts))?.outdated ?? {})).toEqual(['worker1', 'worker2'])
   expect(refusal('1.37.3', hosts)).toBeUndefined()

@@ -7,7 +7,7 @@ import { controlPlaneGroup } from '../api/cluster.ts'
 import { etcdGroup } from '../control-plane/etcd.ts'
 import { surveyOf } from '../control-plane/survey.ts'
 import { pinnedVersion } from '../source.ts'
-import { companionsOf, kubernetesMinors, minorOf, versions } from '../versions.ts'
+import { componentVersionsOf, kubernetesMinors, minorOf, versions } from '../versions.ts'
 import { type Installed, type Program, programs } from './packages.ts'
 
 /**
@@ -41,7 +41,7 @@ export function interimEtcd(view: View, running: string | undefined): string | u
   const version = upgradeOf(view)?.version
   if (!version || !running || minorOf(running) === minorOf(version)) return undefined
   return view.lab.hostsOf(surveyOf(view).etcd ? etcdGroup : controlPlaneGroup).length > 1
-    ? companionsOf(version).etcdBefore
+    ? componentVersionsOf(version).etcdBefore
     : undefined
 }
 

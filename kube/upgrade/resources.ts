@@ -9,7 +9,7 @@ import { restartComponents } from '../control-plane/restart.ts'
 import { controlPlaneRole } from '../kubeadm/cluster-parts.ts'
 import type { Component } from '../kubeadm/config.ts'
 import { expectPresent, type NodesReader, type NodesWriter, nodes as nodesTarget, onNodes } from '../nodes/target.ts'
-import { companionsOf } from '../versions.ts'
+import { componentVersionsOf } from '../versions.ts'
 import { whileDrained } from './drain.ts'
 import { checkMirrorPods } from './mirror-pods.ts'
 import { type Installed, installHeld, programs, readInstalled } from './packages.ts'
@@ -43,10 +43,10 @@ export function controlPlaneUpgrade(
   { host, version, settings }: HostUpgrade,
   components: readonly Component[],
   from: string,
-  etcd = companionsOf(from).etcd,
+  etcd = componentVersionsOf(from).etcd,
 ): Resource<boolean, NodesWriter> {
   const changes = components.flatMap(name =>
-    name === 'etcd' ? diffVersion(name, etcd, companionsOf(version).etcd) : diffVersion(name, from, version),
+    name === 'etcd' ? diffVersion(name, etcd, componentVersionsOf(version).etcd) : diffVersion(name, from, version),
   )
   return task({ kind: 'control-plane-upgrade', id: host }, nodesTarget, changes, async nodes => {
     await installHeld(await nodes.shell(host), ['kubeadm'], version)
@@ -64,10 +64,10 @@ systemctl start kubelet`
 export function etcdUpgrade(
   { host, version, settings }: HostUpgrade,
   installed: Installed,
-  etcd = companionsOf(installed.kubeadm).etcd,
+  etcd = componentVersionsOf(installed.kubeadm).etcd,
 ): Resource<boolean, NodesWriter> {
   const changes = [
-    ...diffVersion('etcd', etcd, companionsOf(version).etcd),
+    ...diffVersion('etcd', etcd, componentVersionsOf(version).etcd),
     ...programs.flatMap(name => diffVersion(name, installed[name], version)),
   ]
   return task({ kind: 'etcd-upgrade', id: host }, nodesTarget, changes, async nodes => {
@@ -86,7 +86,7 @@ export function addonsUpgrade(
 ): Resource<boolean, NodesWriter> {
   const changes = [
     ...diffVersion('kube-proxy', from, version),
-    ...diffVersion('CoreDNS', companionsOf(from).coredns, companionsOf(version).coredns),
+    ...diffVersion('CoreDNS', componentVersionsOf(from).coredns, componentVersionsOf(version).coredns),
   ]
   return task({ kind: 'addons-upgrade', id: 'kube-proxy and CoreDNS' }, nodesTarget, changes, nodes =>
     applySettings(nodes, settings),

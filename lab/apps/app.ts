@@ -14,7 +14,7 @@ import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
 import {
   failedReading,
   joinReadings,
-  type Reading,
+  type ParsedManifests,
   type ReadObject,
   showPath,
 } from '../../kube/manifest/read/reading.ts'
@@ -127,7 +127,7 @@ async function readApp(
 }
 
 /** Reads the chart and the manifests of an entry with absolute paths. */
-export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<Reading> {
+export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<ParsedManifests> {
   const { chart, manifests = [] } = entry
   const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
   return joinReadings([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])

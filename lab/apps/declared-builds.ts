@@ -42,7 +42,7 @@ interface Command {
 export function findCommands(root: string, files: readonly string[], start: RegExp): readonly Command[] {
   const scripts = files.filter(file => /(\.sh|\/(readme[^/]*|makefile|jenkinsfile|\.gitlab-ci\.yml))$/i.test(file))
   return [...listWorkflows(root), ...scripts].flatMap(file => {
-    const text = readHint(file)
+    const text = readOrEmpty(file)
       .replace(/\\\r?\n/g, ' ')
       .replace(/\$\{\{.*?\}\}/g, '$variable')
     const commands = text.matchAll(new RegExp(`${start.source} ([^\n;&|>\`#]+)`, 'g'))
@@ -138,7 +138,7 @@ function readBuildCommand({ file, args }: Command, root: string): readonly Decla
 const maxHintBytes = 2 ** 20
 
 /** Returns '' for an unreadable or large file: it belongs to another tool, so that is not an error in the app. */
-export function readHint(file: string): string {
+export function readOrEmpty(file: string): string {
   try {
     const stats = statSync(file)
     return stats.isFile() && stats.size <= maxHintBytes ? readFileSync(file, 'utf8') : ''
@@ -149,7 +149,7 @@ export function readHint(file: string): string {
 
 export function readDocuments(file: string): readonly unknown[] {
   try {
-    return parseAllDocuments(readHint(file), { merge: true, logLevel: 'silent' }).map(each => each.toJS())
+    return parseAllDocuments(readOrEmpty(file), { merge: true, logLevel: 'silent' }).map(each => each.toJS())
   } catch {
     return []
   }

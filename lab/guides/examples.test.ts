@@ -10,7 +10,7 @@ import { readOptions } from '../../engine/play/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { loadLab } from '../program/load-lab.ts'
-import { inProcess, written } from '../testing/in-process.ts'
+import { importDefinition, inProcess } from '../testing/in-process.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const read = (path: string) => readFileSync(join(project, path), 'utf8')
@@ -73,7 +73,7 @@ function writeProject(page: string, inventory: object) {
 async function load(page: string, inventory: object) {
   const { folder, args } = writeProject(page, inventory)
   vi.stubEnv('HOME', folder)
-  const [name, about, steps] = await written('up')
+  const [name, about, steps] = await importDefinition('up')
   const options = optionsOf(name, readOptions(name, args, about), about)
   const call = { name, about, options, planFile: undefined, stderr: new Sink(), round: undefined }
   const { lab } = await loadLab(call, steps).catch(error => expect.unreachable(error.failure?.cause ?? error.message))

@@ -8,7 +8,7 @@ import { play } from '../../engine/play/play.ts'
 import { AddressesOf } from '../../engine/play/role.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
-import { labNeeds } from '../inventory/lab-needs.ts'
+import { labValidator } from '../inventory/lab-needs.ts'
 import * as roles from '../inventory/roles.ts'
 import { inProcess } from '../testing/in-process.ts'
 
@@ -46,7 +46,7 @@ const [, example = ''] = guide.match(/```yaml\n([\s\S]*?)```/) ?? []
 
 it('shows an inventory that `up` accepts', () => {
   const knownGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry']
-  const needs = labNeeds([play('All of it', { on: 'all', roles: Object.values(roles) })])
+  const needs = labValidator([play('All of it', { on: 'all', roles: Object.values(roles) })])
   const lab = parseInventory('guide.yaml', example, { roleVars: declared, knownGroups, needs })
   expect(lab.hosts.map(({ name }) => name)).toEqual(['cp', 'worker1', 'worker2', 'worker3', 'nfs'])
 })

@@ -14,7 +14,7 @@ import { isRoot } from '../../engine/process/identity.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { visibleParts } from '../../providers/local/lab-of-another.ts'
-import { notHere, whyUnsupported } from '../../providers/local/preflight.ts'
+import { unsupportedMachine, whyUnsupported } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
 
 export interface Machine {
@@ -107,10 +107,10 @@ export async function chooseInventory(
   if ('obstacle' in found) {
     if (!creates) return defaultInventory
     if (whyNotLocal !== undefined)
-      throw new AndamioError({ ...notHere(whyNotLocal), next: await listChoices(found.obstacle, machine) })
+      throw new AndamioError({ ...unsupportedMachine(whyNotLocal), next: await listChoices(found.obstacle, machine) })
     if (listLabsWithHosts().length > 0)
       throw new AndamioError({
-        ...notHere('no inventory was named'),
+        ...unsupportedMachine('no inventory was named'),
         message: 'A plain up builds no second lab',
         next: `${found.obstacle}\nFor a new lab of local hosts: ${commandFor({ asked: { inventory: defaultInventory } }, 'up')}`,
       })

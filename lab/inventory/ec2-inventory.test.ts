@@ -6,7 +6,7 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import type { SizeOf } from '../../engine/inventory/provider-fields.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { ec2Needs } from '../../providers/ec2/needs.ts'
-import { portNeeds } from './lab-ports.ts'
+import { validatePorts } from './lab-ports.ts'
 import { networkNeeds } from './network-needs.ts'
 import * as roles from './roles.ts'
 
@@ -17,7 +17,7 @@ const parse = (text: string) =>
     roleVars,
     needs: (lab, refuse) => {
       ec2Needs(lab, refuse)
-      portNeeds(lab, refuse)
+      validatePorts(lab, refuse)
       networkNeeds(lab, refuse)
     },
   })

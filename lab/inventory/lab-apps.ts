@@ -39,7 +39,7 @@ export const isReservedName = (name: string): boolean =>
 const appName = /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/
 
 /** Checks of `apps` beyond its schema. */
-export function appNeeds({ apps = {} }: LabHosts, refuse: RefuseHost): void {
+export function validateApps({ apps = {} }: LabHosts, refuse: RefuseHost): void {
   for (const [name, entry] of Object.entries(apps)) {
     const path = ['apps', name]
     if (!appName.test(name))

@@ -6,7 +6,7 @@ import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
 import { defineStep } from '../../engine/play/step.ts'
 import { surveyControlPlane } from '../steps/survey.ts'
-import { labNeeds } from './lab-needs.ts'
+import { labValidator } from './lab-needs.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
 
@@ -19,7 +19,7 @@ const roleVars = Object.fromEntries([...Object.values(roles), ...systems].map(ro
 
 function problemsOf(inventory: string, steps = up): string[] {
   const problems = catchProblems(() =>
-    parseInventory('lab.yaml', inventory, { roleVars, knownGroups, needs: labNeeds(steps) }),
+    parseInventory('lab.yaml', inventory, { roleVars, knownGroups, needs: labValidator(steps) }),
   )
   return problems.map(({ place, path, message, next }) => `${place} ${path}: ${message} (${next})`)
 }

@@ -7,7 +7,7 @@ import { providedFacts, type Step } from '../../engine/play/step.ts'
 import { counted } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
-import { mostNodes, podSubnet } from '../../kube/nodes/pod-network.ts'
+import { maxNodes, podSubnet } from '../../kube/nodes/pod-network.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
 import { endOfLifeWarnings } from '../../kube/versions.ts'
@@ -15,8 +15,8 @@ import { ec2Needs } from '../../providers/ec2/needs.ts'
 import { configOf, loginOf, refuseMissingKeys, validateStaticAddresses } from '../../providers/static/static.ts'
 import { validateVagrantInventory } from '../../providers/vagrant/needs.ts'
 import { controlPlaneNeeds, manualClusterNeeds, versionNeeds } from './control-plane-needs.ts'
-import { appNeeds } from './lab-apps.ts'
-import { portNeeds } from './lab-ports.ts'
+import { validateApps } from './lab-apps.ts'
+import { validatePorts } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
 import { networkNeeds } from './network-needs.ts'
 import * as roles from './roles.ts'
@@ -25,7 +25,7 @@ import * as roles from './roles.ts'
  * Refuses an inventory that lacks what the playbook's roles need. Playbooks that build nothing accept every inventory,
  * so that a lab that can no longer be built can still be inspected and removed.
  */
-export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
+export function labValidator(steps: readonly Step[], known = systems): (lab: LabHosts, refuse: RefuseHost) => void {
   const played = new Set(steps.flatMap(step => step.roles).map(({ name }) => name))
   const onHosts = new Set(steps.filter(({ groups }) => groups.length > 0).flatMap(step => step.roles))
   const surveys = providedFacts(steps).has(surveyFact)
@@ -45,11 +45,11 @@ export function labNeeds(steps: readonly Step[], known = systems): (lab: LabHost
           `node packages are installed on the group cluster, which does not contain ${outside.join(', ')}`,
           `add under groups: cluster: { children: [${controlPlaneGroup}, workers] }`,
         )
-      const tooMany = [...nodes][mostNodes]
+      const tooMany = [...nodes][maxNodes]
       if (tooMany !== undefined)
         refuse(
           tooMany,
-          `makes ${nodes.size} nodes with the others, and the network of the pods (${podSubnet}) has room for ${mostNodes}`,
+          `makes ${nodes.size} nodes with the others, and the network of the pods (${podSubnet}) has room for ${maxNodes}`,
           'remove hosts from control-plane and workers that need not be nodes',
         )
       refuseAddresses(lab, refuse)
@@ -189,10 +189,10 @@ export const inventoryNeeds =
   (lab: LabHosts, refuse: RefuseHost): void => {
     refuseMissingKeys(lab, refuse)
     ec2Needs(lab, refuse)
-    portNeeds(lab, refuse)
-    appNeeds(lab, refuse)
+    validatePorts(lab, refuse)
+    validateApps(lab, refuse)
     networkNeeds(lab, refuse)
     validateVagrantInventory(lab, refuse)
     validateStaticAddresses(lab, refuse)
-    labNeeds(steps, systems)(lab, refuse)
+    labValidator(steps, systems)(lab, refuse)
   }

@@ -94,7 +94,7 @@ function mountdPort({ hosts, groups }: LabHosts): number {
 }
 
 /** Refuses a port that cannot be opened. */
-export function portNeeds(lab: LabHosts, refuse: RefuseHost): void {
+export function validatePorts(lab: LabHosts, refuse: RefuseHost): void {
   const port = mountdPort(lab)
   const [storage] = lab.groups.get('storage') ?? []
   if (Number.isInteger(port) && port >= 1 && port <= 65535) return

@@ -4,7 +4,7 @@ import { usageError } from '../../engine/errors.ts'
 import type { LabHosts, RoleEntry } from '../../engine/inventory/lab.ts'
 import { type OpenOptions, openInventory } from '../../engine/inventory/load.ts'
 import { loadRole } from '../../engine/play/load-role.ts'
-import { type Assignment, playAssigned, rehearse } from '../../engine/play/role-entries.ts'
+import { type Assignment, playAssigned, validateRoles } from '../../engine/play/role-entries.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import * as labRoles from './roles.ts'
@@ -54,7 +54,7 @@ export async function loadOwnRoles(
       const assigned = stages.flatMap(stage => loaded.value.filter(entry => entry.stage === stage))
       if (assigned.length === 0) return []
       const isFirstStep = lab.provider === 'static' && !hasCluster(lab)
-      return [...(isFirstStep ? [] : [rehearse(assigned)]), playAssigned(title, assigned, loaded.value)]
+      return [...(isFirstStep ? [] : [validateRoles(assigned)]), playAssigned(title, assigned, loaded.value)]
     },
   }
 }

@@ -115,9 +115,9 @@ const replanCommand = (playbook: string, file: string, asked: Asked): string =>
 
 export interface PlanRuns {
   /** Runs the same playbook in check mode with these reporters. */
-  look(reporters: readonly Reporter[]): Promise<ExitCode>
+  check(reporters: readonly Reporter[]): Promise<ExitCode>
   /** Runs the playbook, calling `permits` before it applies each resource. */
-  act(permits: (host: string, resource: Ref) => void): Promise<ExitCode>
+  apply(permits: (host: string, resource: Ref) => void): Promise<ExitCode>
 }
 
 /**
@@ -127,11 +127,11 @@ export interface PlanRuns {
 export async function performPlan(
   file: string,
   plan: PlanFile,
-  { look, act }: PlanRuns,
+  { check, apply }: PlanRuns,
   print: (text: string) => void,
 ): Promise<ExitCode> {
   const collector = new PlanCollector()
-  const exit = await look([collector])
+  const exit = await check([collector])
   const found = collector.collected()
   if (found.failure) throw new AndamioError(found.failure, exit)
   if (exit !== exitCode.done && exit !== exitCode.changesFound && exit !== exitCode.unknownsFound) return exit
@@ -139,7 +139,7 @@ export async function performPlan(
   if (mismatches.length > 0) throw outdated(file, plan, mismatches)
   const changedResources = new Set(plan.changes.map(change => keyOf(change.host, change)))
   print(`${file} of ${plan.madeAt}: ${counted(changedResources.size, 'change')}, still up to date.\n`)
-  return act(permitsOf(file, plan))
+  return apply(permitsOf(file, plan))
 }
 
 const keyOf = (host: string, { kind, id }: Ref): string => JSON.stringify([host, kind, id])

@@ -9,9 +9,9 @@ it('paints nothing over an open question, and keeps the lines of other hosts for
   typeAnswers('no')
   const screen = new PassThrough({ encoding: 'utf8' })
   const terminal = createTerminal(screen, () => ['a live line'])
-  terminal.say(['before'])
+  terminal.print(['before'])
   const answer = ask('Continue? (yes/no) ', new AbortController().signal)
-  terminal.say(['meanwhile'])
+  terminal.print(['meanwhile'])
   vi.advanceTimersByTime(5000)
   expect(screen.read()).toBe('before\n')
   await answer

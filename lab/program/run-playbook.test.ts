@@ -37,12 +37,12 @@ it("the command names a user's playbook by its path", () => {
 
 /** Writes lines until its stdout is closed (EPIPE), and reports that on stderr. */
 const program = `
-import { whenUnread } from ${JSON.stringify(new URL('./run-playbook.ts', import.meta.url).href)}
+import { watchStdoutClosed } from ${JSON.stringify(new URL('./run-playbook.ts', import.meta.url).href)}
 let told = 0
-const unread = whenUnread(process.stdout, () => console.error('told', ++told))
+const stdoutClosed = watchStdoutClosed(process.stdout, () => console.error('told', ++told))
 process.stdout.write('one line\\n')
 const clock = setInterval(() => {
-  if (!unread.aborted) process.stdout.write('another\\n')
+  if (!stdoutClosed.aborted) process.stdout.write('another\\n')
   else {
     clearInterval(clock)
     for (let line = 0; line < 3; line++) process.stdout.write('one more\\n')

@@ -15,7 +15,7 @@ import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-part
 import { sudoPassword } from '../../engine/play/sudo-passwords.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Output } from '../../engine/report/failures.ts'
-import { failureReporter, reportersFor, type Surroundings } from '../../engine/report/reporters.ts'
+import { failureReporter, type ReporterEnvironment, reportersFor } from '../../engine/report/reporters.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { useDigestKey } from '../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
@@ -65,7 +65,7 @@ const labFacts = [
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
-export interface ProgramSurroundings extends Surroundings {
+export interface ProgramSurroundings extends ReporterEnvironment {
   readonly argv: readonly string[]
 }
 
@@ -99,7 +99,7 @@ export async function runPlaybook(
   if (about.quiet) for (const text of ignored) stderr.write(`${text}\n`)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !mayChange || options.check || options.json
-  const unread = whenUnread(stdout, () => silent || stderr.write(brokenPipeMessage(command)))
+  const stdoutClosed = watchStdoutClosed(stdout, () => silent || stderr.write(brokenPipeMessage(command)))
 
   const skipsRoles = options.skip !== undefined
   const build = buildOf({ ...traits, playbook: name, steps: loaded.steps, command, asked, skipsRoles })
@@ -127,7 +127,7 @@ export async function runPlaybook(
         warnings: more.warnings ?? loaded.warnings,
         locate: search => locateLab(search, { ...traits, yes: options.yes, ignored, recover }),
         command,
-        ...(about.quiet ? {} : { unread }),
+        ...(about.quiet ? {} : { stdoutClosed }),
         leaseOn,
         facts: [...labFacts, ...credentialFacts(loaded.systems)],
         known: initialFacts(loaded, options),
@@ -139,8 +139,8 @@ export async function runPlaybook(
     )
   if (given.plan === undefined || plan === undefined) return run(options, {})
   const runs: PlanRuns = {
-    look: reporters => run({ ...options, check: true }, { reporters, warnings: [] }),
-    act: permits => run(options, { permits }),
+    check: reporters => run({ ...options, check: true }, { reporters, warnings: [] }),
+    apply: permits => run(options, { permits }),
   }
   return performPlan(given.plan, plan, runs, text => stderr.write(text))
 }
@@ -149,7 +149,7 @@ async function openReporters(
   about: About,
   options: Options,
   asked: Asked,
-  surroundings: Surroundings,
+  surroundings: ReporterEnvironment,
 ): Promise<PlaybookContext['reporters']> {
   if (about.quiet) return [failureReporter(surroundings)]
   const { limit, only, skip, out } = options
@@ -234,7 +234,7 @@ export function commandOf(name: string, argv: readonly string[]): string {
  * Returns a signal that aborts when `stdout` is no longer writable. Calls `onEpipe` if the reader has closed the pipe,
  * as `head` does. `watchOutput` reports other errors.
  */
-export function whenUnread(stdout: Output, onEpipe: () => void): AbortSignal {
+export function watchStdoutClosed(stdout: Output, onEpipe: () => void): AbortSignal {
   const controller = new AbortController()
   stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (controller.signal.aborted) return

@@ -3,7 +3,7 @@ import { request } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
-import { within } from '../../engine/connection/failures.ts'
+import { openWithTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
@@ -88,7 +88,7 @@ async function get(
   connect: () => Promise<Duplex>,
   { scheme, host = 'localhost', path, staysOnHttp }: Route,
 ): Promise<Outcome> {
-  const socket = await within(timeoutSeconds, connect()).catch((error: Error) => error)
+  const socket = await openWithTimeout(timeoutSeconds, connect()).catch((error: Error) => error)
   if (socket instanceof Error) return { text: socket.message, isFailure: true }
   socket.on('error', () => undefined)
   // Nothing secret is sent, and the lab's certificate does not cover every app's host.

@@ -4,7 +4,12 @@ import { playResources } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { onOperator, operator, present, type Resource } from '../../engine/resource/resource.ts'
-import { CredentialsStore, certificateDays, credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
+import {
+  CredentialsStore,
+  certificateDays,
+  credentialsFact,
+  ingressAddressesFact,
+} from '../../kube/systems/credentials.ts'
 import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 import { noAccess, nodesFact } from '../../roles/clients/role.ts'
 import { balancerOf } from '../../roles/load-balancer/role.ts'
@@ -17,7 +22,7 @@ export const thisMachine = { ...operator, name: sharedTarget }
 /** Facts that the step below provides to roles. */
 export const credentialFacts = (systems: readonly AnySystem[]): readonly string[] => [
   nodesFact,
-  wayInFact,
+  ingressAddressesFact,
   ...systems.map(({ name }) => credentialsFact(name)),
 ]
 
@@ -49,7 +54,7 @@ export function credentials(): Step {
       )
       for (const { name, store } of stores) run.setFact(credentialsFact(name), await store.existing())
       run.setFact(nodesFact, addressesOfNodes(run))
-      run.setFact(wayInFact, ingressAddresses(run))
+      run.setFact(ingressAddressesFact, ingressAddresses(run))
     },
   })
 }

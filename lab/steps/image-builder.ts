@@ -1,12 +1,12 @@
 import { AndamioError } from '../../engine/errors.ts'
-import { endsAtOnce, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
+import { describeBlocker, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { refuseOtherPlatform } from '../../kube/images/archive.ts'
-import { needToBuild } from '../../kube/images/build.ts'
+import { requireBuildTools } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { installHere } from '../../providers/local/preflight.ts'
@@ -48,14 +48,14 @@ async function requireBuilder(run: Run): Promise<void> {
   const blocker = await findBuildBlocker(run, images)
   if (blocker === undefined) return
   if (run.options.check) {
-    if (!canInstall(run, blocker)) run.remind(endsAtOnce(blocker))
+    if (!canInstall(run, blocker)) run.remind(describeBlocker(blocker))
     return
   }
   // Problems with the hosts are reported first: without hosts nothing is built.
   await refuseBlockers(run)
   if (!canInstall(run, blocker)) throw new AndamioError(blocker)
   await installBuilder(run.emit)
-  await needToBuild(images, buildEnvironmentOf(run))
+  await requireBuildTools(images, buildEnvironmentOf(run))
 }
 
 function refuseForeignArchives(run: Run): void {
@@ -69,7 +69,7 @@ function refuseForeignArchives(run: Run): void {
 export const installBuilder = (emit: Emit): Promise<void> => installHere([builder], emit)
 
 /** Checks that the lab's images can be built here, and returns the builder. Throws what prevents it. */
-export async function seeImageBuilder(run: Run): Promise<string> {
+export async function checkImageBuilder(run: Run): Promise<string> {
   const host = registryHost(run)
   const images = host === undefined ? [] : imagesForLab(run.view(host))
   if (images.length === 0) return 'not needed: no images are built'
@@ -84,7 +84,7 @@ export async function seeImageBuilder(run: Run): Promise<string> {
 
 async function findBuildBlocker(run: Run, images: readonly ImageContext[]): Promise<Failure | undefined> {
   try {
-    await needToBuild(images, buildEnvironmentOf(run))
+    await requireBuildTools(images, buildEnvironmentOf(run))
     return undefined
   } catch (error) {
     return failureOf(error)

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { isDue, parseCertificate } from '../../engine/pki/standing.ts'
+import { isDue, parseCertificate } from '../../engine/pki/renewal.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
 import { loopback } from '../../engine/play/ports.ts'

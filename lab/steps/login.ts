@@ -9,7 +9,7 @@ import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loopback, type SocketAddress } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { byUp } from '../../engine/play/run-parts.ts'
+import { adviseUp } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { RunStopped } from '../../engine/play/stop.ts'
 import { refuseUnwritable } from '../../engine/report/file.ts'
@@ -56,7 +56,7 @@ export async function runSsh(
   const found = run.found.get(host)
   if (found?.is !== 'running') {
     throw new AndamioError(
-      { code: 'host-not-running', message: `${host} is not running`, next: byUp(run, 'Start it') },
+      { code: 'host-not-running', message: `${host} is not running`, next: adviseUp(run, 'Start it') },
       exitCode.unreachable,
     )
   }
@@ -177,7 +177,7 @@ function hostsNotRunning(run: Run, notBuilt: readonly string[], stopped: readonl
     {
       code: 'host-not-running',
       message: [...describeHosts(notBuilt, 'not built'), ...describeHosts(stopped, 'stopped')].join('; '),
-      next: byUp(run, 'Start it'),
+      next: adviseUp(run, 'Start it'),
     },
     exitCode.unreachable,
   )

@@ -5,7 +5,7 @@ import { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
 import { hosts, removeRetired, retiredHosts } from '../../engine/play/hosts.ts'
 import { play } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { byUp } from '../../engine/play/run-parts.ts'
+import { adviseUp } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { controlPlaneGroup, pickControlPlane } from '../../kube/api/cluster.ts'
 import { base } from '../../roles/base/role.ts'
@@ -75,11 +75,11 @@ function removeUnlistedHosts(): Step {
 }
 
 /** Whether `up` has prepared all hosts of a manual cluster, so the rest is the user's job. */
-export const isUsersTurn = ({ lab, found, heldBy }: Run): boolean =>
+export const isReadyForManualSetup = ({ lab, found, heldBy }: Run): boolean =>
   lab.manualCluster === true && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
 
-/** The next step if the cluster is missing or does not work. `action` is passed to `byUp`. */
+/** The next step if the cluster is missing or does not work. `action` is passed to `adviseUp`. */
 export const adviseOnCluster = (run: Run, action: string): string =>
-  isUsersTurn(run)
+  isReadyForManualSetup(run)
     ? `This lab leaves kubeadm and the cluster to you: ${commandFor(run.lab, 'ssh', pickControlPlane(run))}`
-    : byUp(run, action)
+    : adviseUp(run, action)

@@ -41,7 +41,7 @@ export const hasChangedLab = (run: Run): boolean =>
   [cluster.name, ...run.hostsIn('all')].some(target => run.counts.get(target)?.changed)
 
 /** Saves a converged run from sending the same requests again at its end. */
-export const runsWithSoundNetwork = new WeakSet<Run>()
+export const runsWithHealthyNetwork = new WeakSet<Run>()
 
 const title = 'Check the network'
 
@@ -91,7 +91,7 @@ function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
       target: cluster,
       async read(reader: ClusterReader) {
         const { faults, dns, unready } = await readSettled(reader)
-        if (faults.length + unready.length === 0 && !dns) runsWithSoundNetwork.add(run)
+        if (faults.length + unready.length === 0 && !dns) runsWithHealthyNetwork.add(run)
         if (!run.options.check || !hasChangedLab(run)) return present(faults)
         // A worker whose Node was deleted joins again, which removes its bridge.
         const rejoins = (node: string) =>

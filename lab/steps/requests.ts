@@ -10,7 +10,7 @@ import type { ClusterReader } from '../../kube/api/reader.ts'
 import { findFailingWebhook } from '../../kube/checks/admission.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { commandOf } from './control-plane-health.ts'
-import { canTestNetwork, hasChangedLab, readNetwork, runsWithSoundNetwork } from './network-repair.ts'
+import { canTestNetwork, hasChangedLab, readNetwork, runsWithHealthyNetwork } from './network-repair.ts'
 
 /** A request that has failed, in the form of a cause of `status`. */
 export type FailedRequest = Problem & { readonly part: string }
@@ -59,7 +59,7 @@ export async function requestSystems(run: Run): Promise<readonly FailedRequest[]
 
 /** Under `--limit`, only the network among its hosts: pods and webhooks may depend on the others. */
 async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
-  const isKnown = runsWithSoundNetwork.has(run) && !hasChangedLab(run)
+  const isKnown = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
   const [network, admission] = await Promise.all([
     isKnown ? [] : requestNetwork(run, reader),
     run.isPartial ? [] : requestAdmission(run, reader),

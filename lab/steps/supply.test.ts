@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
-import { daemonLives, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
+import { isDaemonRunning, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { present, unknown } from '../../engine/resource/resource.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
@@ -35,7 +35,7 @@ it("down stops the mirror's servers even if the inventory has `source: upstream`
     const { exit, stdout, stderr } = await inProcess('down', ['--inventory', inventory, '--yes'], env)
     expect(stdout, stderr).toContain('mirror-server')
     expect(exit).toBe(0)
-    expect(await daemonLives(server)).toBe(false)
+    expect(await isDaemonRunning(server)).toBe(false)
   } finally {
     await stopDaemon(server)
   }

@@ -13,7 +13,7 @@ import { counted } from '../../engine/report/text.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { checkedKey } from '../../engine/resources/apt-repository.ts'
 import { lastExpiry } from '../../engine/resources/openpgp.ts'
-import { buildsFor, needToBuild } from '../../kube/images/build.ts'
+import { buildsFor, requireBuildTools } from '../../kube/images/build.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { buildContext } from '../../kube/images/context.ts'
 import { completeName } from '../../kube/images/dockerfile.ts'
@@ -38,7 +38,7 @@ import {
 import { readAccess } from '../../kube/upstream-access.ts'
 import { laterKeyUrls, renewalDays } from '../../kube/upstream-keys.ts'
 import {
-  companionsOf,
+  componentVersionsOf,
   corednsImage,
   etcdImage,
   imagesOf,
@@ -195,7 +195,7 @@ function findPinned({ kubernetes: list }: Offer, pinned: string, architecture: s
  * never start, and a build on this machine may have its base image already. `up` checks those of pods in lab-registries.ts.
  */
 function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, boolean> {
-  const { etcd, coredns } = companionsOf(version)
+  const { etcd, coredns } = componentVersionsOf(version)
   const cluster = {
     ...imagesOf('upstream'),
     ...kubernetesImages(version),
@@ -300,7 +300,7 @@ async function checkBuilds(run: Run, architecture: string): Promise<string> {
     })
   }
   if (buildsInLab(view) && lab.hosts.every(host => plannedOs(lab, host)?.codename === 'jammy'))
-    await needToBuild(builds, buildEnvironmentOf(run)).catch((error: Error) => {
+    await requireBuildTools(builds, buildEnvironmentOf(run)).catch((error: Error) => {
       throw new AndamioError({
         code: 'builder-unfit',
         message: 'Hosts with Ubuntu 22.04 cannot build images, and neither can this machine',

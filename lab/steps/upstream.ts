@@ -4,7 +4,7 @@ import { explainRequestError, findProxy } from '../../engine/connection/proxy.ts
 import { AndamioError } from '../../engine/errors.ts'
 import { existingAuthority } from '../../engine/pki/authority.ts'
 import { CheckFailed } from '../../engine/play/checks.ts'
-import { endsAtOnce, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
+import { describeBlocker, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
@@ -43,7 +43,7 @@ export function needUpstream(): Step {
       if (traits?.checksAll) return reportChecks(run, results)
       const failure = combine(results.flatMap(({ failures = [] }) => failures))
       if (failure && !check) throw new AndamioError(failure)
-      if (failure) run.remind(endsAtOnce(failure))
+      if (failure) run.remind(describeBlocker(failure))
     },
   })
 }

@@ -189,7 +189,7 @@ export class FakeLab {
       provider: {},
       signal: this.interrupt.signal,
       failures: new Map(),
-      unlessDone: [],
+      earlyExitReminders: [],
       reminders,
       count: () => undefined,
       changedOn: () => changed,

@@ -27,7 +27,9 @@ export async function inProcess(
   customSteps?: Steps,
 ): Promise<Ended> {
   const [name, about, steps] =
-    customSteps && !commandsByName.has(playbook) ? [playbook, { summary: '' }, customSteps] : await written(playbook)
+    customSteps && !commandsByName.has(playbook)
+      ? [playbook, { summary: '' }, customSteps]
+      : await importDefinition(playbook)
   const [stdout, stderr] = [new Sink(), new Sink()]
   for (const [variable, value] of Object.entries({ SSH_AUTH_SOCK: undefined, GITHUB_ACTIONS: undefined, ...env }))
     vi.stubEnv(variable, value)
@@ -44,7 +46,7 @@ export async function inProcess(
 const known = new Map<string, PlaybookDefinition>()
 
 /** Imports a playbook's file and returns its arguments for `command`. playbook.mjs, which would run it, is mocked. */
-export async function written(playbook: string): Promise<PlaybookDefinition> {
+export async function importDefinition(playbook: string): Promise<PlaybookDefinition> {
   const before = known.get(playbook)
   if (before) return before
   const command = vi.fn<(name: string, definition: Omit<About, 'summary'> & { steps: Steps }) => void>()

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import * as z from 'zod'
 import { AddressesOf } from '../../engine/inventory/lab.ts'
 import { providerNames } from '../../engine/inventory/provider-fields.ts'
-import { shapeOf } from '../../engine/inventory/shape.ts'
+import { schemaFor } from '../../engine/inventory/shape.ts'
 import type { Var } from '../../engine/play/role.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { accessFields } from '../../kube/upstream-access.ts'
@@ -64,9 +64,9 @@ function describeVars(): Schema {
 }
 
 export function generateSchema(): Schema {
-  const common = convert(shapeOf(undefined))
+  const common = convert(schemaFor(undefined))
   const allOf = providerNames.map(name => {
-    const { hosts = {}, [name]: settings = {} } = convert(shapeOf(name)).properties ?? {}
+    const { hosts = {}, [name]: settings = {} } = convert(schemaFor(name)).properties ?? {}
     return {
       if: { properties: { provider: { const: name } }, required: ['provider'] },
       // biome-ignore lint/suspicious/noThenProperty: a keyword of JSON Schema.

@@ -1,6 +1,6 @@
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
-import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
+import { waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Found } from '../../engine/provider/provider.ts'
@@ -10,7 +10,7 @@ import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { assignAddresses, readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import { type Container, type DockerClient, labelled, nameOf, ownerOf } from './client.ts'
-import { nameOfNetwork, type Way } from './network.ts'
+import { type ContainerAccess, nameOfNetwork } from './network.ts'
 
 /** Default user of the hosts' image. */
 const loginUser = 'debian'
@@ -29,7 +29,7 @@ export interface HostSpec {
   readonly ports: readonly number[]
   /** `8080:30080`: a port of the Docker host, then one of the container. */
   readonly publish: readonly string[]
-  readonly way: () => Promise<Way>
+  readonly way: () => Promise<ContainerAccess>
   /** Extra files for the new container. */
   readonly files: () => Promise<readonly TarEntry[]>
   readonly made: () => void
@@ -157,7 +157,12 @@ async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' |
 }
 
 /** State of a host, from the container list or the listing error. */
-export function findHost(host: string, layout: LabLayout, list: readonly Container[] | Error, way: Way | Error): Found {
+export function findHost(
+  host: string,
+  layout: LabLayout,
+  list: readonly Container[] | Error,
+  way: ContainerAccess | Error,
+): Found {
   const owner = ownerOf(layout)
   const address = readRecord(layout.network)?.addresses[host]
   if (owner === undefined || address === undefined) return { is: 'absent' }

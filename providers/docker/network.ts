@@ -20,7 +20,7 @@ import {
 import { type DockerClient, labelled, mtuOption, ownerOf } from './client.ts'
 
 /** How this machine reaches the containers. */
-export type Way =
+export type ContainerAccess =
   /** At their own addresses. */
   | { readonly by: 'address' }
   /**
@@ -35,7 +35,7 @@ export type Way =
  * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on
  * macOS, Windows or with Docker Desktop, which run containers in a VM.
  */
-export async function chooseRoute(client: DockerClient, platform: string = process.platform): Promise<Way> {
+export async function chooseRoute(client: DockerClient, platform: string = process.platform): Promise<ContainerAccess> {
   const place = await client.place()
   const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(place) ?? []
   if (scheme === 'ssh') {

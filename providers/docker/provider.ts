@@ -12,13 +12,13 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { everyHost, formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
 import { addressIn, readRecord } from '../../engine/state/subnet.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
-import { chooseRoute, dockerNetwork, noDockerNetwork, type Way } from './network.ts'
+import { type ContainerAccess, chooseRoute, dockerNetwork, noDockerNetwork } from './network.ts'
 import { findProxyVariables, proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
@@ -50,7 +50,7 @@ export async function dockerProvider(
   }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
-  let resolvedRoute: Way | undefined
+  let resolvedRoute: ContainerAccess | undefined
   const way = once(async () => {
     resolvedRoute = await chooseRoute(client)
     return resolvedRoute
@@ -75,7 +75,7 @@ export async function dockerProvider(
 
   return {
     name: 'docker',
-    ...foreseen(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), way)),
+    ...preflightChecks(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), way)),
     architecture,
     place: once(async () => `${client.tool.name} at ${await client.place()}`),
     async isHere() {
@@ -172,7 +172,7 @@ export async function dockerProvider(
   }
 }
 
-const defaultRoute: Way = { by: 'address' }
+const defaultRoute: ContainerAccess = { by: 'address' }
 
 /** An image from an earlier release of the Dockerfile does not boot without this file. */
 async function resolverFile(client: DockerClient, image: string) {
@@ -210,7 +210,7 @@ async function findBlockers(
   lab: LabHosts,
   hosts: readonly HostNeeds[],
   owner: string | undefined,
-  way: () => Promise<Way>,
+  way: () => Promise<ContainerAccess>,
 ): Promise<readonly Failure[]> {
   try {
     const engine = await usableEngine(client)

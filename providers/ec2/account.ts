@@ -6,7 +6,7 @@ import { type CallName, type Ec2Api, ownerOf } from './api.ts'
 import { type Clock, withRetries } from './retry.ts'
 import {
   idTag,
-  type Marked,
+  type OwnedResource,
   ofLab,
   readTags,
   type SeenGroup,
@@ -29,7 +29,7 @@ interface Snapshot<T> {
  * Cache of one remote read. Concurrent callers share a request. A read that began before a change is discarded after
  * it.
  */
-export class Reading<T> {
+export class CachedRead<T> {
   readonly #read: () => Promise<T>
   #turn = 0
   #cached: Promise<Snapshot<T>> | undefined
@@ -105,9 +105,9 @@ export class Account {
   readonly region: string
   readonly lab: string
   readonly clock: Clock
-  readonly instances: Reading<readonly SeenInstance[]>
-  readonly groups: Reading<readonly SeenGroup[]>
-  readonly keys: Reading<readonly SeenKey[]>
+  readonly instances: CachedRead<readonly SeenInstance[]>
+  readonly groups: CachedRead<readonly SeenGroup[]>
+  readonly keys: CachedRead<readonly SeenKey[]>
   readonly network: OwnNetwork
   /** Instances that RunInstances returned in this run and EC2 does not list yet, by id. */
   readonly #launched = new Map<string, SeenInstance>()
@@ -120,7 +120,7 @@ export class Account {
     this.lab = parts.lab
     this.clock = parts.clock
     const filters = { Filters: ofLab(parts.lab) }
-    this.instances = new Reading(async () => {
+    this.instances = new CachedRead(async () => {
       const pages = await this.pages('describeInstances', (api, NextToken) =>
         api.describeInstances({ ...filters, ...NextToken }),
       )
@@ -130,13 +130,13 @@ export class Account {
       for (const { id } of listed) this.#launched.delete(id)
       return [...listed, ...this.#launched.values()]
     })
-    this.groups = new Reading(async () => {
+    this.groups = new CachedRead(async () => {
       const pages = await this.pages('describeSecurityGroups', (api, NextToken) =>
         api.describeSecurityGroups({ ...filters, ...NextToken }),
       )
       return pages.flatMap(({ SecurityGroups = [] }) => SecurityGroups.map(seenGroup))
     })
-    this.keys = new Reading(async () => {
+    this.keys = new CachedRead(async () => {
       const { KeyPairs = [] } = await this.call('describeKeyPairs', api => api.describeKeyPairs(filters))
       return KeyPairs.map(seenKey)
     })
@@ -195,7 +195,7 @@ export class Account {
   /**
    * Polls until `found` returns a value. Hosts that wait at the same time share requests. Returns undefined on timeout.
    */
-  poll<S, T>(reading: Reading<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
+  poll<S, T>(reading: CachedRead<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
     let turn = 0
     return pollUntil<T, undefined>(this.polling(wait, backoff(2, 30)), async () => {
       const seen = await reading.after(turn)
@@ -234,7 +234,7 @@ export async function placeOf({
 }
 
 /** A VPC, subnet or internet gateway of the lab. `vpc` is its VPC, if any. */
-export interface SeenPart extends Marked {
+export interface SeenPart extends OwnedResource {
   readonly vpc: string | undefined
   /** IPv4; for VPCs and subnets. */
   readonly cidr?: string | undefined
@@ -266,29 +266,29 @@ interface Pager {
 
 /** The lab's VPC and its parts, as EC2 lists them. Each part is read on first use. */
 class OwnNetwork {
-  readonly vpcs: Reading<readonly SeenPart[]>
-  readonly subnets: Reading<readonly SeenPart[]>
-  readonly gateways: Reading<readonly SeenPart[]>
+  readonly vpcs: CachedRead<readonly SeenPart[]>
+  readonly subnets: CachedRead<readonly SeenPart[]>
+  readonly gateways: CachedRead<readonly SeenPart[]>
   /** Main route table of each VPC. */
-  readonly routes: Reading<readonly SeenRoutes[]>
+  readonly routes: CachedRead<readonly SeenRoutes[]>
 
   constructor(account: Pager) {
     const Filters = ofLab(account.lab)
-    this.vpcs = new Reading(async () => {
+    this.vpcs = new CachedRead(async () => {
       const pages = await account.pages('describeVpcs', (api, next) => api.describeVpcs({ Filters, ...next }))
       return pages.flatMap(({ Vpcs = [] }) => Vpcs.map(seenVpc))
     })
-    this.subnets = new Reading(async () => {
+    this.subnets = new CachedRead(async () => {
       const pages = await account.pages('describeSubnets', (api, next) => api.describeSubnets({ Filters, ...next }))
       return pages.flatMap(({ Subnets = [] }) => Subnets.map(seenSubnet))
     })
-    this.gateways = new Reading(async () => {
+    this.gateways = new CachedRead(async () => {
       const pages = await account.pages('describeInternetGateways', (api, next) =>
         api.describeInternetGateways({ Filters, ...next }),
       )
       return pages.flatMap(({ InternetGateways = [] }) => InternetGateways.map(seenGateway))
     })
-    this.routes = new Reading(async () => {
+    this.routes = new CachedRead(async () => {
       const ids = (await this.vpcs.now()).map(({ id }) => id)
       // A new VPC may be missing from one response and present in the next.
       if (ids.length === 0) this.vpcs.outdated()

@@ -11,10 +11,10 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { Account } from './account.ts'
-import { type Ec2Lab, filterOwned, make, marks, ours, prefix, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, filterOwned, labTags, make, prefix, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { fingerprintTag, type SeenKey, tagged } from './seen.ts'
-import { isService } from './service-error.ts'
+import { isServiceError } from './service-error.ts'
 
 /** A host's first key, delivered in its user data, and its entry in known_hosts. */
 interface DeliveredKey {
@@ -63,7 +63,7 @@ export async function consoleOf(account: Account, InstanceId: string): Promise<s
     account.call('getConsoleOutput', api => api.getConsoleOutput({ InstanceId, ...(Latest ? { Latest } : {}) }))
   // Older instance types keep only the output of the boot.
   const { Output = '' } = await request(true).catch(error => {
-    if (isService(error, 'UnsupportedOperation', 'InvalidParameterValue', 'InvalidParameterCombination'))
+    if (isServiceError(error, 'UnsupportedOperation', 'InvalidParameterValue', 'InvalidParameterCombination'))
       return request(false)
     throw error
   })
@@ -212,7 +212,7 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => readState(lab, ours(lab, await lab.account.keys.now()))),
+    probe: onOperator(async () => readState(lab, requireOwned(lab, await lab.account.keys.now()))),
     diff(current) {
       if (current.is === 'absent')
         return [{ attribute: 'fingerprint', before: null, after: { late: 'that of the login key' } }]
@@ -226,7 +226,7 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
       const fingerprint = fingerprintOf(path) ?? 'none'
       const KeyName = prefix(lab)
       const PublicKeyMaterial = Buffer.from(readPublicKey(path))
-      const TagSpecifications = tagged(marks(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
+      const TagSpecifications = tagged(labTags(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
       const spec = { KeyName, PublicKeyMaterial, TagSpecifications }
       await make(lab, what, 'importKeyPair', api => api.importKeyPair(spec), 'InvalidKeyPair.Duplicate')
       await waitUntilListed(lab, account.keys, keys => keys.some(key => key.fingerprint === fingerprint), what)
@@ -261,5 +261,5 @@ const remove = async (lab: Ec2Lab, KeyName: string): Promise<unknown> =>
   lab.account.call('deleteKeyPair', api => api.deleteKeyPair({ KeyName })).catch(ignoreNotFound)
 
 function ignoreNotFound(error: unknown): void {
-  if (!isService(error, /^InvalidKeyPair\.NotFound$/)) throw error
+  if (!isServiceError(error, /^InvalidKeyPair\.NotFound$/)) throw error
 }

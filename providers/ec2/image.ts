@@ -4,9 +4,9 @@ import type { Json } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { pristineAnswer } from '../local/pristine.ts'
 import { isExpiryTimer } from './expiry.ts'
-import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, requireOwned, waitUntilListed } from './lab.ts'
 import { everyHost, imageTag, type SeenGroup, tagList } from './seen.ts'
-import { isService } from './service-error.ts'
+import { isServiceError } from './service-error.ts'
 
 /**
  * Canonical's account in the AWS partition of a region, from its guide "Find Ubuntu images on AWS". Account numbers are
@@ -46,7 +46,7 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
       const { ImageId = '' } = desired === undefined ? await newestImage(lab) : await imageOf(lab, desired)
       const isAllHostsGroup = ({ group }: SeenGroup) => group === everyHost
       await waitUntilListed(lab, account.groups, groups => groups.some(isAllHostsGroup), `security group ${everyHost}`)
-      const allHostsGroup = ours(lab, await account.groups.now()).find(isAllHostsGroup)
+      const allHostsGroup = requireOwned(lab, await account.groups.now()).find(isAllHostsGroup)
       if (!allHostsGroup) throw new Error('there is no security group of all hosts, whose tag holds the image')
       const tags = { Resources: [allHostsGroup.id], Tags: tagList({ [imageTag]: ImageId }) }
       await account.call('createTags', api => api.createTags(tags))
@@ -56,7 +56,7 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
 }
 
 export const pinned = (lab: Ec2Lab, groups: Awaited<ReturnType<Ec2Lab['account']['groups']['now']>>) =>
-  ours(lab, groups).find(({ group }) => group === everyHost)?.image
+  requireOwned(lab, groups).find(({ group }) => group === everyHost)?.image
 
 /** Returns the image for new hosts, whether it is pinned yet or not. Requested once per run. */
 export async function imageToTake(lab: Ec2Lab): Promise<Image> {
@@ -94,7 +94,7 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
   const { Images = [] } = await lab.account
     .call('describeImages', api => api.describeImages({ ImageIds: [image] }))
     .catch(error => {
-      if (isService(error, /^InvalidAMIID\.(NotFound|Unavailable)$/)) return { Images: [] }
+      if (isServiceError(error, /^InvalidAMIID\.(NotFound|Unavailable)$/)) return { Images: [] }
       throw error
     })
   const [found] = Images

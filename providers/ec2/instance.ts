@@ -1,14 +1,14 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { type Ec2Lab, filterOwned, foreign, ours } from './lab.ts'
+import { type Ec2Lab, filterOwned, foreign, requireOwned } from './lab.ts'
 import { describeInstance, type HostSpec, launch } from './launch.ts'
 import { diskTag, isAlive, type SeenInstance } from './seen.ts'
-import { isService } from './service-error.ts'
+import { isServiceError } from './service-error.ts'
 import { dropIneligibleTypes } from './student-accounts.ts'
 
 /** A host's instances that are not terminated. Normally one. */
 export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string): readonly SeenInstance[] =>
-  ours(lab, seen.filter(isAlive)).filter(one => one.host === host)
+  requireOwned(lab, seen.filter(isAlive)).filter(one => one.host === host)
 
 /** A host's instances with this lab's id, even terminated ones; see `filterOwned`. */
 export const ownInstancesOf = (
@@ -93,7 +93,9 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
         await account
           .call('terminateInstances', api => api.terminateInstances({ InstanceIds: [...ids] }))
           .catch(error => {
-            throw isService(error, 'OperationNotPermitted') ? terminationProtected(lab, host, error.said) : error
+            throw isServiceError(error, 'OperationNotPermitted')
+              ? terminationProtected(lab, host, error.serviceMessage)
+              : error
           })
       const gone = (seen: readonly SeenInstance[]) =>
         ownInstancesOf(lab, seen, host).every(isTerminated) ? true : undefined

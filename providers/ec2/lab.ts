@@ -4,11 +4,11 @@ import { orphanAdvice } from '../../engine/provider/provider.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
-import type { Account, Reading } from './account.ts'
+import type { Account, CachedRead } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
 import { type Journal, visibilitySeconds } from './journal.ts'
-import { idTag, isAlive, labTag, type Marked, type Tags } from './seen.ts'
-import { isService, ServiceError } from './service-error.ts'
+import { idTag, isAlive, labTag, type OwnedResource, type Tags } from './seen.ts'
+import { isServiceError, ServiceError } from './service-error.ts'
 
 /** A lab on EC2, as its resources see it. */
 export interface Ec2Lab {
@@ -69,7 +69,7 @@ export interface Identity {
 }
 
 /** Tags for every resource of a lab. The lab must have an id. */
-export function marks({ name, journal }: Identity, more: Tags = {}): Tags {
+export function labTags({ name, journal }: Identity, more: Tags = {}): Tags {
   const { id } = journal
   if (id === undefined) throw new Error(`lab ${name} has no id yet`)
   return { Name: ['andamio', name].join('-'), ...more, [labTag]: name, [idTag]: id }
@@ -84,7 +84,7 @@ export const prefix = ({ name, journal }: Identity): string => `andamio-${name}-
  */
 export function foreign(
   { name, journal, account }: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
-  resources: readonly Marked[],
+  resources: readonly OwnedResource[],
 ): string | undefined {
   const other = resources.find(({ lab }) => lab === undefined || lab !== journal.id)
   if (!other) return undefined
@@ -101,7 +101,7 @@ export function foreign(
  * Returns the resources unchanged. Throws if one belongs to another lab: the probe then reports `unknown`, and nothing
  * is changed.
  */
-export function ours<T extends Marked>(
+export function requireOwned<T extends OwnedResource>(
   lab: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
   resources: readonly T[],
 ): readonly T[] {
@@ -111,7 +111,7 @@ export function ours<T extends Marked>(
 }
 
 /** Resources with this lab's id. Only these are removed; a matching name is not enough. */
-export const filterOwned = <T extends Marked>(
+export const filterOwned = <T extends OwnedResource>(
   { journal: { id } }: Pick<Ec2Lab, 'journal'>,
   resources: readonly T[],
 ): readonly T[] => (id === undefined ? [] : resources.filter(({ lab }) => lab === id))
@@ -130,7 +130,7 @@ export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
 })
 
 /** Resources tagged with the lab's name in this account and region, with any id. */
-export async function listNamed({ account, network }: Ec2Lab): Promise<readonly Marked[]> {
+export async function listNamed({ account, network }: Ec2Lab): Promise<readonly OwnedResource[]> {
   const resources = await Promise.all([
     account.instances.now().then(seen => seen.filter(isAlive)),
     account.groups.now(),
@@ -197,7 +197,7 @@ export async function make(
       { once: duplicateCode === undefined },
     )
   } catch (error) {
-    if (duplicateCode !== undefined && isService(error, duplicateCode)) return
+    if (duplicateCode !== undefined && isServiceError(error, duplicateCode)) return
     // After a refusal nothing was created. Without a response, that is unknown.
     if (error instanceof ServiceError && error.answered) journal.settled(what)
     throw error
@@ -207,7 +207,7 @@ export async function make(
 /** Waits until EC2 lists a change (eventual consistency). Throws `ec2-not-shown`. */
 export async function waitUntilListed<S>(
   lab: Ec2Lab,
-  reading: Reading<S>,
+  reading: CachedRead<S>,
   isListed: (seen: S) => boolean,
   what: string,
 ): Promise<void> {

@@ -6,7 +6,7 @@ import { labHere } from '../testing/lab-here.ts'
 import type { Ec2Api } from './api.ts'
 import { deliverNewKey } from './host-key.ts'
 import { Journal } from './journal.ts'
-import { describeInstance, notHere } from './launch.ts'
+import { describeInstance, placementProblem } from './launch.ts'
 import { ec2Provider } from './provider.ts'
 import type { Clock } from './retry.ts'
 import { groupTag, idTag, imageTag, labTag, tagList } from './seen.ts'
@@ -19,14 +19,14 @@ const asThrown = (code: RefusalCode, ...names: string[]) =>
 
 test('another placement is tried if AWS lacks capacity or does not support this one', () => {
   const full = asThrown('InsufficientInstanceCapacity', place.type, place.zone)
-  expect(notHere(full, place)).toBe('AWS has no capacity for t3.small in eu-west-1a')
+  expect(placementProblem(full, place)).toBe('AWS has no capacity for t3.small in eu-west-1a')
   const noAddress = asThrown('InsufficientFreeAddressesInSubnet')
-  expect(notHere(noAddress, place)).toBe('eu-west-1a has no free address')
-  expect(notHere(asThrown('Unsupported', place.type, place.zone), { type: 't3.small', zone: undefined })).toMatch(
-    /^AWS refuses t3\.small: Your requested instance type \(t3\.small\) is not supported .*[^.]$/,
-  )
-  expect(notHere(asThrown('VcpuLimitExceeded'), place)).toBeUndefined()
-  expect(notHere(new Error('Unsupported'), place)).toBeUndefined()
+  expect(placementProblem(noAddress, place)).toBe('eu-west-1a has no free address')
+  expect(
+    placementProblem(asThrown('Unsupported', place.type, place.zone), { type: 't3.small', zone: undefined }),
+  ).toMatch(/^AWS refuses t3\.small: Your requested instance type \(t3\.small\) is not supported .*[^.]$/)
+  expect(placementProblem(asThrown('VcpuLimitExceeded'), place)).toBeUndefined()
+  expect(placementProblem(new Error('Unsupported'), place)).toBeUndefined()
 })
 
 const state = useEmptyFolder()

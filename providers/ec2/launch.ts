@@ -5,7 +5,7 @@ import { type ExpirySpec, expiryFrom, expiryTimerUserData } from './expiry.ts'
 import { deliveredKey, deliverNewKey, pinHostKeys } from './host-key.ts'
 import { imageOf, pinned } from './image.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, type Identity, marks, ours, prefix, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, type Identity, labTags, prefix, requireOwned, waitUntilListed } from './lab.ts'
 import { ownSubnet } from './network.ts'
 import {
   atEndTag,
@@ -18,7 +18,7 @@ import {
   seenInstance,
   tagged,
 } from './seen.ts'
-import { isIneligible, isService, ServiceError } from './service-error.ts'
+import { isIneligible, isServiceError, ServiceError } from './service-error.ts'
 
 interface FirstBoot {
   readonly host: string
@@ -99,9 +99,10 @@ async function tryPlacements(
     try {
       return await runInstance(lab, request, record)
     } catch (error) {
-      if (isService(error, 'IdempotentParameterMismatch')) return await findLaunchedByToken(lab, spec.name, ClientToken)
-      if (isService(error, 'IdempotentInstanceTerminated')) return await findTerminatedByToken(lab, ClientToken)
-      const why = notHere(error, place)
+      if (isServiceError(error, 'IdempotentParameterMismatch'))
+        return await findLaunchedByToken(lab, spec.name, ClientToken)
+      if (isServiceError(error, 'IdempotentInstanceTerminated')) return await findTerminatedByToken(lab, ClientToken)
+      const why = placementProblem(error, place)
       if (why !== undefined && attempt + 1 < candidates.length) {
         const text = `${spec.name}: ${why}; trying ${describePlacement(candidates[attempt + 1] as Placement)}`
         lab.emit({ type: 'notice', level: 'warning', text })
@@ -119,13 +120,14 @@ async function tryPlacements(
 const describePlacement = ({ type, zone }: Placement): string => `${type}${zone ? ` in ${zone}` : ''}`
 
 /** Explains why another placement may work when this one does not; undefined if that would not help. */
-export function notHere(error: unknown, place: Placement): string | undefined {
-  if (isService(error, /Insufficient\w*Capacity/)) return `AWS has no capacity for ${describePlacement(place)}`
-  if (isService(error, 'InsufficientFreeAddressesInSubnet')) return `${place.zone ?? 'the subnet'} has no free address`
+export function placementProblem(error: unknown, place: Placement): string | undefined {
+  if (isServiceError(error, /Insufficient\w*Capacity/)) return `AWS has no capacity for ${describePlacement(place)}`
+  if (isServiceError(error, 'InsufficientFreeAddressesInSubnet'))
+    return `${place.zone ?? 'the subnet'} has no free address`
   if (isIneligible(error)) return `the free plan of this account does not allow ${place.type}`
   // The zone lacks the type, or the type does not support the image, the disk or a setting. Only AWS knows.
-  if (isService(error, 'Unsupported'))
-    return `AWS refuses ${describePlacement(place)}: ${error.said.replace(/\.$/, '')}`
+  if (isServiceError(error, 'Unsupported'))
+    return `AWS refuses ${describePlacement(place)}: ${error.serviceMessage.replace(/\.$/, '')}`
   return undefined
 }
 
@@ -178,7 +180,7 @@ async function gatherInputs(lab: Ec2Lab, spec: HostSpec, since: number): Promise
     spec.groups.flatMap(group => seen.find(known => known.group === group)?.id ?? [])
   const hasAllGroups = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
   await waitUntilListed(lab, account.groups, hasAllGroups, 'security groups')
-  const seen = ours(lab, await account.groups.now())
+  const seen = requireOwned(lab, await account.groups.now())
   const image = pinned(lab, seen)
   if (image === undefined) throw new Error('no image is pinned for the lab')
   const hostKey = lab.hostKeys === 'delivered' ? deliveredKey(layout.host(spec.name)) : undefined
@@ -226,7 +228,7 @@ export function instanceRequest(
     ...(spec.expiry ? { InstanceInitiatedShutdownBehavior: spec.expiry.atEnd } : {}),
     TagSpecifications: tagged(
       {
-        ...marks(lab, { Name: `${lab.name}-${spec.name}` }),
+        ...labTags(lab, { Name: `${lab.name}-${spec.name}` }),
         [hostTag]: spec.name,
         [diskTag]: String(spec.disk),
         ...(spec.expiry && expires ? { [expiresTag]: expires, [atEndTag]: spec.expiry.atEnd } : {}),

@@ -1,7 +1,7 @@
 import { userInfo } from 'node:os'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
-import { waitForSsh } from '../../engine/connection/first-answer.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
+import { waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { SshConfig } from '../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
 import { readJump } from '../../engine/connection/ssh-jump.ts'

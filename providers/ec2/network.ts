@@ -9,12 +9,12 @@ import {
   type Resource,
   unknown,
 } from '../../engine/resource/resource.ts'
-import { everywhere, type Reading, type SeenPart } from './account.ts'
+import { type CachedRead, everywhere, type SeenPart } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
-import { type Ec2Lab, filterOwned, type Identity, make, marks, ours, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, filterOwned, type Identity, labTags, make, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { tagged, zoneTag } from './seen.ts'
-import { isService } from './service-error.ts'
+import { isServiceError } from './service-error.ts'
 
 /** How to create and remove a VPC, subnet or gateway. The part that contains it is created first. */
 interface NetworkPart {
@@ -30,7 +30,7 @@ interface NetworkPart {
   readonly call: CallName
   /** EC2's error code if the part exists and is not listed yet; undefined if EC2 would make a second one. */
   readonly already?: string
-  reading(lab: Ec2Lab): Reading<readonly SeenPart[]>
+  reading(lab: Ec2Lab): CachedRead<readonly SeenPart[]>
   /** Id of the part if another read already shows it in use; saves one request per run. */
   inUse?(lab: Ec2Lab): Promise<string | undefined>
   make(lab: Ec2Lab): Promise<(api: Ec2Api) => Promise<unknown>>
@@ -39,11 +39,11 @@ interface NetworkPart {
   remove(lab: Ec2Lab, part: SeenPart): Promise<unknown>
 }
 
-const nameTags = (lab: Identity) => marks(lab, { Name: `andamio-${lab.name}` })
+const nameTags = (lab: Identity) => labTags(lab, { Name: `andamio-${lab.name}` })
 
 /** Id of the lab's own VPC. Throws if it does not exist yet. */
 export async function ownVpc(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<string> {
-  const [vpc] = ours(lab, await lab.account.network.vpcs.now())
+  const [vpc] = requireOwned(lab, await lab.account.network.vpcs.now())
   if (vpc) return vpc.id
   throw new Error(`the network of lab ${lab.name} is not there yet`)
 }
@@ -54,7 +54,7 @@ export const isFirstSubnet = ({ isAdded }: SeenPart): boolean => !isAdded
 /** Id of the lab's subnet in a zone; without a zone, of the first. */
 export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<string> {
   const is = (seen: SeenPart) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
-  const subnet = ours(lab, await lab.account.network.subnets.now()).find(is)
+  const subnet = requireOwned(lab, await lab.account.network.subnets.now()).find(is)
   if (subnet) return subnet.id
   throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} is not there yet`)
 }
@@ -140,7 +140,7 @@ function subnetIn(zone: string): NetworkPart {
     is: seen => !isFirstSubnet(seen) && seen.zone === zone,
     changes: lab => [{ attribute: 'addresses', before: null, after: addresses(lab) }],
     make: async lab => {
-      const TagSpecifications = tagged(marks(lab, { [zoneTag]: zone }), 'subnet')
+      const TagSpecifications = tagged(labTags(lab, { [zoneTag]: zone }), 'subnet')
       const spec = { VpcId: await lab.vpc(), CidrBlock: addresses(lab), AvailabilityZone: zone, TagSpecifications }
       return api => api.createSubnet(spec)
     },
@@ -168,7 +168,7 @@ export function noOwnNetwork(lab: Ec2Lab): readonly AnyResource[] {
 function addedRange(lab: Ec2Lab): Resource<true, undefined> {
   const { account } = lab
   const CidrBlock = `${addedPrefix(lab)}.0.0/19`
-  const has = (vpcs: readonly SeenPart[]) => ours(lab, vpcs).some(({ ranges }) => ranges?.includes(CidrBlock))
+  const has = (vpcs: readonly SeenPart[]) => requireOwned(lab, vpcs).some(({ ranges }) => ranges?.includes(CidrBlock))
   return {
     kind: 'ec2-vpc-range',
     id: CidrBlock,
@@ -180,7 +180,7 @@ function addedRange(lab: Ec2Lab): Resource<true, undefined> {
         .call('associateVpcCidrBlock', api => api.associateVpcCidrBlock({ VpcId, CidrBlock }))
         .catch(error => {
           // An earlier request has added it, and it is not listed yet.
-          if (!isService(error, 'CidrConflict')) throw error
+          if (!isServiceError(error, 'CidrConflict')) throw error
         })
       await waitUntilListed(lab, account.network.vpcs, has, 'second address range')
     },
@@ -188,7 +188,7 @@ function addedRange(lab: Ec2Lab): Resource<true, undefined> {
 }
 
 function ignoreNotAttached(error: unknown): void {
-  if (!isService(error, 'Gateway.NotAttached', 'InvalidVpcID.NotFound')) throw error
+  if (!isServiceError(error, 'Gateway.NotAttached', 'InvalidVpcID.NotFound')) throw error
 }
 
 type PartState = { readonly ids: readonly string[]; readonly attached: boolean }
@@ -197,7 +197,7 @@ type PartState = { readonly ids: readonly string[]; readonly attached: boolean }
 function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefined> {
   const { kind, id = lab.name, what, is: matches = () => true } = part
   const reading = part.reading(lab)
-  const find = async () => ours(lab, await reading.now()).filter(matches)
+  const find = async () => requireOwned(lab, await reading.now()).filter(matches)
   return {
     kind,
     id,
@@ -260,11 +260,11 @@ async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<SeenPar
 }
 
 function ignoreAlreadyAttached(error: unknown): void {
-  if (!isService(error, 'Resource.AlreadyAssociated')) throw error
+  if (!isServiceError(error, 'Resource.AlreadyAssociated')) throw error
 }
 
 function ignoreNotFound(error: unknown): void {
-  if (!isService(error, /^Invalid(VpcID|SubnetID|InternetGatewayID)\.NotFound$/)) throw error
+  if (!isServiceError(error, /^Invalid(VpcID|SubnetID|InternetGatewayID)\.NotFound$/)) throw error
 }
 
 type RouteState = { readonly gateway: string | null }
@@ -288,7 +288,7 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
       // A new resource may be in one EC2 response and missing from the next.
       await waitUntilListed(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
       await waitUntilListed(lab, network.routes, seen => seen.length > 0, 'route table')
-      const [gateway] = ours(lab, await network.gateways.now())
+      const [gateway] = requireOwned(lab, await network.gateways.now())
       const [routes] = await network.routes.now()
       if (!gateway || !routes) throw new Error('there is no internet gateway or no route table')
       const spec = { RouteTableId: routes.table, DestinationCidrBlock: everywhere, GatewayId: gateway.id }
@@ -296,7 +296,7 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
         await account.call('createRoute', api => api.createRoute(spec))
       } catch (error) {
         // The existing route leads to a gateway that was deleted.
-        if (!isService(error, 'RouteAlreadyExists')) throw error
+        if (!isServiceError(error, 'RouteAlreadyExists')) throw error
         await account.call('replaceRoute', api => api.replaceRoute(spec))
       }
       await waitUntilListed(lab, network.routes, ([seen]) => seen?.gateway === gateway.id, 'route to the internet')

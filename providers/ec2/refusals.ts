@@ -2,11 +2,11 @@ import type { Image } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
 import { imageToTake } from './image.ts'
 import { type Ec2Lab, filterOwned, findNameConflict, foreign, prefix } from './lab.ts'
-import { type HostSpec, instanceRequest, notHere, placed, placements } from './launch.ts'
+import { type HostSpec, instanceRequest, placed, placementProblem, placements } from './launch.ts'
 import { isFirstSubnet, vpcRequest } from './network.ts'
 import { groupRequest } from './security-group.ts'
-import { everyHost, type Marked } from './seen.ts'
-import { isIneligible, isService, type ServiceError } from './service-error.ts'
+import { everyHost, type OwnedResource } from './seen.ts'
+import { isIneligible, isServiceError, type ServiceError } from './service-error.ts'
 import { refuseFullSubnet, refuseNetworkChange, refuseUnofferedTypes } from './vpc.ts'
 
 /** After one of these errors all other calls would fail too. */
@@ -41,7 +41,7 @@ export async function refusals(
   await collect(checkLimits)
   await collect(() => refuseNetworkChange(lab))
   if (specs.length === 0 || found.some(({ failure }) => failure.code === 'ec2-network-differs')) return found
-  let vpcs: readonly Marked[] | undefined
+  let vpcs: readonly OwnedResource[] | undefined
   await collect(async () => {
     vpcs = network.own === undefined ? [] : await account.network.vpcs.now()
   })
@@ -121,9 +121,9 @@ async function dryRunInstance(
       )
       return
     } catch (error) {
-      if (isService(error, 'UnauthorizedOperation') && defaults.includes(findDeniedKind(error))) return
+      if (isServiceError(error, 'UnauthorizedOperation') && defaults.includes(findDeniedKind(error))) return
       if (isIneligible(error)) lab.ineligibleTypes.add(place.type)
-      if (notHere(error, place) === undefined || index + 1 === places.length) throw error
+      if (placementProblem(error, place) === undefined || index + 1 === places.length) throw error
     }
   }
 }
@@ -132,8 +132,8 @@ async function dryRunInstance(
  * The kind of resource that a policy refuses, from AWS's message: `... is not authorized to perform: ec2:RunInstances
  * on resource: arn:aws:ec2:eu-west-1:123456789012:security-group/sg-0123 ...`. '' if it names none.
  */
-const findDeniedKind = ({ said }: ServiceError): string =>
-  /on resource: arn:[\w-]+:ec2:[\w-]*:\d*:([\w-]+)\//.exec(said)?.[1] ?? ''
+const findDeniedKind = ({ serviceMessage }: ServiceError): string =>
+  /on resource: arn:[\w-]+:ec2:[\w-]*:\d*:([\w-]+)\//.exec(serviceMessage)?.[1] ?? ''
 
 /** A disk can be larger than its image, but not smaller. */
 function refuseSmallDisks(region: string, specs: readonly HostSpec[], image: Image): void {
@@ -155,6 +155,6 @@ async function expectDryRun(response: Promise<unknown>, ...ignoredCodes: readonl
   try {
     await response
   } catch (error) {
-    if (!isService(error, 'DryRunOperation', ...ignoredCodes)) throw error
+    if (!isServiceError(error, 'DryRunOperation', ...ignoredCodes)) throw error
   }
 }

@@ -1,17 +1,17 @@
 import type { Tag } from '@aws-sdk/client-ec2'
 import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Remains } from '../../engine/provider/provider.ts'
-import type { Reading } from './account.ts'
+import type { CachedRead } from './account.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
-import { idTag, isAlive, isAutoDeleted, isGone, type Marked, ofLab, readTags } from './seen.ts'
-import { isService } from './service-error.ts'
+import { idTag, isAlive, isAutoDeleted, isGone, type OwnedResource, ofLab, readTags } from './seen.ts'
+import { isServiceError } from './service-error.ts'
 
 /** The lab's resources of one kind, and how to remove one. */
-interface Removal<T extends Marked> {
+interface Removal<T extends OwnedResource> {
   /** For messages, and the key in the journal. */
   readonly what: string
-  readonly reading: Reading<readonly T[]>
+  readonly reading: CachedRead<readonly T[]>
   /** Selects some of them. Default: all that belong to the lab. */
   is?(seen: T): boolean
   remove(one: T): Promise<unknown>
@@ -23,7 +23,7 @@ const goneSeconds = 60
  * Removes all listed resources of this kind, and requested ones that appear late. Retries if they are still listed
  * after a minute: an EC2 server that does not know a new resource yet reports nothing to remove.
  */
-export async function removeAll<T extends Marked>(lab: Ec2Lab, removal: Removal<T>): Promise<void> {
+export async function removeAll<T extends OwnedResource>(lab: Ec2Lab, removal: Removal<T>): Promise<void> {
   const { account, journal, name: who } = lab
   const { what, reading, is = () => true, remove } = removal
   const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(is)
@@ -49,13 +49,13 @@ async function removeWhenFree(lab: Ec2Lab, what: string, remove: () => Promise<u
   const polling = lab.account.polling(wait, backoff(2, 20), 'something still uses it')
   await pollUntil({ ...polling, timeoutError: error => error }, () =>
     remove().catch((error: unknown) => {
-      if (!isService(error, 'DependencyViolation', 'InvalidGroup.InUse')) throw error
+      if (!isServiceError(error, 'DependencyViolation', 'InvalidGroup.InUse')) throw error
       return notYet(error)
     }),
   )
 }
 
-interface Leftover extends Marked {
+interface Leftover extends OwnedResource {
   readonly description: string
 }
 
@@ -76,7 +76,7 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
     account.pages('describeNetworkInterfaces', (api, next) => api.describeNetworkInterfaces({ Filters, ...next })),
   ])
   const isTerminated = (id: string) => instances.some(one => one.id === id && isGone(one))
-  const describe = (what: string, resources: readonly Marked[]): readonly Leftover[] =>
+  const describe = (what: string, resources: readonly OwnedResource[]): readonly Leftover[] =>
     resources.map(({ id, lab }) => ({ id, lab, description: `${what} ${id}` }))
   const remaining: readonly Leftover[] = [
     ...instances
@@ -115,5 +115,5 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
 
 const idOf = (tags: readonly Tag[] | undefined): string | undefined => readTags(tags)[idTag]
 
-const describeOwner = ({ lab }: Marked): string =>
+const describeOwner = ({ lab }: OwnedResource): string =>
   lab === undefined ? `which belongs to no lab (no ${idTag})` : `of lab id ${lab}`

@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
-import { Reading } from './account.ts'
-import { type Clock, passing, withRetries } from './retry.ts'
+import { CachedRead } from './account.ts'
+import { type Clock, retryReason, withRetries } from './retry.ts'
 import { serviceError } from './service-error.ts'
 
 /** A clock that advances only when something sleeps. */
@@ -56,14 +56,14 @@ const refusal = (port: number) =>
 test('an unanswered call names the address and the error', async () => {
   // As Node throws it, also for a name with several addresses.
   const refused = await refusal(1)
-  expect(passing(refused)).toBe('no answer (ECONNREFUSED, 127.0.0.1:1)')
+  expect(retryReason(refused)).toBe('no answer (ECONNREFUSED, 127.0.0.1:1)')
   const several = Object.assign(new AggregateError([refused, refused], ''), { code: 'ECONNREFUSED' })
-  expect(passing(several)).toBe('no answer (ECONNREFUSED, 127.0.0.1:1)')
+  expect(retryReason(several)).toBe('no answer (ECONNREFUSED, 127.0.0.1:1)')
   const lookup = Object.assign(new Error('getaddrinfo'), { code: 'EAI_AGAIN', hostname: 'ec2.eu-west-1.amazonaws.com' })
-  expect(passing(lookup)).toBe('no answer (EAI_AGAIN, ec2.eu-west-1.amazonaws.com)')
-  expect(passing(Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' }))).toBe('no answer (ECONNRESET)')
-  expect(passing(named('Error', 502))).toBe('no answer (HTTP 502)')
-  expect(passing(named('BadGateway', 502))).toBe('no answer (BadGateway)')
+  expect(retryReason(lookup)).toBe('no answer (EAI_AGAIN, ec2.eu-west-1.amazonaws.com)')
+  expect(retryReason(Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' }))).toBe('no answer (ECONNRESET)')
+  expect(retryReason(named('Error', 502))).toBe('no answer (HTTP 502)')
+  expect(retryReason(named('BadGateway', 502))).toBe('no answer (BadGateway)')
 })
 
 test('a call that is not idempotent is repeated only if it was certainly not carried out', async () => {
@@ -132,7 +132,7 @@ test('a region that does not exist is reported as such', () => {
 test('concurrent callers share a reading; one that began before a change is never kept', async () => {
   let reads = 0
   const release: (() => void)[] = []
-  const reading = new Reading(async () => {
+  const reading = new CachedRead(async () => {
     const mine = ++reads
     await new Promise<void>(resolve => release.push(resolve))
     return mine

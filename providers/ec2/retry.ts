@@ -63,7 +63,7 @@ const genericNames = /^(|Error|AggregateError|TypeError)$/
 const capacityError = /Capacity/
 
 /** Why a call should be repeated; undefined if that would not help. */
-export function passing(error: unknown): string | undefined {
+export function retryReason(error: unknown): string | undefined {
   const codes = codesOf(error)
   if (codes.some(code => capacityError.test(code))) return undefined
   const code = codes.find(code => !genericNames.test(code))
@@ -95,7 +95,7 @@ export async function withRetries<T>(call: CallName, work: () => Promise<T>, opt
       return await work()
     } catch (error) {
       const unknown = made && codesOf(error).find(code => made.test(code))
-      const why = unknown === undefined ? passing(error) : `not all EC2 servers know yet what was made (${unknown})`
+      const why = unknown === undefined ? retryReason(error) : `not all EC2 servers know yet what was made (${unknown})`
       if (why === undefined) throw error
       if (once && unknown === undefined && !codesOf(error).some(code => throttled.test(code)))
         throw noResponseError(action, region, why, error)

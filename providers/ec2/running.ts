@@ -5,11 +5,11 @@ import { expiryFrom, isDue } from './expiry.ts'
 import { isKnown, pinKeyFromConsole } from './host-key.ts'
 import { alive, probeInstance } from './instance.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, ours, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, requireOwned, waitUntilListed } from './lab.ts'
 import { describeInstance, type HostSpec } from './launch.ts'
 import { waitForInstanceSsh } from './login.ts'
 import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
-import { isService, type ServiceError } from './service-error.ts'
+import { isServiceError, type ServiceError } from './service-error.ts'
 import { setShutdownBehavior } from './stop.ts'
 
 /** State of an instance that should run. A type, not an interface, because it must be JSON. */
@@ -87,7 +87,7 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
     await account
       .call('startInstances', api => api.startInstances({ InstanceIds: [id] }))
       .catch(error => {
-        throw isService(error, /Capacity/) ? noCapacityToStart(error, id) : error
+        throw isServiceError(error, /Capacity/) ? noCapacityToStart(error, id) : error
       })
     const started = (seen: readonly SeenInstance[]) => seen.find(one => one.id === id && one.state !== 'stopped')
     await account.poll(account.instances, started, wait)
@@ -149,7 +149,7 @@ async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string):
   const [instances, known] = await Promise.all([account.instances.now(), account.groups.now()])
   const seen = instances.find(one => one.id === id)
   if (!seen) return
-  const Groups = spec.groups.flatMap(group => ours(lab, known).find(one => one.group === group)?.id ?? [])
+  const Groups = spec.groups.flatMap(group => requireOwned(lab, known).find(one => one.group === group)?.id ?? [])
   const sameGroups = [...Groups].sort().join() === [...seen.groups].sort().join()
   const safe = seen.metadata.tokens === 'required' && seen.metadata.hops === 1
   if (!sameGroups)

@@ -5,17 +5,17 @@ import {
   filterOwned,
   groupsOf,
   type Identity,
+  labTags,
   make,
-  marks,
   type Networks,
   type OpenPort,
-  ours,
   prefix,
+  requireOwned,
   waitUntilListed,
 } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { groupTag, type SeenGroup, tagged } from './seen.ts'
-import { isService } from './service-error.ts'
+import { isServiceError } from './service-error.ts'
 
 /** One rule as text: `tcp 22 203.0.113.7/32`, `udp 8472 group workers`. Rules are equal if their texts are. */
 type RuleLine = string
@@ -83,7 +83,7 @@ export const groupRequest = (lab: Identity, group: string, VpcId: string): Creat
   GroupName: `${prefix(lab)}-${group}`,
   Description: `Hosts of group ${group} in lab ${lab.name}`,
   VpcId,
-  TagSpecifications: tagged(marks(lab, { Name: `${lab.name}-${group}`, [groupTag]: group }), 'security-group'),
+  TagSpecifications: tagged(labTags(lab, { Name: `${lab.name}-${group}`, [groupTag]: group }), 'security-group'),
 })
 
 /**
@@ -94,7 +94,7 @@ export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, 
   return {
     kind: 'ec2-security-group',
     id: group,
-    probe: onOperator(async () => readState(ours(lab, await lab.account.groups.now()), group)),
+    probe: onOperator(async () => readState(requireOwned(lab, await lab.account.groups.now()), group)),
     diff: current =>
       current.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }],
     async apply() {
@@ -141,7 +141,7 @@ function readState(groups: readonly SeenGroup[], group: string, mayAppear = fals
 }
 
 function ignoreNotFound(error: unknown): void {
-  if (!isService(error, 'InvalidGroup.NotFound', 'InvalidGroupId.Malformed')) throw error
+  if (!isServiceError(error, 'InvalidGroup.NotFound', 'InvalidGroupId.Malformed')) throw error
 }
 
 type RulesState = { readonly open: readonly string[]; readonly desired: readonly string[] }
@@ -152,7 +152,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
     kind: 'ec2-rules',
     id: group,
     probe: onOperator(async () => {
-      const groups = ours(lab, await lab.account.groups.now())
+      const groups = requireOwned(lab, await lab.account.groups.now())
       const desired = [...(await loadDesiredRules(lab, group)).keys()]
       return present({ open: [...listRules(groups, group).keys()], desired })
     }),
@@ -166,7 +166,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
     },
     async apply() {
       const { account } = lab
-      const groups = ours(lab, await account.groups.now())
+      const groups = requireOwned(lab, await account.groups.now())
       const GroupId = idOf(groups, group)
       const open = listRules(groups, group)
       const desired = await loadDesiredRules(lab, group)
@@ -178,7 +178,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
         await account
           .call('authorizeSecurityGroupIngress', api => api.authorizeSecurityGroupIngress({ GroupId, IpPermissions }))
           .catch(error => {
-            if (!isService(error, 'InvalidPermission.Duplicate')) throw error
+            if (!isServiceError(error, 'InvalidPermission.Duplicate')) throw error
           })
       }
       await revoke(
@@ -222,7 +222,7 @@ async function revoke(lab: Ec2Lab, GroupId: string, IpPermissions: IpPermission[
   await lab.account
     .call('revokeSecurityGroupIngress', api => api.revokeSecurityGroupIngress({ GroupId, IpPermissions }))
     .catch(error => {
-      if (!isService(error, 'InvalidPermission.NotFound', 'InvalidGroup.NotFound')) throw error
+      if (!isServiceError(error, 'InvalidPermission.NotFound', 'InvalidGroup.NotFound')) throw error
     })
 }
 

@@ -10,13 +10,13 @@ import type {
 } from '@aws-sdk/client-ec2'
 
 /** An AWS resource and its owner. */
-export interface Marked {
+export interface OwnedResource {
   readonly id: string
   /** Id of the lab that it belongs to. */
   readonly lab: string | undefined
 }
 
-export interface SeenInstance extends Marked {
+export interface SeenInstance extends OwnedResource {
   readonly host: string
   readonly state: string
   /** Reason for the state, if AWS gives one. */
@@ -39,7 +39,7 @@ export interface SeenInstance extends Marked {
   readonly volume: string | undefined
 }
 
-export interface SeenGroup extends Marked {
+export interface SeenGroup extends OwnedResource {
   readonly group: string
   readonly vpc: string | undefined
   /** Image pinned in this group's tags. */
@@ -47,7 +47,7 @@ export interface SeenGroup extends Marked {
   readonly permissions: readonly IpPermission[]
 }
 
-export interface SeenKey extends Marked {
+export interface SeenKey extends OwnedResource {
   readonly name: string
   readonly fingerprint: string | undefined
 }

@@ -6,22 +6,22 @@ import { actionOf, type CallName } from './api.ts'
 export class ServiceError extends AndamioError {
   readonly service: string
   /** EC2's message, in one line. */
-  readonly said: string
+  readonly serviceMessage: string
   /** EC2 itself refused: the call was not carried out. */
   readonly answered: boolean
   /** Every further call would fail too, so a probe throws this instead of reporting `unknown`. */
   readonly fatal: boolean
 
-  constructor(service: string, said: string, failure: Failure, cause: unknown) {
+  constructor(service: string, serviceMessage: string, failure: Failure, cause: unknown) {
     super(failure, undefined, { cause })
     this.service = service
-    this.said = said
+    this.serviceMessage = serviceMessage
     this.fatal = /credentials/.test(failure.code)
     this.answered = (cause as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode !== undefined
   }
 }
 
-export const isService = (error: unknown, ...codes: readonly (string | RegExp)[]): error is ServiceError =>
+export const isServiceError = (error: unknown, ...codes: readonly (string | RegExp)[]): error is ServiceError =>
   error instanceof ServiceError &&
   codes.some(code => (typeof code === 'string' ? code === error.service : code.test(error.service)))
 
@@ -249,9 +249,14 @@ export function serviceError(error: unknown, call: CallName, region: string): Se
   const { name, message, code } = error as { name?: string; message?: string; code?: string }
   const service = (name === 'Error' || name === 'TypeError' ? code : name) ?? code ?? 'Error'
   // Messages may have several lines.
-  const said = (message ?? String(error)).replace(/\s+/g, ' ')
+  const serviceMessage = (message ?? String(error)).replace(/\s+/g, ' ')
   const kind = translations.find(
-    ({ codes, messagePattern }) => codes.test(service) && (messagePattern?.test(said) ?? true),
+    ({ codes, messagePattern }) => codes.test(service) && (messagePattern?.test(serviceMessage) ?? true),
   ) as Translation
-  return new ServiceError(service, said, kind.make({ action: actionOf(call), region, service, message: said }), error)
+  return new ServiceError(
+    service,
+    serviceMessage,
+    kind.make({ action: actionOf(call), region, service, message: serviceMessage }),
+    error,
+  )
 }

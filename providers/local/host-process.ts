@@ -207,7 +207,7 @@ export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): 
     'root=/dev/ubda',
     'rw',
     // Use a raw socket on one end of the veth pair: the tap transport panics a kernel with several CPUs.
-    `vec0:transport=raw,ifname=${hostLinks(host).card},depth=64,mac=${hardwareAddress(lab, host)}`,
+    `vec0:transport=raw,ifname=${hostLinks(host).nic},depth=64,mac=${hardwareAddress(lab, host)}`,
     // Several times faster than the older way to intercept system calls. Fails if it is not available.
     'seccomp=on',
     'con=null',

@@ -1,5 +1,5 @@
 import { access, readFile } from 'node:fs/promises'
-import { waitForSsh } from '../../engine/connection/first-answer.ts'
+import { waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
@@ -153,7 +153,7 @@ async function readState(lab: LabLayout, host: string): Promise<Answer<HostState
 /** Connects the host to the lab's bridge with a new veth pair. An old pair is deleted first. */
 function addVethScript({ lab, host }: Machine): string {
   const { namespace } = labNames(lab)
-  const { card: nic, port } = hostLinks(host)
+  const { nic, port } = hostLinks(host)
   return sh`
 ${raw(deleteVethScript({ lab, host }))}
 ip -n ${namespace} link add ${nic} type veth peer name ${port}
@@ -165,7 +165,7 @@ ip -n ${namespace} link set ${nic} up
 
 function deleteVethScript({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
   const { namespace } = labNames(lab)
-  const { card: nic } = hostLinks(host)
+  const { nic } = hostLinks(host)
   return sh`if ip -n ${namespace} link show ${nic} >/dev/null 2>&1; then ip -n ${namespace} link delete ${nic}; fi`
 }
 

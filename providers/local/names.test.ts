@@ -6,7 +6,7 @@ describe('link names', () => {
   it('are the plain name if it fits', () => {
     expect(linkName('am-', 'lab')).toBe('am-lab')
     expect(linkName('am-', 'twelve-chars')).toBe('am-twelve-chars')
-    expect(hostLinks('worker1')).toEqual({ card: 'c-worker1', port: 'p-worker1' })
+    expect(hostLinks('worker1')).toEqual({ nic: 'c-worker1', port: 'p-worker1' })
   })
 
   it('never exceed the limit of Linux, and differ for names with the same beginning', () => {

@@ -22,12 +22,12 @@ export const labNames = (lab: string): LabNames => ({
 /** The two ends of a host's veth pair, both in the lab's namespace. */
 interface HostLinks {
   /** The host's interface. */
-  readonly card: string
+  readonly nic: string
   /** The bridge port. */
   readonly port: string
 }
 
-export const hostLinks = (host: string): HostLinks => ({ card: linkName('c-', host), port: linkName('p-', host) })
+export const hostLinks = (host: string): HostLinks => ({ nic: linkName('c-', host), port: linkName('p-', host) })
 
 const longestLinkName = 15
 

@@ -34,7 +34,7 @@ const programsOfUsers = {
 /** Checks that this machine can run local hosts. As root, installs the few missing packages, and reports it. */
 export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {
   const why = whyUnsupported()
-  if (why) throw new AndamioError(notHere(why))
+  if (why) throw new AndamioError(unsupportedMachine(why))
   await mkdir(stateFolder, { recursive: true, mode: 0o700 })
   if (isRoot()) await installHere(await missingPackages(), emit)
 }
@@ -59,7 +59,7 @@ export async function missingPackages(): Promise<string[]> {
   return (await Promise.all(missing)).flat()
 }
 
-export const notHere = (cause: string): Failure => ({
+export const unsupportedMachine = (cause: string): Failure => ({
   code: 'local-hosts-impossible',
   message: 'Local hosts cannot run on this machine',
   place: 'this machine',

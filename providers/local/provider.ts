@@ -25,7 +25,7 @@ import {
 } from './machine-setting.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
 import { findNetworkBlocker, labNetwork, machineWiring, noLabNetwork } from './network.ts'
-import { lackOfRoom, missingPackages, notHere, preflight, sizeDiffers, whyUnsupported } from './preflight.ts'
+import { lackOfRoom, missingPackages, preflight, sizeDiffers, unsupportedMachine, whyUnsupported } from './preflight.ts'
 import { pristineAnswer, type RecordedImage } from './pristine.ts'
 import { readUserData } from './seed.ts'
 import { describeSetup, findSetup } from './setup.ts'
@@ -134,7 +134,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
           stateFolder,
         ),
       ]
-      return [...(why ? [notHere(why)] : []), ...blockers.filter(blocker => blocker !== undefined)]
+      return [...(why ? [unsupportedMachine(why)] : []), ...blockers.filter(blocker => blocker !== undefined)]
     },
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => lab.selected.includes(name))
@@ -222,7 +222,9 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
 function findRootlessBlocker(clients: readonly string[]): Failure | undefined {
   if (clients.length === 0) return undefined
   return {
-    ...notHere('local.clients admits other machines, and a lab without root has no address that they could reach'),
+    ...unsupportedMachine(
+      'local.clients admits other machines, and a lab without root has no address that they could reach',
+    ),
     next: `Remove local.clients, or run ${sudoAdvice}`,
   }
 }

@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers'
 import pRetry from 'p-retry'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback } from '../../engine/play/ports.ts'
-import { type Daemon, daemonLives, daemonState, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
+import { type Daemon, daemonState, isDaemonRunning, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
@@ -113,7 +113,7 @@ export const stopUplink = (lab: LabLayout): Promise<void> => stopDaemon(daemonId
 
 /** The loopback ports of a host, by its own ports. Undefined if the uplink does not run. */
 export async function findPublished(lab: LabLayout, address: string): Promise<ReadonlyMap<number, number> | undefined> {
-  if (!(await daemonLives(daemonId(lab)))) return undefined
+  if (!(await isDaemonRunning(daemonId(lab)))) return undefined
   const own = Object.entries(readPorts(lab)).filter(([target]) => target.startsWith(`${address}:`))
   return new Map(own.map(([target, port]) => [Number(target.split(':')[1]), port]))
 }

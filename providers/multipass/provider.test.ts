@@ -54,11 +54,11 @@ it('records the answers of the first instance of a release', async () => {
   simulate({}, comesUp())
   const swap = ['swap', 'off'] as const
   const result = new Map([[{ kind: 'swap', id: 'off' }, present({ active: [], atBoot: true })]])
-  provider().learns?.('cp', result)
+  provider().onProbed?.('cp', result)
   expect(provider().pristine('cp', ...swap)).toBeUndefined()
   const first = provider()
   await convergeHere(first.create())
-  first.learns?.('cp', result)
+  first.onProbed?.('cp', result)
   expect(provider().pristine('cp', ...swap)).toEqual(present({ active: [], atBoot: true }))
   expect(provider({ cp: size }, { release: 'lts' }).pristine('cp', ...swap)).toBeUndefined()
   expect(provider({ cp: { ...size, disk: '5G' } }).pristine('cp', ...swap)).toBeUndefined()

@@ -7,7 +7,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, formatGiB, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { MultipassClient } from './client.ts'
@@ -40,7 +40,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
 
   return {
     name: 'multipass',
-    ...foreseen(stateFolder, () => troubles(client, lab.name, names, layout)),
+    ...preflightChecks(stateFolder, () => findBlockers(client, lab.name, names, layout)),
     async recover() {
       for (const instance of (await client.list()).keys()) {
         const host = names.find(name => looksLike(lab.name, name, instance))
@@ -100,7 +100,7 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
 }
 
 /** Finds problems that would keep instances from being created; the most basic one first. Changes nothing. */
-export async function troubles(
+export async function findBlockers(
   client: MultipassClient,
   lab: string,
   hosts: readonly string[],

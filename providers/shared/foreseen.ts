@@ -8,7 +8,7 @@ import { once } from './call-tool.ts'
 import { keyOf } from './image-record.ts'
 
 /** Collects problems once, for both uses: `--check` reports all of them, a run ends with the first. */
-export function foreseen(
+export function preflightChecks(
   stateFolder: string,
   findAll: () => Promise<readonly Failure[]>,
 ): Required<Pick<Provider, 'preflight' | 'findBlockers'>> {

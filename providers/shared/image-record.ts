@@ -139,12 +139,12 @@ export const knownImage = ({
   image,
   fresh,
   sure,
-}: KnownImage): Required<Pick<Provider, 'pristine' | 'learns'>> => ({
+}: KnownImage): Required<Pick<Provider, 'pristine' | 'onProbed'>> => ({
   pristine(host, kind, id) {
     const name = image(host)
     return sure(host, kind, id) ?? (name === undefined ? undefined : record.answer(name, host, kind, id))
   },
-  learns(host, answers) {
+  onProbed(host, answers) {
     const name = fresh.has(host) ? image(host) : undefined
     if (name === undefined) return
     const rows = [...answers].map(([{ kind, id }, answer]) => [kind, id, answer] as const)

@@ -5,13 +5,13 @@ export interface CallResult {
   readonly stderr: string
 }
 
-export const says = (value: unknown): CallResult => ({
+export const succeedsWith = (value: unknown): CallResult => ({
   code: 0,
   stdout: typeof value === 'string' ? value : `${JSON.stringify(value, undefined, 4)}\n`,
   stderr: '',
 })
 
-export const complains = (stderr: string, code = 2): CallResult => ({ code, stdout: '', stderr: `${stderr}\n` })
+export const failsWith = (stderr: string, code = 2): CallResult => ({ code, stdout: '', stderr: `${stderr}\n` })
 
 /** A call that the test does not expect. It is thrown, not reported, so that the test fails. */
 export class UnexpectedCall extends Error {

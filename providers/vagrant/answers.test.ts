@@ -54,11 +54,11 @@ it.runIf(needs('root', 'ip'))('reads the keys, cards and default route of a mach
   expect(readGuest('cp', `${stdout}ssh-rsa AAAA broken\n`)).toEqual({
     hostKeys: [expect.stringMatching(/^ssh-ed25519 AAAAC3/)],
     addresses: [
-      { card: 'eth0', address: '10.0.2.15', real: true },
-      { card: 'eth1', address: '192.168.56.10', real: true },
-      { card: 'docker0', address: '172.17.0.1', real: false },
+      { nic: 'eth0', address: '10.0.2.15', real: true },
+      { nic: 'eth1', address: '192.168.56.10', real: true },
+      { nic: 'docker0', address: '172.17.0.1', real: false },
     ],
-    defaultCard: 'eth0',
+    defaultNic: 'eth0',
   })
   expect(() => readGuest('cp', 'bash: cat: command not found')).toThrow(odd(/no host key/))
 })

@@ -2,7 +2,7 @@ import { beforeEach, expect, it } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
 import { VagrantClient } from './client.ts'
-import { troubles } from './provider.ts'
+import { findBlockers } from './provider.ts'
 import { exitsWith, VagrantStandIn } from './testing/stand-in.ts'
 
 const project = useEmptyFolder()
@@ -33,10 +33,10 @@ it.each(missing)('reports a missing hypervisor before it creates anything: %s', 
   const cause = expect.stringContaining(`${name}: ${words.split('\n')[0]?.replace(/\.$/, '')}`)
   const next = expect.stringMatching(/VirtualBox.*libvirt.*--inventory local/)
   const failure = expect.objectContaining({ code: 'hypervisor-missing', cause, next })
-  expect(await troubles(client(), [])).toEqual([failure])
+  expect(await findBlockers(client(), [])).toEqual([failure])
   expect(there.calls).toEqual(['--version'])
   there.elsewhere = exitsWith('HomeDirectoryNotAccessible', 'The home directory you specified is not accessible.')
-  expect(await troubles(client(), [])).toMatchObject([{ code: 'tool-failed' }])
+  expect(await findBlockers(client(), [])).toMatchObject([{ code: 'tool-failed' }])
 })
 
 it('creates machines together, and reports which one failed', async () => {

@@ -391,10 +391,10 @@ export const vagrant: Tool = {
 export interface GuestFacts {
   /** Its sshd's public keys, `ssh-ed25519 AAAA...`. */
   readonly hostKeys: readonly string[]
-  /** Its addresses, each with its interface (`card`). `real`: a hardware device, not a software bridge. */
-  readonly addresses: readonly { readonly card: string; readonly address: string; readonly real: boolean }[]
+  /** Its addresses, each with its interface (`nic`). `real`: a hardware device, not a software bridge. */
+  readonly addresses: readonly { readonly nic: string; readonly address: string; readonly real: boolean }[]
   /** Interface of its default route. */
-  readonly defaultCard: string | undefined
+  readonly defaultNic: string | undefined
 }
 
 /**
@@ -417,9 +417,9 @@ export function readGuest(machine: string, text: string): GuestFacts {
   })
   if (hostKeys.length === 0) throw unexpectedOutput(vagrant, ['ssh'], `${machine} shows no host key`, text)
   const addresses = lines.flatMap(line => {
-    const [, card = '', address = ''] = /^\d+: ([^\s@]+)\S*\s+inet ([\d.]+)/.exec(line) ?? []
-    return isIPv4(address) ? [{ card, address, real: lines.includes(`/sys/class/net/${card}/device`) }] : []
+    const [, nic = '', address = ''] = /^\d+: ([^\s@]+)\S*\s+inet ([\d.]+)/.exec(line) ?? []
+    return isIPv4(address) ? [{ nic, address, real: lines.includes(`/sys/class/net/${nic}/device`) }] : []
   })
-  const defaultCard = lines.flatMap(line => /^default .*\bdev (\S+)/.exec(line)?.[1] ?? [])[0]
-  return { hostKeys, addresses, defaultCard }
+  const defaultNic = lines.flatMap(line => /^default .*\bdev (\S+)/.exec(line)?.[1] ?? [])[0]
+  return { hostKeys, addresses, defaultNic }
 }

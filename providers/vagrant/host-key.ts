@@ -14,7 +14,7 @@ interface HostKeySpec {
   readonly machine: string
   readonly layout: HostLayout
   readonly client: VagrantClient
-  readonly begun: () => boolean
+  readonly wasCreated: () => boolean
   /** Network of the machine's address, if that is known. */
   readonly network: () => string | undefined
 }
@@ -24,13 +24,13 @@ interface HostKeySpec {
  * Valid as long as Vagrant's id for the machine stays the same: until then any other key is refused.
  */
 export function knownMachine(spec: HostKeySpec): Resource<KnownState, undefined> {
-  const { host, machine, layout, client, begun, network } = spec
+  const { host, machine, layout, client, wasCreated, network } = spec
   return {
     kind: 'host-key',
     id: host,
     probe: onOperator(async () => {
       const record = readRecord(layout)
-      if (record === undefined || !existsSync(layout.knownHosts) || !begun()) return absent
+      if (record === undefined || !existsSync(layout.knownHosts) || !wasCreated()) return absent
       const found = (await client.machines()).get(machine)
       if (found === undefined) return absent
       return (await machineId(client.folder, found)) === record.id ? present({ address: record.address }) : absent
@@ -66,7 +66,7 @@ interface AddressSpec {
  * Chooses the address that all other hosts can reach: the second interface's if the first is behind NAT, where every
  * machine has the same address. Throws `machine-no-address` if there is none, or more than one.
  */
-function chooseAddress(spec: AddressSpec, { addresses, defaultCard }: GuestFacts): string {
+function chooseAddress(spec: AddressSpec, { addresses, defaultNic }: GuestFacts): string {
   const { host, hostName, network } = spec
   const all = addresses.map(({ address }) => address)
   const devices = addresses.filter(({ real }) => real)
@@ -77,7 +77,7 @@ function chooseAddress(spec: AddressSpec, { addresses, defaultCard }: GuestFacts
   }
   // It is the machine's own address and not a forwarded port, so others can reach it too.
   if (all.includes(hostName)) return hostName
-  const [second, ...more] = devices.filter(({ card }) => card !== defaultCard)
+  const [second, ...more] = devices.filter(({ nic }) => nic !== defaultNic)
   if (second === undefined)
     throw noAddress(host, `it has only ${formatAddresses(devices.map(({ address }) => address))}, behind NAT`)
   if (more.length > 0)

@@ -15,7 +15,7 @@ export interface VagrantMachineSpec {
   readonly machine: string
   readonly client: VagrantClient
   /** Whether Vagrant has ever made a machine here. If not, it is not called. */
-  readonly begun: () => boolean
+  readonly wasCreated: () => boolean
   /** Called when the machine was created, not only started. */
   readonly made?: () => void
   readonly emit: Emit
@@ -66,8 +66,8 @@ export function noVagrantMachine(spec: VagrantMachineSpec): Resource<MachineStat
   }
 }
 
-async function readState({ machine, client, begun }: VagrantMachineSpec): Promise<Answer<MachineState>> {
-  if (!begun()) return absent
+async function readState({ machine, client, wasCreated }: VagrantMachineSpec): Promise<Answer<MachineState>> {
+  if (!wasCreated()) return absent
   const found = (await client.machines()).get(machine)
   return found === undefined || statusOf(found) === 'absent' ? absent : present({ state: found.state })
 }

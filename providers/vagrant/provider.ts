@@ -11,7 +11,7 @@ import { quote } from '../../engine/shell/quote.ts'
 import { inBytes, labLayout } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { type CallTool, isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, foreseen, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
+import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
 import { ImageRecord, knownImage } from '../shared/image-record.ts'
 import { noHostKey } from '../shared/keys.ts'
 import { besideInventory } from '../static/static.ts'
@@ -61,12 +61,12 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
   }
   const box = boxOf(lab)
   const fresh = new Set<string>()
-  const begun = (machine: string) => () => isMachineCreated(folder, machine)
+  const wasCreated = (machine: string) => () => isMachineCreated(folder, machine)
   const machineSpecOf = (name: string, machine: string) => ({
     host: name,
     machine,
     client,
-    begun: begun(machine),
+    wasCreated: wasCreated(machine),
     made: () => fresh.add(name),
     emit,
     signal,
@@ -82,8 +82,8 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
   return {
     name: 'vagrant',
     ...(isGenerated ? {} : { hostsStay: true }),
-    ...foreseen(stateFolder, () =>
-      troubles(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
+    ...preflightChecks(stateFolder, () =>
+      findBlockers(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
     ),
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
@@ -181,7 +181,7 @@ export const sizeDiffers = (folder: string, specs: readonly SizeSpec[]): readonl
  * Finds problems that would keep machines from being created; the most basic one first. `machines` are those of the
  * operator's own Vagrantfile; without them Vagrant is asked whether it could create any. Changes nothing.
  */
-export async function troubles(
+export async function findBlockers(
   client: VagrantClient,
   machines: readonly { readonly host: string; readonly machine: string }[],
 ): Promise<readonly Failure[]> {

@@ -5,8 +5,8 @@ import { apiServerOf } from '../../kube/api/cluster.ts'
 import { names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { apiProxy, noApiProxy } from './role.ts'
 
-function withThree(unborn: readonly string[] = []) {
-  const view = viewOf({ host: 'worker3', unborn })
+function withThree(absentHosts: readonly string[] = []) {
+  const view = viewOf({ host: 'worker3', absentHosts })
   const lab = { ...view.lab, hostsOf: () => ['cp', 'worker1', 'worker2'] }
   const resources = apiProxy.resources({}, { ...view, lab })
   const [config] = resources.flatMap(({ kind, texts }) => (kind === 'file' ? (texts?.(absent) ?? []) : []))

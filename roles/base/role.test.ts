@@ -6,7 +6,7 @@ import type { HostProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
 import { answerOf } from '../../engine/resources/testing/laws.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
-import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, contentHash, names, resourcesOf } from '../testing/role-fixture.ts'
 import { clockAgrees, timeSync } from './clock.ts'
 import { base, preflight } from './role.ts'
 
@@ -32,11 +32,11 @@ ff02::2 ip6-allrouters
 `
 
 test('/etc/hosts has no workers, so that a new worker changes no other host', () => {
-  expect(onNothing(resourcesOf(base, { host: 'worker2' }), 'file /etc/hosts')).toMatchObject({
-    content: holding(`${localhost}10.55.0.13 worker2\n10.55.0.11 cp\n10.55.0.15 nfs\n`),
+  expect(changesOnEmptyHost(resourcesOf(base, { host: 'worker2' }), 'file /etc/hosts')).toMatchObject({
+    content: contentHash(`${localhost}10.55.0.13 worker2\n10.55.0.11 cp\n10.55.0.15 nfs\n`),
   })
-  expect(onNothing(resourcesOf(base, { host: 'nfs' }), 'file /etc/hosts')).toMatchObject({
-    content: holding(`${localhost}10.55.0.15 nfs\n10.55.0.11 cp\n`),
+  expect(changesOnEmptyHost(resourcesOf(base, { host: 'nfs' }), 'file /etc/hosts')).toMatchObject({
+    content: contentHash(`${localhost}10.55.0.15 nfs\n10.55.0.11 cp\n`),
   })
 })
 

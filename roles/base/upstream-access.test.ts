@@ -12,7 +12,7 @@ import { listObeysLaws, runAsPredicted, runList } from '../../engine/resources/t
 import { needs } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { containerd } from '../containerd/role.ts'
-import { hiding, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, resourcesOf, secretContentHash, viewOf } from '../testing/role-fixture.ts'
 import { fileSet } from './file-set.ts'
 import { accessFiles } from './upstream-access.ts'
 
@@ -61,8 +61,10 @@ test("a mirror's login goes to the mirror, and not to the registry", () => {
   const { textOf } = filesFor(upstream)
   expect(JSON.parse(textOf('config.json'))).toEqual({ auths: { 'cache.test': { auth: btoa('ana:token') } } })
   expect(textOf('90-andamio.conf')).toContain('[[registry.mirror]]\nlocation = "cache.test/hub"\ninsecure = false')
-  expect(onNothing(resourcesOf(containerd, { host: 'cp', others: { upstream } }), 'file-set registries')).toEqual({
-    '/etc/containerd/certs.d/docker.io/hosts.toml': hiding(`server = "https://registry-1.docker.io"
+  expect(
+    changesOnEmptyHost(resourcesOf(containerd, { host: 'cp', others: { upstream } }), 'file-set registries'),
+  ).toEqual({
+    '/etc/containerd/certs.d/docker.io/hosts.toml': secretContentHash(`server = "https://registry-1.docker.io"
 
 [host."https://cache.test/v2/hub"]
 capabilities = ["pull", "resolve"]

@@ -7,7 +7,7 @@ import { credentials } from '../../systems/file-manager/variants.ts'
 import { images } from '../images/role.ts'
 import { localStorage } from '../local-storage/role.ts'
 import { manifests } from '../manifests/role.ts'
-import { hiding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, names, resourcesOf, secretContentHash, viewOf } from '../testing/role-fixture.ts'
 import { clientFile, clients, nodesFact } from './role.ts'
 
 const nothing = { change: () => false }
@@ -77,8 +77,8 @@ test("a client gets the nodes, the authority and its own token, but not the serv
     token: 'the client token',
     plainText: false,
   }
-  expect(onNothing(resources, names(resources)[0] ?? '')).toEqual({
-    content: hiding(`${JSON.stringify(access, undefined, 2)}\n`),
+  expect(changesOnEmptyHost(resources, names(resources)[0] ?? '')).toEqual({
+    content: secretContentHash(`${JSON.stringify(access, undefined, 2)}\n`),
     mode: '0600',
   })
 })

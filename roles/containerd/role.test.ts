@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { images, supports, versions } from '../../kube/versions.ts'
-import { holding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, contentHash, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { containerd, containerdConfig, schemaOf } from './role.ts'
 
 suiteNeeds('linux')
@@ -63,16 +63,16 @@ test('refuses an unknown version', () => {
 
 test('pulls upstream images from the mirror first, then from upstream', () => {
   const resources = resourcesOf(containerd, { host: 'cp', facts })
-  expect(onNothing(resources, `file ${certs}/registry.k8s.io/hosts.toml`)).toMatchObject({
-    content: holding(`server = "https://registry.k8s.io"
+  expect(changesOnEmptyHost(resources, `file ${certs}/registry.k8s.io/hosts.toml`)).toMatchObject({
+    content: contentHash(`server = "https://registry.k8s.io"
 
 [host."https://10.55.0.1:5000"]
 capabilities = ["pull", "resolve"]
 ca = "${certs}/registry.k8s.io/ca.crt"
 `),
   })
-  expect(onNothing(resources, `file ${certs}/ghcr.io/hosts.toml`)).toMatchObject({
-    content: holding(`server = "https://ghcr.io"
+  expect(changesOnEmptyHost(resources, `file ${certs}/ghcr.io/hosts.toml`)).toMatchObject({
+    content: contentHash(`server = "https://ghcr.io"
 
 [host."https://10.55.0.1:5000/v2/ghcr.io"]
 capabilities = ["pull", "resolve"]
@@ -84,21 +84,21 @@ override_path = true
 
 test('pulls the lab’s own images only from the storage host', () => {
   const resources = resourcesOf(containerd, { host: 'cp', facts })
-  expect(onNothing(resources, `file ${certs}/registry.lab.internal/hosts.toml`)).toMatchObject({
-    content: holding(`server = "https://10.55.0.15:5000"
+  expect(changesOnEmptyHost(resources, `file ${certs}/registry.lab.internal/hosts.toml`)).toMatchObject({
+    content: contentHash(`server = "https://10.55.0.15:5000"
 capabilities = ["pull", "resolve"]
 ca = "${certs}/registry.lab.internal/ca.crt"
 `),
   })
-  expect(onNothing(resources, `file ${certs}/registry.lab.internal/ca.crt`)).toMatchObject({
-    content: holding('LAB CA'),
+  expect(changesOnEmptyHost(resources, `file ${certs}/registry.lab.internal/ca.crt`)).toMatchObject({
+    content: contentHash('LAB CA'),
   })
 })
 
 test('needs no mirrors with upstream as the source', () => {
   const resources = resourcesOf(containerd, { host: 'cp', facts: { ...facts, source: { ...mirrored, mirrors: {} } } })
-  expect(onNothing(resources, `file ${certs}/ghcr.io/hosts.toml`)).toMatchObject({
-    content: holding('server = "https://ghcr.io"\n'),
+  expect(changesOnEmptyHost(resources, `file ${certs}/ghcr.io/hosts.toml`)).toMatchObject({
+    content: contentHash('server = "https://ghcr.io"\n'),
   })
 })
 
@@ -110,9 +110,9 @@ test("accepts any patch from upstream, and announces none before the host's pack
   const upstreamResources = upstream({
     'packages of cp': { kubernetes: '1.36.3', cniPlugins: '1.9.1', containerd: '2.3.6' },
   })
-  expect(onNothing(upstreamResources, 'apt-packages containerd.io')).toEqual({ 'containerd.io': '2.3.6' })
+  expect(changesOnEmptyHost(upstreamResources, 'apt-packages containerd.io')).toEqual({ 'containerd.io': '2.3.6' })
   const late = { late: 'newest 2.3 that is offered' }
-  expect(onNothing(upstream({}), 'apt-packages containerd.io')).toEqual({ 'containerd.io': late })
+  expect(changesOnEmptyHost(upstream({}), 'apt-packages containerd.io')).toEqual({ 'containerd.io': late })
   const last = upstreamResources.at(-1)
   if (last?.probe.of !== 'host') throw new Error('the probe must run on the host')
   const probe = last.probe.script([]).replace('dpkg-query', 'installed')

@@ -17,7 +17,7 @@ import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { desiredVersion, kubernetesImage, ownAddressesOf } from '../../kube/source.ts'
 import { installedVersion, interimEtcd, oldestControlPlane } from '../../kube/upgrade/plan.ts'
-import { companionsOf, corednsImage, etcdImage } from '../../kube/versions.ts'
+import { componentVersionsOf, corednsImage, etcdImage } from '../../kube/versions.ts'
 import { addons } from '../addons/role.ts'
 import { kubeletOf, labelsOf } from '../kubelet/role.ts'
 import { joined, joinOf } from '../worker/role.ts'
@@ -37,7 +37,7 @@ function listResources(given: Vars, view: RoleView): ResourceList {
   const { host } = view
   const survey = surveyOf(view)
   const { members, holders, managesSettings } = survey
-  const { etcd, coredns } = companionsOf(desiredVersion(view))
+  const { etcd, coredns } = componentVersionsOf(desiredVersion(view))
   const interim = interimEtcd(view, installedVersion(view, host, 'kubeadm'))
   // Images of kubeadm's static pods and CoreDNS.
   const pulled = imagesPulled('of the control plane', [

@@ -3,7 +3,7 @@ import { Late } from '../../engine/resource/late.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
-import { encryptionFlag, type Flags, type WantedSettings } from '../../kube/kubeadm/config.ts'
+import { type DesiredSettings, encryptionFlag, type Flags } from '../../kube/kubeadm/config.ts'
 import { identity, keyName } from '../../kube/kubeadm/encryption-config.ts'
 import { installedVersion, interimEtcd } from '../../kube/upgrade/plan.ts'
 import { addons } from '../addons/role.ts'
@@ -48,7 +48,7 @@ export function settingsOf(
   given: Vars,
   view: RoleView,
   version = installedVersion(view, view.host, 'kubeadm'),
-): WantedSettings {
+): DesiredSettings {
   const several = isHighlyAvailable(view.lab)
   const key = keyOf(given, view)
   return {

@@ -4,11 +4,11 @@ import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { initEtcd, joinEtcd, standaloneKubelet } from '../../kube/control-plane/external-etcd.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
 import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
-import type { WantedSettings } from '../../kube/kubeadm/config.ts'
+import type { DesiredSettings } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { installedVersion, interimEtcd } from '../../kube/upgrade/plan.ts'
-import { companionsOf, etcdImage, images } from '../../kube/versions.ts'
+import { componentVersionsOf, etcdImage, images } from '../../kube/versions.ts'
 import { controlPlane } from '../control-plane/role.ts'
 import { nodeSettingsOf } from '../kubelet/role.ts'
 
@@ -20,7 +20,7 @@ export const etcd = defineRole({
     const { host } = view
     const { members = [], initHost, holders = {} } = surveyOf(view).etcd ?? {}
     const settings = etcdSettingsOf(view)
-    const versions = new Set([settings.etcdVersion ?? [], companionsOf(desiredVersion(view)).etcd].flat())
+    const versions = new Set([settings.etcdVersion ?? [], componentVersionsOf(desiredVersion(view)).etcd].flat())
     const pulled = imagesPulled('of the control plane', [images.pause, ...[...versions].map(etcdImage)])
     if (members.includes(host))
       return [
@@ -49,7 +49,10 @@ export const etcdJoin = defineRole({
 })
 
 /** Until a member is upgraded, its static pod keeps the version of its installed kubeadm. */
-export function etcdSettingsOf(view: RoleView, version = installedVersion(view, view.host, 'kubeadm')): WantedSettings {
+export function etcdSettingsOf(
+  view: RoleView,
+  version = installedVersion(view, view.host, 'kubeadm'),
+): DesiredSettings {
   const [first = ''] = view.lab.hostsOf(controlPlaneGroup)
   return {
     ...nodeSettingsOf(view, version),

@@ -3,7 +3,7 @@ import { absent, present } from '../../engine/resource/resource.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
-import { names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, names, resourcesOf } from '../testing/role-fixture.ts'
 import { flannel } from './role.ts'
 
 test('Flannel is applied in order, and only the control plane is waited for', () => {
@@ -18,7 +18,7 @@ test('Flannel is applied in order, and only the control plane is waited for', ()
     'pods-ready flannel on cp',
     'nodes-ready cp',
   ])
-  expect(onNothing(resources, 'nodes-ready cp')).toEqual({ cp: 'ready' })
+  expect(changesOnEmptyHost(resources, 'nodes-ready cp')).toEqual({ cp: 'ready' })
 })
 
 test('its files have the images of the versions file and the pod network of this cluster, and contain valid JSON', () => {

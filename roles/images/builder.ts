@@ -8,7 +8,7 @@ import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { inBytes } from '../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { needToBuild } from '../../kube/images/build.ts'
+import { requireBuildTools } from '../../kube/images/build.ts'
 import { hasCode } from '../../kube/images/build-failures.ts'
 import { withProgress } from '../../kube/images/buildah.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
@@ -35,7 +35,7 @@ export const buildInLab =
       return true
     } catch (error) {
       if (!hasCode(error, 'builder-unfit', 'registry-unreachable')) throw error
-      await needToBuild([image]).catch(() => Promise.reject(error))
+      await requireBuildTools([image]).catch(() => Promise.reject(error))
       const text = `Building ${image.name} on this machine instead. ${error.failure.message}: ${error.failure.cause}.`
       run.emit({ type: 'notice', level: 'warning', text })
       return false
@@ -100,7 +100,7 @@ async function writerOn(run: Run, host: string): Promise<HostWriter> {
     emit: run.emit,
     signal: run.signal,
     ...(run.lease && { permission: run.lease }),
-    begins: what => run.inProgress?.order(host, what),
+    begins: what => run.inProgress?.trackCommand(host, what),
     writerOf: target => Promise.reject(new Error(`a build does not write to ${target.name}`)),
   })
 }

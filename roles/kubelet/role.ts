@@ -4,7 +4,7 @@ import { type AnyResource, absent, type Ref } from '../../engine/resource/resour
 import { apiPort, apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { kubeletSettings } from '../../kube/control-plane/kubelet.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
-import type { WantedSettings } from '../../kube/kubeadm/config.ts'
+import type { DesiredSettings } from '../../kube/kubeadm/config.ts'
 import { controlPlaneTaint, nodeMarks, parseMarks } from '../../kube/nodes/labels.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
@@ -50,7 +50,7 @@ export function kubeletOf(
 }
 
 /** An existing cluster keeps its version, whatever newer patch upstream offers. */
-export const nodeSettingsOf = (view: RoleView, version: string | undefined): WantedSettings => ({
+export const nodeSettingsOf = (view: RoleView, version: string | undefined): DesiredSettings => ({
   lab: view.lab.name,
   host: view.host,
   address: view.lab.addressOf(view.host),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { type AnyResource, present } from '../../engine/resource/resource.ts'
 import { containerd } from '../containerd/role.ts'
-import { names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { kubernetes } from './role.ts'
 
 test("installs packages from the minor's own repository, in the version of the versions file, on hold", () => {
@@ -13,7 +13,7 @@ test("installs packages from the minor's own repository, in the version of the v
     'file /etc/tmpfiles.d/pod-network.conf',
     'systemd-unit kubelet.service',
   ])
-  expect(onNothing(resources, 'apt-packages kubeadm kubelet kubectl kubernetes-cni')).toEqual({
+  expect(changesOnEmptyHost(resources, 'apt-packages kubeadm kubelet kubectl kubernetes-cni')).toEqual({
     kubeadm: expect.stringMatching(/^1\.\d+\.\d+$/),
     kubelet: expect.stringMatching(/^1\.\d+\.\d+$/),
     kubectl: expect.stringMatching(/^1\.\d+\.\d+$/),
@@ -22,11 +22,13 @@ test("installs packages from the minor's own repository, in the version of the v
 })
 
 test('enables the kubelet, but does not start it', () => {
-  expect(onNothing(resourcesOf(kubernetes, { host: 'cp' }), 'systemd-unit kubelet.service')).toEqual({ enabled: true })
+  expect(changesOnEmptyHost(resourcesOf(kubernetes, { host: 'cp' }), 'systemd-unit kubelet.service')).toEqual({
+    enabled: true,
+  })
 })
 
 test('the plan is complete before the source is known', () => {
-  const changes = onNothing(resourcesOf(kubernetes, { host: 'cp' }), 'apt-repository kubernetes')
+  const changes = changesOnEmptyHost(resourcesOf(kubernetes, { host: 'cp' }), 'apt-repository kubernetes')
   expect(changes.source).toEqual({ late: 'source of kubernetes' })
 })
 
@@ -35,7 +37,7 @@ test('installs the patch that was selected for a host from upstream; another pat
   const view = viewOf({ host: 'cp', facts })
   const resources = kubernetes.resources({ version: '' }, { ...view, lab: { ...view.lab, source: 'upstream' } })
   const id = 'apt-packages kubeadm kubelet kubectl kubernetes-cni'
-  expect(onNothing(resources, id)).toMatchObject({ kubeadm: '1.36.8', 'kubernetes-cni': '1.9.1' })
+  expect(changesOnEmptyHost(resources, id)).toMatchObject({ kubeadm: '1.36.8', 'kubernetes-cni': '1.9.1' })
   const installed = (version: string) => ({ version, held: true, status: 'installed' })
   const older = Object.fromEntries(['kubeadm', 'kubelet', 'kubectl'].map(name => [name, installed('1.36.3-1.1')]))
   const is = present({ ...older, 'kubernetes-cni': installed('1.9.0-1.1') })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { template } from '../../engine/resources/template.ts'
 import { nameServer } from '../name-server/role.ts'
-import { holding, names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, contentHash, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { loadBalancer, nodePorts } from './role.ts'
 
 const on = { installed: true }
@@ -22,7 +22,7 @@ test('HAProxy starts with settings that name every node', () => {
   const ports = { http: 30080, https: 30443, state: 8404 }
   const text = template(new URL('./haproxy.cfg', import.meta.url), { lab: 'demo', nodes, ports }) as string
   expect(text).toContain('    server worker3 10.55.0.14:30443 track http/worker3 ')
-  expect(onNothing(resources, 'file /etc/haproxy/haproxy.cfg')).toMatchObject({ content: holding(text) })
+  expect(changesOnEmptyHost(resources, 'file /etc/haproxy/haproxy.cfg')).toMatchObject({ content: contentHash(text) })
 })
 
 test('a HAProxy that the lab has not installed is left alone', () => {
@@ -39,10 +39,10 @@ test('the ingress controller keeps its port when the probe goes, unless its vari
 test('all names of the domain lead to the load balancer, or else to a worker', () => {
   const unit = (others: object) => {
     const resources = resourcesOf(nameServer, { ...lab, others: { ...lab.others, ...others } })
-    return onNothing(resources, 'systemd-unit name-server.service').file
+    return changesOnEmptyHost(resources, 'systemd-unit name-server.service').file
   }
   const leadingTo = (address: string) =>
-    holding(
+    contentHash(
       template(new URL('../name-server/name-server.service', import.meta.url), {
         domain: 'demo.test',
         listen: '10.55.0.15',
@@ -55,5 +55,5 @@ test('all names of the domain lead to the load balancer, or else to a worker', (
   const view = viewOf(lab)
   const inCloud = { ...view, lab: { ...view.lab, publicAddressOf: () => new Late('address', () => '203.0.113.9') } }
   const resources = nameServer.resources({ installed: true }, inCloud)
-  expect(onNothing(resources, 'systemd-unit name-server.service').file).toBe(leadingTo('203.0.113.9'))
+  expect(changesOnEmptyHost(resources, 'systemd-unit name-server.service').file).toBe(leadingTo('203.0.113.9'))
 })

@@ -3,7 +3,7 @@ import { systemsFact } from '../../kube/systems/system.ts'
 import gitops from '../../systems/gitops/system.ts'
 import policies from '../../systems/policies/system.ts'
 import volumes from '../../systems/volumes/system.ts'
-import { names, onNothing, resourcesOf, viewOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { manifests } from './role.ts'
 
 test('applies files in the order of their names, waits for each, and prunes objects that no file has', () => {
@@ -22,9 +22,9 @@ test('applies files in the order of their names, waits for each, and prunes obje
 })
 
 test('the names of resources do not depend on unknown addresses', () => {
-  const withoutAddress = resourcesOf(manifests, { host: 'cluster', unborn: ['nfs'] })
+  const withoutAddress = resourcesOf(manifests, { host: 'cluster', absentHosts: ['nfs'] })
   expect(names(withoutAddress)).toEqual(names(resourcesOf(manifests, { host: 'cluster' })))
-  expect(onNothing(withoutAddress, 'manifest PersistentVolume probe-volume')).toEqual({
+  expect(changesOnEmptyHost(withoutAddress, 'manifest PersistentVolume probe-volume')).toEqual({
     object: 'probe/20-volume.yaml',
   })
 })

@@ -4,7 +4,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { holding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, contentHash, names, resourcesOf } from '../testing/role-fixture.ts'
 import { nfsServer, nfsServerNarrowed } from './role.ts'
 
 test('writes settings before the package starts the server, and exports before the unit is checked', () => {
@@ -25,27 +25,30 @@ test('only nodes of the cluster may mount the export, and one user owns all file
   const resources = resourcesOf(nfsServer, { host: 'nfs' })
   const options = '(rw,sync,no_subtree_check,all_squash,anonuid=10001,anongid=10001)'
   const clients = ['10.55.0.11', '10.55.0.12', '10.55.0.13', '10.55.0.14']
-  expect(onNothing(resources, 'nfs-export /mnt/nfs-share')).toEqual({
+  expect(changesOnEmptyHost(resources, 'nfs-export /mnt/nfs-share')).toEqual({
     clients,
-    file: holding(`/mnt/nfs-share ${clients.map(client => client + options).join(' ')}\n`),
+    file: contentHash(`/mnt/nfs-share ${clients.map(client => client + options).join(' ')}\n`),
   })
-  expect(onNothing(resources, 'directory /mnt/nfs-share')).toMatchObject({ owner: '10001:10001', mode: '0770' })
-  expect(onNothing(resources, 'directory /mnt/nfs-share/FileManagerDir')).toMatchObject({
+  expect(changesOnEmptyHost(resources, 'directory /mnt/nfs-share')).toMatchObject({
+    owner: '10001:10001',
+    mode: '0770',
+  })
+  expect(changesOnEmptyHost(resources, 'directory /mnt/nfs-share/FileManagerDir')).toMatchObject({
     owner: '10001:10001',
     mode: '0770',
   })
 })
 
 test('the plan is complete before all nodes have an address', () => {
-  const resources = resourcesOf(nfsServer, { host: 'nfs', unborn: ['worker3'] })
+  const resources = resourcesOf(nfsServer, { host: 'nfs', absentHosts: ['worker3'] })
   const late = { late: 'addresses of cluster' }
-  expect(onNothing(resources, 'nfs-export /mnt/nfs-share')).toEqual({ clients: late, file: late })
+  expect(changesOnEmptyHost(resources, 'nfs-export /mnt/nfs-share')).toEqual({ clients: late, file: late })
 })
 
 test('mountd listens on a fixed port, which a firewall can allow', () => {
   const resources = resourcesOf(nfsServer, { host: 'nfs', vars: { mountdPort: 30048 } })
-  expect(onNothing(resources, 'file /etc/nfs.conf.d/andamio.conf')).toMatchObject({
-    content: holding('[mountd]\nport=30048\n'),
+  expect(changesOnEmptyHost(resources, 'file /etc/nfs.conf.d/andamio.conf')).toMatchObject({
+    content: contentHash('[mountd]\nport=30048\n'),
   })
 })
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { template } from '../../engine/resources/template.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { hiding, names, onNothing, resourcesOf } from '../testing/role-fixture.ts'
+import { changesOnEmptyHost, names, resourcesOf, secretContentHash } from '../testing/role-fixture.ts'
 import { registry } from './role.ts'
 
 const identity = { certificate: 'CERT', key: new Secret('KEY'), passwordFile: new Secret('push:$2b$hash\n') }
@@ -27,8 +27,8 @@ test('only root and the service can read secrets', () => {
     ['tls.key', 'KEY'],
     ['htpasswd', 'push:$2b$hash\n'],
   ] as const) {
-    expect(onNothing(resources(), `file /etc/docker/registry/${file}`)).toEqual({
-      content: hiding(text),
+    expect(changesOnEmptyHost(resources(), `file /etc/docker/registry/${file}`)).toEqual({
+      content: secretContentHash(text),
       mode: '0640',
       owner: 'root:docker-registry',
     })

@@ -17,7 +17,7 @@ export interface LabFixture {
   /** Variables of other roles, by name. */
   readonly others?: Readonly<Record<string, Readonly<Record<string, Json>>>>
   /** Hosts that do not exist yet. */
-  readonly unborn?: readonly string[]
+  readonly absentHosts?: readonly string[]
 }
 
 const groups: Readonly<Record<string, readonly string[]>> = {
@@ -30,8 +30,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
 }
 const hosts = groups.all ?? []
 
-export function viewOf({ host, facts = {}, unborn = [], others = {} }: LabFixture): RoleView {
-  const address = (name: string) => (unborn.includes(name) ? undefined : `10.55.0.${11 + hosts.indexOf(name)}`)
+export function viewOf({ host, facts = {}, absentHosts = [], others = {} }: LabFixture): RoleView {
+  const address = (name: string) => (absentHosts.includes(name) ? undefined : `10.55.0.${11 + hosts.indexOf(name)}`)
   const allFacts: Readonly<Record<string, unknown>> = { [systemsFact]: [probe, fileManager], ...facts }
   const view: RoleView = {
     host,
@@ -64,7 +64,7 @@ export const names = (resources: readonly AnyResource[]): readonly string[] =>
   resources.map(({ kind, id }) => `${kind} ${id}`)
 
 /** Changes, by attribute, that a resource would make on an empty host. */
-export function onNothing(resources: readonly AnyResource[], name: string): Readonly<Record<string, unknown>> {
+export function changesOnEmptyHost(resources: readonly AnyResource[], name: string): Readonly<Record<string, unknown>> {
   const resource = resources.find(({ kind, id }) => `${kind} ${id}` === name)
   if (!resource) throw new Error(`no ${name} among ${names(resources).join(', ')}`)
   const changes = resource.diff(absent, { change: () => false })
@@ -72,7 +72,7 @@ export function onNothing(resources: readonly AnyResource[], name: string): Read
 }
 
 /** Value in reports for a file with this text: its hash. */
-export const holding = (text: string): string => sha256(text)
+export const contentHash = (text: string): string => sha256(text)
 
 /** The same for a secret text, whose plain hash is never reported. */
-export const hiding = (text: string): string => secretDigest(sha256(text))
+export const secretContentHash = (text: string): string => secretDigest(sha256(text))

@@ -60,8 +60,8 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
   const hosts = [...inventory.hosts.values()].flatMap((host): ConvertedHost[] => {
     const vars = new Map([...settings.vars, ...varsOf(inventory, host.name)])
     const read = loginFrom(vars, { name: host.name, inventoryFolder: dirname(host.place), path })
-    if (read.unfit !== undefined) {
-      omittedHosts.push(`the host ${host.name} is left out. ${read.unfit}`)
+    if (read.unsupportedReason !== undefined) {
+      omittedHosts.push(`the host ${host.name} is left out. ${read.unsupportedReason}`)
       return []
     }
     sshConfigs.add(read.sshConfig)

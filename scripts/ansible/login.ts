@@ -21,7 +21,7 @@ export interface ReadLogin {
   /** Settings that are not converted, with the reason. Contains no secrets. */
   readonly notes: readonly string[]
   /** Reason why the host is not reached by SSH. */
-  readonly unfit?: string
+  readonly unsupportedReason?: string
   /** Variables that were converted, so that they are not listed as lost. */
   readonly used: readonly string[]
 }
@@ -50,7 +50,7 @@ const ssh = /^(ssh|smart|paramiko|paramiko_ssh|ansible\.builtin\.(ssh|paramiko_s
 const truthy = /^(yes|true|1|on)$/i
 
 /** Variables for Ansible's connections; all others are for its playbooks. */
-export const isOfConnection = (name: string): boolean => /^ansible_/.test(name)
+export const isConnectionVariable = (name: string): boolean => /^ansible_/.test(name)
 
 /** Converts Ansible's connection variables. */
 export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
@@ -89,7 +89,7 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
   const internal = first('internal')?.value
   const isUsed = internal !== undefined && isIPv4(internal)
   const { user: loginUser, ...rest } = login
-  for (const [name, { value }] of vars) if (isOfConnection(name)) noteUnconverted(name, value, notes)
+  for (const [name, { value }] of vars) if (isConnectionVariable(name)) noteUnconverted(name, value, notes)
   return {
     login: {
       address,
@@ -100,7 +100,7 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
     ...(read.sshConfig === undefined ? {} : { sshConfig: read.sshConfig }),
     notes: [...new Set(notes)],
     used: isUsed ? variableNames.internal : [],
-    ...(ssh.test(connection) ? {} : { unfit: describeUnsupported(connection) }),
+    ...(ssh.test(connection) ? {} : { unsupportedReason: describeUnsupported(connection) }),
   }
 }
 

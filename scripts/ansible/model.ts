@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net'
 import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
-import { expandRange, MAX_STANDING_HOSTS } from '../../engine/inventory/names.ts'
+import { expandRange, MAX_STATIC_HOSTS } from '../../engine/inventory/names.ts'
 import type { Json } from '../../engine/report/events.ts'
 
 /** The value of a variable; null if it is encrypted. */
@@ -38,7 +38,7 @@ interface Note {
 }
 
 /** Allows a thousand hosts in a hundred groups each. A limit is needed because one short range lists a thousand. */
-const MAX_MENTIONS = 100 * MAX_STANDING_HOSTS
+const MAX_MENTIONS = 100 * MAX_STATIC_HOSTS
 
 /** Aborts the import. After other errors, the file is tried in another format, or skipped. */
 export class TooLarge extends AndamioError {
@@ -98,7 +98,7 @@ export class AnsibleInventory {
     const known = this.hosts.get(name)
     if (++this.#mentions > MAX_MENTIONS) throw new TooLarge(place, `hosts are listed more than ${MAX_MENTIONS} times`)
     if (known) return known
-    if (this.hosts.size === MAX_STANDING_HOSTS) throw new TooLarge(place, `more than ${MAX_STANDING_HOSTS} hosts`)
+    if (this.hosts.size === MAX_STATIC_HOSTS) throw new TooLarge(place, `more than ${MAX_STATIC_HOSTS} hosts`)
     const vars: AnsibleVars = new Map(port === undefined ? [] : [['ansible_port', { value: port, place }]])
     const host = { name, place, writtenAs, vars, folderVars: new Map() }
     this.hosts.set(name, host)

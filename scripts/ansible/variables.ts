@@ -1,6 +1,6 @@
 /** Decides which of the user's own variables the new inventory gets. */
 import type { Json } from '../../engine/report/events.ts'
-import { isOfConnection } from './login.ts'
+import { isConnectionVariable } from './login.ts'
 import type { AnsibleVars } from './model.ts'
 
 /** The placeholder role for imported variables: in andamio, unlike in Ansible, every variable belongs to a role. */
@@ -19,7 +19,7 @@ export function carryVars(layers: readonly AnsibleVars[], used: ReadonlySet<stri
   const vars: [string, Json][] = []
   const left = new Map<string, string[]>()
   for (const [name, { value, vaulted }] of new Map(layers.flatMap(layer => [...layer]))) {
-    if (isOfConnection(name) || used.has(name)) continue
+    if (isConnectionVariable(name) || used.has(name)) continue
     const reason = vaulted ? secretReason : findReasonToOmit(name, value)
     if (reason === undefined) vars.push([name, value])
     else

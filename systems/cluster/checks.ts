@@ -3,14 +3,14 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { type CheckedLab, systemsOf } from '../../kube/systems/system.ts'
 import { componentsRun } from '../lessons/checks/cluster.ts'
-import { type Lesson, sideBySide } from '../lessons/checks/lesson.ts'
+import { concurrentChecks, type Lesson } from '../lessons/checks/lesson.ts'
 import { nodeAffinity, taints } from '../lessons/checks/placement.ts'
 import { autoscaler, usage } from '../metrics/checks.ts'
 import { controlPlaneAlerts } from '../monitoring/checks.ts'
 import { viewerIsReadOnly } from '../monitoring/viewer.ts'
 import { isolation } from '../policies/checks.ts'
+import { trialUntilEnd } from '../sandbox.ts'
 import { installed as ingressController } from '../small-ingress/checks.ts'
-import { trialUntilEnd } from '../trial.ts'
 import { pipeline, rbac, watch } from './checks/api.ts'
 import * as availability from './checks/availability.ts'
 import { restore, snapshot, snapshotTimer } from './checks/backup.ts'
@@ -32,7 +32,7 @@ export function checks(lab: CheckedLab): readonly Check[] {
     ...[serviceSpreads, proxyRules(run), podNetwork, dns, cni, runtime, namespaces],
   ]
   const own = [
-    ...sideBySide(lab, inOneNamespace, trialOf),
+    ...concurrentChecks(lab, inOneNamespace, trialOf),
     ...[topology, clientCertificate, snapshot, snapshotTimer(run), kubelets, certificates, rbac, workloads.limits],
     ...[availability.controlPlanes(run), availability.leases(run)],
   ]

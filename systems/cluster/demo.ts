@@ -1,11 +1,11 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { counted } from '../../engine/report/text.ts'
-import { followed, onHost, onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
+import { onHost, onMaster, scene, showCommand, showOutput, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { imageOf } from '../../roles/images/role.ts'
 import { kinds, nodesOf, untilPods } from '../lessons/checks/lesson.ts'
-import { trialNamespace, trialUntilEnd } from '../trial.ts'
+import { trialNamespace, trialUntilEnd } from '../sandbox.ts'
 import { quorum, takeover } from './checks/availability.ts'
 import { etcdctl, etcdHosts, firstEtcdHost, quorumOf } from './checks/etcd.ts'
 import { replicas } from './checks/web.ts'
@@ -15,9 +15,9 @@ const namespace = trialNamespace(name)
 
 /** Shows and runs a command of etcdctl, whatever its status. */
 async function onEtcd(run: Run, args: string): Promise<void> {
-  typed(run, `etcdctl ${args}`, firstEtcdHost(run))
+  showCommand(run, `etcdctl ${args}`, firstEtcdHost(run))
   // Lines in braces are the client's own log.
-  printed(run, await etcdctl(run, `${args} 2>&1 | sed '/^{/d'`))
+  showOutput(run, await etcdctl(run, `${args} 2>&1 | sed '/^{/d'`))
 }
 
 /** Follows one Deployment through the cluster. With several members or control planes, it then stops some. */
@@ -29,9 +29,12 @@ export function demo(lab: CheckedLab): readonly Check[] {
     kubectl(`get events --field-selector ${selector} -o custom-columns=REASON:.reason,MESSAGE:.message`)
   const showLeases = () => onMaster(run, '-n kube-system get lease kube-scheduler kube-controller-manager')
   async function pods() {
-    const trial = await trialOf()
-    expect((await trial.writer.get(trial.ref(kinds.deployment, 'web'))) !== undefined, 'the Deployment was not created')
-    return untilPods(trial, 'web', replicas)
+    const sandbox = await trialOf()
+    expect(
+      (await sandbox.writer.get(sandbox.ref(kinds.deployment, 'web'))) !== undefined,
+      'the Deployment was not created',
+    )
+    return untilPods(sandbox, 'web', replicas)
   }
   const members = etcdHosts(run).length
   return [
@@ -61,7 +64,7 @@ export function demo(lab: CheckedLab): readonly Check[] {
     scene('S4-08', `etcd has ${counted(members, 'member')}, and a quorum of ${quorumOf(members)}`, () =>
       onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
     ),
-    followed(takeover(run), showLeases, showLeases),
+    withCommands(takeover(run), showLeases, showLeases),
     quorum(run, () => onEtcd(run, `endpoint health --command-timeout 5s --endpoints ${endpointsOf(run)}`)),
   ]
 }

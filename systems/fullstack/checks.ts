@@ -7,10 +7,10 @@ import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, noneLost, underLoad, underWrites } from '../../kube/checks/load.ts'
 import { kindOf, limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
-import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
+import { onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
+import { inSandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial } from '../trial.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
@@ -56,16 +56,16 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     id: 'S5-F5',
     title: 'Pods of other namespaces cannot reach the database',
     look: run =>
-      inTrial(run, 'fullstack', async trial => {
-        await trial.pod('foreign')
-        await trial.untilReady('foreign')
-        const summary = await trial.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
+      inSandbox(run, 'fullstack', async sandbox => {
+        await sandbox.pod('foreign')
+        await sandbox.untilReady('foreign')
+        const summary = await sandbox.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
         // The address shows that the name was resolved; a NetworkPolicy drops packets instead of refusing them.
         expect(
           /dial tcp [\d.]+:5432: i\/o timeout/.test(summary),
-          `Expected a timeout in ${trial.namespace}, got: ${summary}`,
+          `Expected a timeout in ${sandbox.namespace}, got: ${summary}`,
         )
-        return withEntry(run, async () => `the API writes to it; from a pod in ${trial.namespace}: ${summary}`)
+        return withEntry(run, async () => `the API writes to it; from a pod in ${sandbox.namespace}: ${summary}`)
       }),
   },
   {
@@ -110,7 +110,7 @@ export const demo = ({ run }: Lab): readonly Check[] => {
   const pods = () => onMaster(run, `-n ${namespace} get pods -o wide --no-headers`)
   return [
     scene('S5-G1', 'A notebook of several replicas, a database and a cache', pods),
-    followed(databaseKilled, pods),
+    withCommands(databaseKilled, pods),
   ]
 }
 
@@ -176,7 +176,12 @@ const scaledUp: Check = {
   id: 'S5-G4',
   title: 'Load adds replicas, and no request fails',
   look: async run =>
-    notebook.grownUnder(run, 'api', { ...(await siteOf(run, 'fullstack')), rate: 30, limitMs: 30_000 }, limitSeconds),
+    notebook.scaleUpUnderLoad(
+      run,
+      'api',
+      { ...(await siteOf(run, 'fullstack')), rate: 30, limitMs: 30_000 },
+      limitSeconds,
+    ),
 }
 
 /** F4: looks for the password wherever people or programs without access to Secrets could read it. */

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { Secret } from '../../engine/shell/secret.ts'
-import { credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
+import { credentialsFact, ingressAddressesFact } from '../../kube/systems/credentials.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { clients } from '../../roles/clients/role.ts'
-import { onNothing, resourcesOf, viewOf } from '../../roles/testing/role-fixture.ts'
+import { changesOnEmptyHost, resourcesOf, viewOf } from '../../roles/testing/role-fixture.ts'
 import rollouts from '../rollouts/system.ts'
 import { describeAccess } from './browser.ts'
 import ingress from './system.ts'
@@ -13,13 +13,13 @@ const lab = {
   facts: {
     [systemsFact]: [ingress, rollouts],
     [credentialsFact('ingress')]: { certificate: 'CERTIFICATE', key: new Secret('KEY'), ca: 'CA' },
-    [wayInFact]: ['10.55.0.11', '10.55.0.12'],
+    [ingressAddressesFact]: ['10.55.0.11', '10.55.0.12'],
   },
   others: { rollouts: { installed: true }, ingress: { domain: 'demo.test' } },
 }
 
 test('this machine gets the names of the Ingress objects in all manifests', () => {
-  expect(onNothing(resourcesOf(clients, lab), 'host-names /etc/hosts')).toEqual({
+  expect(changesOnEmptyHost(resourcesOf(clients, lab), 'host-names /etc/hosts')).toEqual({
     lines: ['10.55.0.11 releases.demo.test updates.demo.test', '10.55.0.12 releases.demo.test updates.demo.test'],
   })
 })

@@ -7,7 +7,7 @@ import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../e
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
-import { credentialsFact, wayInFact } from '../../kube/systems/credentials.ts'
+import { credentialsFact, ingressAddressesFact } from '../../kube/systems/credentials.ts'
 import type { Access } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
@@ -25,7 +25,7 @@ export const browserAccess: Access = {
     hostNames({
       lab: labKey(view.lab),
       names: namesOf(listPages(view)),
-      addresses: view.lab.fact(wayInFact),
+      addresses: view.lab.fact(ingressAddressesFact),
       keep: view.asked.limited,
     }),
   ],
@@ -52,7 +52,7 @@ export function describeAccess(view: RoleView, node?: string): string {
   const all = listPages(view)
   const names = namesOf(all)
   const secure = namesOf(all.filter(({ scheme }) => scheme === 'https'))
-  const [address = 'ADDRESS'] = view.lab.fact(wayInFact).value ?? []
+  const [address = 'ADDRESS'] = view.lab.fact(ingressAddressesFact).value ?? []
   const forwarded = node === loopback
   const port = forwarded ? `:${unprivileged(443)}` : ''
   // Lines that `up` wrote have the hosts' own addresses.

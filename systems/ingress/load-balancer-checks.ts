@@ -4,14 +4,14 @@ import type { Run } from '../../engine/play/run.ts'
 import { conditionOf, type Node, type Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
 import { resolveAt } from '../../kube/checks/dns.ts'
-import { needsSpareWorker, settled, startHosts, stopHost } from '../../kube/checks/hosts.ts'
-import { readBodyPrefix, sendRequest, type Way } from '../../kube/checks/http.ts'
+import { needsSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
+import { type ConnectOptions, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlOf } from '../../kube/checks/scene.ts'
 import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
+import { inSandbox, type Sandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial, type Trial } from '../trial.ts'
 
 const limitMs = 20_000
 
@@ -32,13 +32,13 @@ const everyNode: Check = {
   id: 'S3-09',
   title: 'Every node serves an application at the NodePorts of the ingress controller',
   look: run =>
-    inTrial(run, 'node-ports', async trial => {
+    inSandbox(run, 'node-ports', async sandbox => {
       const ports = nodePorts(run.view(sharedTarget))
-      const { url, ca, address } = await siteOf(run, trial.namespace)
-      await publishAt(trial, { host: new URL(url).hostname, address })
+      const { url, ca, address } = await siteOf(run, sandbox.namespace)
+      await publishAt(sandbox, { host: new URL(url).hostname, address })
       const nodes = nodeAddresses(run)
       for (const [node, address] of nodes)
-        await trial.until(`the application on ${node}`, async () => {
+        await sandbox.until(`the application on ${node}`, async () => {
           const get = async (url: string) => (await sendRequest('GET', url, { address, ca, limitMs, run })).destroy()
           const { statusCode } = await get(withPort(url, ports.https))
           if (statusCode !== 200) return `port ${ports.https} answers with ${statusCode}`
@@ -56,44 +56,44 @@ const newApplication: Check = {
   id: 'S3-12',
   title: 'A new application has a name and a valid certificate at once',
   look: run =>
-    inTrial(run, 'names', async trial => {
-      const { summary, ...endpoint } = await publish(trial)
+    inSandbox(run, 'names', async sandbox => {
+      const { summary, ...endpoint } = await publish(sandbox)
       const response = await sendRequest('GET', endpoint.url, { ...endpoint, limitMs, run })
       return `${summary}, ${endpoint.url} answers with ${response.statusCode}: ${await readBodyPrefix(response)}`
     }),
 }
 
-type Site = Way & { readonly url: string }
+type Site = ConnectOptions & { readonly url: string }
 
 /** Starts a pod with a Service and an Ingress, and resolves its hostname by DNS, as an external client does. */
-async function publish(trial: Trial, worker?: string): Promise<Site & { readonly summary: string }> {
-  const host = new URL((await siteOf(trial.run, `${trial.namespace}-${Date.now()}`)).url).hostname
-  const address = await addressOf(trial.run, host)
-  return { ...(await publishAt(trial, { host, address, worker })), summary: `${host} is ${address}` }
+async function publish(sandbox: Sandbox, worker?: string): Promise<Site & { readonly summary: string }> {
+  const host = new URL((await siteOf(sandbox.run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
+  const address = await addressOf(sandbox.run, host)
+  return { ...(await publishAt(sandbox, { host, address, worker })), summary: `${host} is ${address}` }
 }
 
 /** Starts a pod with a Service and an Ingress, and waits until it answers at this address. */
 export async function publishAt(
-  trial: Trial,
+  sandbox: Sandbox,
   { host, address, worker }: { readonly host: string; readonly address: string; readonly worker?: string | undefined },
 ): Promise<Site> {
-  const { run } = trial
+  const { run } = sandbox
   const readinessProbe = { httpGet: { path: '/', port: 8080 } }
-  await trial.pod('app', { container: { readinessProbe }, ...(worker !== undefined && { nodeName: worker }) })
-  await trial.create({ apiVersion: 'v1', kind: 'Service' }, 'app', {
+  await sandbox.pod('app', { container: { readinessProbe }, ...(worker !== undefined && { nodeName: worker }) })
+  await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'app', {
     spec: { selector: { app: 'app' }, ports: [{ port: 80, targetPort: 8080 }] },
   })
   const backend = { service: { name: 'app', port: { number: 80 } } }
-  await trial.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
+  await sandbox.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
     spec: {
       ingressClassName: 'traefik',
       tls: [{ hosts: [host] }],
       rules: [{ host, http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
     },
   })
-  await trial.untilReady('app')
+  await sandbox.untilReady('app')
   const endpoint = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
-  await trial.until(endpoint.url, async () => {
+  await sandbox.until(endpoint.url, async () => {
     const response = await sendRequest('GET', endpoint.url, { ...endpoint, limitMs, run })
     response.destroy()
     return response.statusCode === 200 ? true : `status ${response.statusCode}`
@@ -118,22 +118,27 @@ const lostNode: Check = {
   id: 'S3-11',
   title: 'A node is lost, and applications stay reachable by their names',
   look: run =>
-    inTrial(run, 'names', async trial => {
+    inSandbox(run, 'names', async sandbox => {
       const [worker, victim] = run.lab.groups.get('workers') ?? []
       expect(victim !== undefined, 'this check needs two workers')
-      const endpoint = await publish(trial, worker)
-      return withoutNode(trial, victim, endpoint, 10)
+      const endpoint = await publish(sandbox, worker)
+      return withoutNode(sandbox, victim, endpoint, 10)
     }),
 }
 
 /** Powers a node off under load until it is NotReady, and starts it again. */
-export async function withoutNode(trial: Trial, victim: string, site: Site, maxPauseSeconds: number): Promise<string> {
-  const { run } = trial
+export async function withoutNode(
+  sandbox: Sandbox,
+  victim: string,
+  site: Site,
+  maxPauseSeconds: number,
+): Promise<string> {
+  const { run } = sandbox
   try {
     const load = await underLoad(run, site, async () => {
       await stopHost(run, victim)
-      await trial.until(`${victim} to count as lost`, async () => {
-        const node = (await trial.writer.get({ apiVersion: 'v1', kind: 'Node', name: victim })) as Node | undefined
+      await sandbox.until(`${victim} to count as lost`, async () => {
+        const node = (await sandbox.writer.get({ apiVersion: 'v1', kind: 'Node', name: victim })) as Node | undefined
         return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : true
       })
     })
@@ -142,7 +147,7 @@ export async function withoutNode(trial: Trial, victim: string, site: Site, maxP
     return summary
   } finally {
     await startHosts(run)
-    await settled(run)
+    await waitUntilLabReady(run)
   }
 }
 
@@ -151,15 +156,17 @@ const netfilter: Check = {
   id: 'S3-17',
   title: 'Every node has the iptables rules that route a Service to its pods, and they follow its replicas',
   look: run =>
-    inTrial(run, 'rules', async trial => {
+    inSandbox(run, 'rules', async sandbox => {
       const selector = { app: 'web' }
-      await trial.create(deployment, 'web', {
-        spec: { selector: { matchLabels: selector }, template: trial.podOf('web', ['serve']) },
+      await sandbox.create(deployment, 'web', {
+        spec: { selector: { matchLabels: selector }, template: sandbox.podOf('web', ['serve']) },
       })
-      await trial.create({ apiVersion: 'v1', kind: 'Service' }, 'web', { spec: { selector, ports: [{ port: 8080 }] } })
+      await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'web', {
+        spec: { selector, ports: [{ port: 8080 }] },
+      })
       for (const replicas of [1, 3]) {
-        await trial.writer.patch(trial.ref(deployment, 'web'), { spec: { replicas } })
-        await untilRules(trial, replicas)
+        await sandbox.writer.patch(sandbox.ref(deployment, 'web'), { spec: { replicas } })
+        await untilRules(sandbox, replicas)
       }
       const { http } = nodePorts(run.view(sharedTarget))
       const nodes = [...(await rulesOf(run)).entries()]
@@ -170,16 +177,16 @@ const netfilter: Check = {
 }
 
 /** Waits until the Service `web` has `replicas` pods, and every node's rules route to exactly those. */
-export const untilRules = (trial: Trial, replicas: number): Promise<number> =>
-  trial.until(`rules for ${replicas} pods`, async () => {
-    const pods = await trial.writer.list<Pod>(
+export const untilRules = (sandbox: Sandbox, replicas: number): Promise<number> =>
+  sandbox.until(`rules for ${replicas} pods`, async () => {
+    const pods = await sandbox.writer.list<Pod>(
       { apiVersion: 'v1', kind: 'Pod' },
-      { namespace: trial.namespace, labelSelector: 'app=web' },
+      { namespace: sandbox.namespace, labelSelector: 'app=web' },
     )
     const expected = pods.flatMap(({ status }) => (status.podIP ? `${status.podIP}:8080` : []))
     if (expected.length !== replicas) return `${expected.length} of ${replicas} pods have an address`
-    const target = new RegExp(`"${trial.namespace}/web -> ([\\d.:]+)"`)
-    for (const [node, rules] of await rulesOf(trial.run)) {
+    const target = new RegExp(`"${sandbox.namespace}/web -> ([\\d.:]+)"`)
+    for (const [node, rules] of await rulesOf(sandbox.run)) {
       const targets = new Set(rules.flatMap(rule => target.exec(rule)?.[1] ?? []))
       if (targets.size !== replicas || !expected.every(address => targets.has(address)))
         return `${node} forwards to ${[...targets].join(', ') || 'no pod'}, not to ${expected.join(', ')}`

@@ -1,10 +1,10 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import { writerOf } from '../../kube/checks/cluster-reader.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
-import { Trial, trialNamespace } from '../trial.ts'
+import { Sandbox, trialNamespace } from '../sandbox.ts'
 import { cluster } from './checks/cluster.ts'
 import { health } from './checks/health.ts'
-import { kinds, type Lesson, namespace, podLike, sideBySide } from './checks/lesson.ts'
+import { concurrentChecks, kinds, type Lesson, namespace, podLike } from './checks/lesson.ts'
 import { placement } from './checks/placement.ts'
 import { newVolume, removeAll, storage, volumesOf } from './checks/storage.ts'
 import { workloads } from './checks/workloads.ts'
@@ -14,30 +14,30 @@ const inOrder = [...lessons.filter(({ alone }) => !alone), ...lessons.filter(({ 
 
 /** The checks work in a namespace of their own, so that they leave alone what students do in `lessons`. */
 export const checks = ({ run, ids, atEnd }: CheckedLab): readonly Check[] => {
-  let begun: Promise<Trial> | undefined
-  const trialOf = (): Promise<Trial> => (begun ??= begin())
-  async function begin(): Promise<Trial> {
-    const trial = new Trial(run, await writerOf(run), trialNamespace(namespace))
-    atEnd(async () => void (await removeAll(trial)))
+  let begun: Promise<Sandbox> | undefined
+  const trialOf = (): Promise<Sandbox> => (begun ??= begin())
+  async function begin(): Promise<Sandbox> {
+    const sandbox = new Sandbox(run, await writerOf(run), trialNamespace(namespace))
+    atEnd(async () => void (await removeAll(sandbox)))
     // An interrupted run may have left the namespace or volumes behind.
-    await removeAll(trial)
-    await trial.begin()
-    await trial.create(kinds.configMap, 'web', { data: { greeting: 'hello' } })
+    await removeAll(sandbox)
+    await sandbox.begin()
+    await sandbox.create(kinds.configMap, 'web', { data: { greeting: 'hello' } })
     // Several checks share this pod, because a pod takes seconds to start on a small lab.
-    await podLike(trial, 'web', 'page')
-    return trial
+    await podLike(sandbox, 'web', 'page')
+    return sandbox
   }
   return [
-    ...sideBySide({ run, ids }, inOrder, trialOf),
+    ...concurrentChecks({ run, ids }, inOrder, trialOf),
     {
       id: 'S5-20',
       title: 'Deleting a namespace deletes its objects and their volumes',
       async look() {
-        const trial = await trialOf()
-        await newVolume(trial, 'last')
-        const pods = await trial.writer.list(kinds.pod, { namespace: trial.namespace })
-        const volumes = await volumesOf(trial)
-        const seconds = await removeAll(trial)
+        const sandbox = await trialOf()
+        await newVolume(sandbox, 'last')
+        const pods = await sandbox.writer.list(kinds.pod, { namespace: sandbox.namespace })
+        const volumes = await volumesOf(sandbox)
+        const seconds = await removeAll(sandbox)
         expect(pods.length > 0 && volumes.length > 0, 'there was nothing to delete')
         return `${pods.length} pods and ${volumes.length} volumes were gone after ${seconds.toFixed(0)} s`
       },

@@ -7,8 +7,8 @@ import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { needsSpareWorker } from '../../kube/checks/hosts.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 import { publishAt, withoutNode } from '../ingress/load-balancer-checks.ts'
+import { inSandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial } from '../trial.ts'
 
 const limitSeconds = 120
 
@@ -50,13 +50,13 @@ const hasAddress: Check = {
   id: 'S3-10',
   title: 'The load balancer of the cluster has an address from its pool, and answers there',
   look: run =>
-    inTrial(run, 'address', async trial => {
+    inSandbox(run, 'address', async sandbox => {
       const { address, node } = await untilAnnounced(run)
-      const pools = await trial.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
+      const pools = await sandbox.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
       const ranges = pools.flatMap(({ spec }) => spec.addresses)
       expect(isInRanges(address, ranges), `${address} is not in ${ranges.join(', ') || 'any pool'}`)
-      const host = new URL((await siteOf(run, trial.namespace)).url).hostname
-      const { url } = await publishAt(trial, { host, address })
+      const host = new URL((await siteOf(run, sandbox.namespace)).url).hostname
+      const { url } = await publishAt(sandbox, { host, address })
       return `${address} of ${ranges.join(', ')}, announced by ${node}: 200 for ${url}`
     }),
 }
@@ -76,13 +76,13 @@ const addressMoves: Check = {
   id: 'S3-10-node',
   title: 'The node with that address is lost, and another one takes it over',
   look: run =>
-    inTrial(run, 'address', async trial => {
+    inSandbox(run, 'address', async sandbox => {
       const { address, node } = await untilAnnounced(run)
       const worker = run.lab.groups.get('workers')?.find(name => name !== node)
       expect(worker !== undefined, 'there is no other worker')
-      const host = new URL((await siteOf(run, `${trial.namespace}-${Date.now()}`)).url).hostname
-      const site = await publishAt(trial, { host, address, worker })
-      return `${address}, ${await withoutNode(trial, node, site, 30)}`
+      const host = new URL((await siteOf(run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
+      const site = await publishAt(sandbox, { host, address, worker })
+      return `${address}, ${await withoutNode(sandbox, node, site, 30)}`
     }),
 }
 

@@ -2,7 +2,7 @@ import { type Check, oncePerRun } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { KubeObject } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { inTrial, type Trial } from '../trial.ts'
+import { inSandbox, type Sandbox } from '../sandbox.ts'
 
 interface Usage extends KubeObject {
   readonly usage: { readonly cpu: string; readonly memory: string }
@@ -46,28 +46,28 @@ export const autoscaling = (): readonly Check[] => [autoscaler, { ...autoscaler,
 
 /** A Deployment grows under load, up to the limit of its autoscaler, and shrinks afterwards. */
 const scaleUpAndDown = (run: Run): Promise<string> =>
-  inTrial(run, 'metrics', async trial => {
-    await deploy(trial)
+  inSandbox(run, 'metrics', async sandbox => {
+    await deploy(sandbox)
     // A light load, because the lab may be busy. It is still several times the pods' CPU request.
-    const load = trial.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
-    await trial.create(pod, 'load', { spec: load.spec })
-    const grown = await untilReplicas(trial, maxReplicas)
-    await trial.deletePod('load')
-    const shrunk = await untilReplicas(trial, 1)
+    const load = sandbox.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
+    await sandbox.create(pod, 'load', { spec: load.spec })
+    const grown = await untilReplicas(sandbox, maxReplicas)
+    await sandbox.deletePod('load')
+    const shrunk = await untilReplicas(sandbox, 1)
     return `1 -> ${maxReplicas} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
   })
 
-async function deploy(trial: Trial): Promise<void> {
+async function deploy(sandbox: Sandbox): Promise<void> {
   const selector = { app: 'busy' }
-  await trial.create(deployment, 'busy', {
+  await sandbox.create(deployment, 'busy', {
     spec: {
       selector: { matchLabels: selector },
-      template: trial.podOf('busy', ['serve'], { container: { resources: { requests: { cpu: '20m' } } } }),
+      template: sandbox.podOf('busy', ['serve'], { container: { resources: { requests: { cpu: '20m' } } } }),
     },
   })
-  await trial.create({ apiVersion: 'v1', kind: 'Service' }, 'busy', { spec: { selector, ports: [{ port: 8080 }] } })
-  await trial.untilReady('busy')
-  await trial.create({ apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' }, 'busy', {
+  await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'busy', { spec: { selector, ports: [{ port: 8080 }] } })
+  await sandbox.untilReady('busy')
+  await sandbox.create({ apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' }, 'busy', {
     spec: {
       scaleTargetRef: { ...deployment, name: 'busy' },
       minReplicas: 1,
@@ -81,9 +81,9 @@ async function deploy(trial: Trial): Promise<void> {
   })
 }
 
-async function untilReplicas(trial: Trial, expected: number): Promise<number> {
-  return trial.until(`${expected} replicas`, async () => {
-    const found = await trial.writer.get(trial.ref(deployment, 'busy'))
+async function untilReplicas(sandbox: Sandbox, expected: number): Promise<number> {
+  return sandbox.until(`${expected} replicas`, async () => {
+    const found = await sandbox.writer.get(sandbox.ref(deployment, 'busy'))
     const { readyReplicas = 0 } = (found?.status ?? {}) as { readonly readyReplicas?: number }
     return readyReplicas === expected ? true : `${readyReplicas} of ${expected} replicas are ready`
   })

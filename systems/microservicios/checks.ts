@@ -7,7 +7,7 @@ import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underWrites } from '../../kube/checks/load.ts'
 import { limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
-import { onMaster, printed, scene, typed } from '../../kube/checks/scene.ts'
+import { onMaster, scene, showCommand, showOutput } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { siteOf } from '../site-address.ts'
 
@@ -136,12 +136,12 @@ async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: s
 export const demo = ({ run }: Lab): readonly Check[] => [
   scene('S5-M1', 'One order, from the counter to the shelf', async () => {
     const { url } = await siteOf(run, 'orders')
-    typed(run, `curl --data '{"item": "cake"}' ${url}orders`)
+    showCommand(run, `curl --data '{"item": "cake"}' ${url}orders`)
     const placed = await order(run, 'cake')
-    printed(run, JSON.stringify(placed))
+    showOutput(run, JSON.stringify(placed))
     const [finished] = await untilReady(run, [placed.id])
-    typed(run, `curl ${url}orders/${placed.id}`)
-    printed(run, JSON.stringify(finished))
+    showCommand(run, `curl ${url}orders/${placed.id}`)
+    showOutput(run, JSON.stringify(finished))
   }),
   scene('S5-M5', 'A rush: sixty orders at once, and more workers', async () => {
     const orders = await Promise.all(
@@ -153,15 +153,15 @@ export const demo = ({ run }: Lab): readonly Check[] => [
   scene('S5-M3', 'A worker is killed with a cake in the oven', async () => {
     const { id } = await order(run, 'cake')
     const victim = await untilBaking(run, id)
-    printed(run, `${victim} bakes order ${id}, and is killed`)
+    showOutput(run, `${victim} bakes order ${id}, and is killed`)
     await bakery.kill(run, victim)
     const [finished] = await untilReady(run, [id])
-    printed(run, JSON.stringify(finished))
+    showOutput(run, JSON.stringify(finished))
   }),
   scene('S5-M4', 'The broker is killed while twenty orders wait', async () => {
     const orders = await Promise.all(Array.from({ length: 20 }, () => order(run, 'cake')))
     await Promise.all([bakery.kill(run, 'rabbitmq-0'), watchOrders(run, orders)])
-    printed(run, `all ${orders.length} orders are ready`)
+    showOutput(run, `all ${orders.length} orders are ready`)
   }),
 ]
 
@@ -193,7 +193,7 @@ async function watchOrders(run: Run, orders: readonly Order[]): Promise<void> {
     const { waiting, baking, ready } = await requestShop<OrderCounts>(run, 'GET', 'orders')
     const workers = (await bakery.pods(run, 'worker')).length
     const line = `${waiting.count} in the queue, ${baking.count} in the oven, ${ready.count} ready; ${workers} workers`
-    if (line !== summary) printed(run, line)
+    if (line !== summary) showOutput(run, line)
     summary = line
     return waiting.count + baking.count === 0 ? true : line
   })

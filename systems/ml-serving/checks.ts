@@ -59,7 +59,12 @@ export const disruptiveChecks = (): readonly Check[] => [
     id: 'S5-L2',
     title: 'Under load there are more model servers within two minutes, and no request fails',
     look: async run =>
-      serving.grownUnder(run, 'tf-serving', { ...(await predictions(run)), rate: 20, limitMs: 30_000 }, scaleSeconds),
+      serving.scaleUpUnderLoad(
+        run,
+        'tf-serving',
+        { ...(await predictions(run)), rate: 20, limitMs: 30_000 },
+        scaleSeconds,
+      ),
   },
   {
     id: 'S5-L3',

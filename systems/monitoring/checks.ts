@@ -5,8 +5,8 @@ import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { components } from '../../kube/kubeadm/config.ts'
+import { inSandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial } from '../trial.ts'
 import { minTokenMinutes, viewer, viewerIsReadOnly } from './viewer.ts'
 
 export const checks = (): readonly Check[] => [
@@ -97,16 +97,16 @@ async function watchesControlPlane(run: Run): Promise<string> {
 /** Creates a Deployment whose pod is never ready. */
 async function alertFires(run: Run): Promise<string> {
   let namespace = ''
-  const fired = await inTrial(run, 'alerts', async trial => {
-    namespace = trial.namespace
+  const fired = await inSandbox(run, 'alerts', async sandbox => {
+    namespace = sandbox.namespace
     const broken = { readinessProbe: { tcpSocket: { port: 1 } } }
-    await trial.create({ apiVersion: 'apps/v1', kind: 'Deployment' }, 'broken', {
+    await sandbox.create({ apiVersion: 'apps/v1', kind: 'Deployment' }, 'broken', {
       spec: {
         selector: { matchLabels: { app: 'broken' } },
-        template: trial.podOf('broken', ['serve'], { container: broken }),
+        template: sandbox.podOf('broken', ['serve'], { container: broken }),
       },
     })
-    return trial.until('the alert', async () =>
+    return sandbox.until('the alert', async () =>
       (await isFiring(run, namespace)) ? true : 'Alertmanager has no alert for the pod',
     )
   })
@@ -117,15 +117,15 @@ async function alertFires(run: Run): Promise<string> {
 }
 
 const lineIsFound = (run: Run): Promise<string> =>
-  inTrial(run, 'logs', async trial => {
+  inSandbox(run, 'logs', async sandbox => {
     const line = `printed at ${new Date().toISOString()}`
-    const { spec } = trial.podOf('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
-    await trial.create({ apiVersion: 'v1', kind: 'Pod' }, 'printer', { spec })
-    const query = `{kubernetes.pod_namespace="${trial.namespace}", kubernetes.pod_name="printer"} "${line}"`
-    const { token } = await trial.writer.createToken(viewer, 2 * minTokenMinutes * 60)
-    const seconds = await trial.until('the line', async () => {
+    const { spec } = sandbox.podOf('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
+    await sandbox.create({ apiVersion: 'v1', kind: 'Pod' }, 'printer', { spec })
+    const query = `{kubernetes.pod_namespace="${sandbox.namespace}", kubernetes.pod_name="printer"} "${line}"`
+    const { token } = await sandbox.writer.createToken(viewer, 2 * minTokenMinutes * 60)
+    const seconds = await sandbox.until('the line', async () => {
       const found = await fetchBody(run, `logs/select/logsql/query?query=${encodeURIComponent(query)}`, token)
-      return found.includes(line) ? true : `no log of pod ${trial.namespace}/printer has the line`
+      return found.includes(line) ? true : `no log of pod ${sandbox.namespace}/printer has the line`
     })
     return `found by namespace and pod ${Math.round(seconds)} s after the pod was created`
   })

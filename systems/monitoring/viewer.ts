@@ -2,7 +2,7 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { apiPort, pickControlPlane, serverName } from '../../kube/api/cluster.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { sendRequest, type Way } from '../../kube/checks/http.ts'
+import { type ConnectOptions, sendRequest } from '../../kube/checks/http.ts'
 import { siteOf } from '../site-address.ts'
 
 /** The ServiceAccount of manifests/monitoring/50-viewer.yaml. */
@@ -43,7 +43,7 @@ export const viewerIsReadOnly: Check = {
 
 /** Returns a function that sends a request and returns the response's body. The check fails on any other status. */
 const clientOf =
-  (run: Run, { url, ...endpoint }: Way & { readonly url: string }) =>
+  (run: Run, { url, ...endpoint }: ConnectOptions & { readonly url: string }) =>
   async (method: 'GET' | 'DELETE', path: string, status: number, token?: string): Promise<string> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
     const response = await sendRequest(method, url + path, { ...endpoint, headers, limitMs: 30_000, run })

@@ -1,6 +1,6 @@
 import { type Check, expect, oncePerRun } from '../../engine/play/checks.ts'
 import type { KindRef } from '../../kube/api/objects.ts'
-import { inTrial, type Trial } from '../trial.ts'
+import { inSandbox, type Sandbox } from '../sandbox.ts'
 
 /** Pods that answer on a port, each with a Service of its name. */
 const names = ['web', 'friend', 'stranger']
@@ -14,54 +14,54 @@ export const isolation: Check = {
   id: 'S5-18',
   title: 'NetworkPolicies decide which pods can connect',
   look: oncePerRun(run =>
-    inTrial(run, 'policies', async trial => {
-      for (const name of names) await serve(trial, name)
-      await untilOnly(trial, all)
-      await trial.create(policy, 'default-deny', {
+    inSandbox(run, 'policies', async sandbox => {
+      for (const name of names) await serve(sandbox, name)
+      await untilOnly(sandbox, all)
+      await sandbox.create(policy, 'default-deny', {
         spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'], egress: [{ ports: dns }] },
       })
-      const seconds = await untilOnly(trial, [])
-      await trial.create(policy, 'web', {
+      const seconds = await untilOnly(sandbox, [])
+      await sandbox.create(policy, 'web', {
         spec: {
           podSelector: labels('web'),
           ingress: [{ from: [{ podSelector: labels('friend') }], ports: [{ port }] }],
         },
       })
-      await trial.create(policy, 'friend', {
+      await sandbox.create(policy, 'friend', {
         spec: {
           podSelector: labels('friend'),
           policyTypes: ['Egress'],
           egress: [{ to: [{ podSelector: labels('web') }] }],
         },
       })
-      await untilOnly(trial, [allowed])
+      await untilOnly(sandbox, [allowed])
       // The kubelet's probes must pass in spite of the policies.
-      for (const name of names) await trial.untilReady(name)
+      for (const name of names) await sandbox.untilReady(name)
       return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after one that denies them; then only ${allowed}; names resolve throughout`
     }),
   ),
 }
 
-async function serve(trial: Trial, name: string): Promise<void> {
-  await trial.pod(name, { container: { readinessProbe: { httpGet: { path: '/', port }, timeoutSeconds: 10 } } })
-  await trial.create({ apiVersion: 'v1', kind: 'Service' }, name, {
+async function serve(sandbox: Sandbox, name: string): Promise<void> {
+  await sandbox.pod(name, { container: { readinessProbe: { httpGet: { path: '/', port }, timeoutSeconds: 10 } } })
+  await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, name, {
     spec: { selector: { app: name }, ports: [{ port }] },
   })
-  await trial.untilReady(name)
+  await sandbox.untilReady(name)
 }
 
 /** Waits until exactly these connections are possible: nodes take a moment to apply a policy. */
-const untilOnly = (trial: Trial, expected: readonly string[]): Promise<number> =>
-  trial.until(`${expected.length} of ${all.length} connections`, async () => {
-    const found = (await Promise.all(names.map(from => reached(trial, from)))).flat()
+const untilOnly = (sandbox: Sandbox, expected: readonly string[]): Promise<number> =>
+  sandbox.until(`${expected.length} of ${all.length} connections`, async () => {
+    const found = (await Promise.all(names.map(from => reached(sandbox, from)))).flat()
     const wrong = all.filter(pair => found.includes(pair) !== expected.includes(pair))
     return wrong.length === 0 ? true : `${wrong.join(', ')} ${expected.length > 0 ? 'not as wanted' : 'possible'}`
   })
 
 /** The other pods that one can connect to. The check fails if it cannot resolve their names. */
-async function reached(trial: Trial, from: string): Promise<readonly string[]> {
+async function reached(sandbox: Sandbox, from: string): Promise<readonly string[]> {
   const others = names.filter(to => to !== from)
-  const lines = (await trial.inPod(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')
+  const lines = (await sandbox.inPod(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')
   const unresolved = lines.find(line => line.includes('lookup'))
   expect(unresolved === undefined, `${from} cannot resolve a name: ${unresolved}`)
   return others.filter((_, index) => lines[index]?.startsWith('yes')).map(to => `${from} -> ${to}`)

@@ -4,10 +4,10 @@ import type { KubeObject, Pod, Service } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker, settled, startHosts, stopHost } from '../../kube/checks/hosts.ts'
+import { needsSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
 import { Namespace } from '../../kube/checks/namespace.ts'
 import { nodesAndPods } from '../../kube/checks/nodes.ts'
-import { followed, kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import { kubectlOf, onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { imageOf } from '../../roles/images/role.ts'
 
@@ -110,8 +110,8 @@ export const demo = (lab: Lab): readonly Check[] => {
       await client('put greeting hello')
       await client('get greeting')
     }),
-    ...(lost ? [followed(lost, () => client('status'), pods)] : []),
-    ...(majority ? [followed(majority, () => client('get greeting'))] : []),
+    ...(lost ? [withCommands(lost, () => client('status'), pods)] : []),
+    ...(majority ? [withCommands(majority, () => client('get greeting'))] : []),
     scene('S2-B7-end', 'The value is removed', () => client('delete greeting')),
   ]
 }
@@ -210,7 +210,7 @@ const workerLost = ({ vars: { replicas } }: Lab): Check => ({
     } finally {
       await startHosts(run)
     }
-    await settled(run)
+    await waitUntilLabReady(run)
     await runClient(run, ['delete', key])
     return `${victim.spec.nodeName} stopped with ${victim.metadata.name}; ${summary}; then ${await untilConsistent(run, replicas)}`
   },

@@ -6,7 +6,7 @@ import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
-import { kubectlScript, printed, typed } from '../../kube/checks/scene.ts'
+import { kubectlScript, showCommand, showOutput } from '../../kube/checks/scene.ts'
 import { siteOf } from '../site-address.ts'
 
 const timeoutSeconds = 300
@@ -49,12 +49,12 @@ export const demo = (): readonly Check[] => strategies(true)
 const strategies = (isDemo: boolean): readonly Check[] => {
   /** Runs kubectl for the examples, and returns its output. The check fails if the command does. */
   const kubectl = async (run: Run, args: string): Promise<string> => {
-    if (isDemo) typed(run, `kubectl -n rollouts ${args}`, pickControlPlane(run))
+    if (isDemo) showCommand(run, `kubectl -n rollouts ${args}`, pickControlPlane(run))
     const { connection } = await run.session(pickControlPlane(run))
     const stdin = kubectlScript(`-n rollouts ${args}`)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
     const output = `${stdout}${stderr}`.trim()
-    if (isDemo) printed(run, output)
+    if (isDemo) showOutput(run, output)
     expect(code === 0, `kubectl ${args}: ${output}`)
     return output
   }
@@ -70,7 +70,7 @@ const strategies = (isDemo: boolean): readonly Check[] => {
     const request = { ...(await endpointOf(run, service)), answered, limitMs: 60_000 }
     const load = await underLoad(run, request, () => act(versions))
     const summary = `${describeLoad(load)}; ${describeVersions(versions)}`
-    if (isDemo) printed(run, summary)
+    if (isDemo) showOutput(run, summary)
     return { load, versions, summary }
   }
 

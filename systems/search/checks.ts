@@ -3,10 +3,10 @@ import type { Run } from '../../engine/play/run.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { expectServed, underLoad } from '../../kube/checks/load.ts'
-import { followed, kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import { kubectlOf, onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
+import { inSandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial } from '../trial.ts'
 
 type Lab = CheckedLab<{ readonly data: number; readonly coordinators: number }>
 
@@ -30,15 +30,15 @@ export const checks = (lab: Lab): readonly Check[] => [
     id: 'S3-29-rest',
     title: 'Programs reach the cluster by the coordinators alone',
     look: run =>
-      inTrial(run, 'search', async trial => {
-        await trial.pod('foreign')
-        await trial.untilReady('foreign')
+      inSandbox(run, 'search', async sandbox => {
+        await sandbox.pod('foreign')
+        await sandbox.untilReady('foreign')
         const nodes = await fetchJson<readonly { readonly name: string; readonly ip: string }[]>(
           run,
           '_cat/nodes?format=json',
         )
         const others = nodes.filter(({ name }) => !name.startsWith('coordinador')).map(({ ip }) => `${ip}:9200`)
-        const summary = await trial.inPod('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
+        const summary = await sandbox.inPod('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
         const reachable = summary.split('\n').map(line => line.startsWith('yes'))
         expect(reachable[0] === true && !reachable.includes(true, 1), summary.replaceAll('\n', '; '))
         return `coordinadores-service:9200 answers, port 9200 of ${others.length} other nodes does not`
@@ -106,7 +106,7 @@ export const demo = (lab: Lab): readonly Check[] => {
     }),
     ...disruptiveChecks(lab)
       .slice(0, 1)
-      .map(lost => followed(lost, nodes)),
+      .map(lost => withCommands(lost, nodes)),
   ]
 }
 

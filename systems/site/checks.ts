@@ -7,7 +7,7 @@ import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { noneLost, underWrites } from '../../kube/checks/load.ts'
 import { kindOf, Namespace, withCommand } from '../../kube/checks/namespace.ts'
-import { followed, onMaster, scene } from '../../kube/checks/scene.ts'
+import { onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { balancerOf } from '../../roles/load-balancer/role.ts'
 import { siteOf } from '../site-address.ts'
@@ -48,7 +48,7 @@ export const demo = (lab: Lab): readonly Check[] => {
       await onMaster(run, `-n ${namespace} get services,ingresses`)
     }),
     ...checks(lab),
-    followed(databaseKilled, pods),
+    withCommands(databaseKilled, pods),
   ]
 }
 

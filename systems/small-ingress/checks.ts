@@ -5,13 +5,13 @@ import { pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Ingress, KindRef } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { readBodyPrefix, sendRequest, type Way } from '../../kube/checks/http.ts'
+import { type ConnectOptions, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
-import { kubectlOf, printed, typed } from '../../kube/checks/scene.ts'
+import { kubectlOf, showCommand, showOutput } from '../../kube/checks/scene.ts'
 import { imageOf } from '../../roles/images/role.ts'
 import { nodePorts } from '../../roles/load-balancer/role.ts'
+import { inSandbox, type Sandbox } from '../sandbox.ts'
 import { siteOf } from '../site-address.ts'
-import { inTrial, type Trial } from '../trial.ts'
 
 const limitMs = 20_000
 const limitSeconds = 120
@@ -27,27 +27,27 @@ export const installed: Check = {
   id: 'S3-14',
   title: 'An Ingress has no effect before a controller for it is installed',
   look: oncePerRun(run =>
-    inTrial(run, 'install', async trial => {
-      const { url, ...traefik } = await siteOf(run, trial.namespace)
-      await trial.pod('app')
-      await trial.create(service, 'app', { spec: { selector: { app: 'app' }, ports: [{ port: 8080 }] } })
+    inSandbox(run, 'install', async sandbox => {
+      const { url, ...traefik } = await siteOf(run, sandbox.namespace)
+      await sandbox.pod('app')
+      await sandbox.create(service, 'app', { spec: { selector: { app: 'app' }, ports: [{ port: 8080 }] } })
       const backend = { service: { name: 'app', port: { number: 8080 } } }
       const host = new URL(url).hostname
-      await trial.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
+      await sandbox.create({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' }, 'app', {
         spec: {
-          ingressClassName: trial.namespace,
+          ingressClassName: sandbox.namespace,
           rules: [{ host, http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
         },
       })
-      await trial.untilReady('app')
+      await sandbox.untilReady('app')
       const before = await sendRequest('GET', url, { ...traefik, limitMs, run })
       before.destroy()
       expect(before.statusCode === 404, `status ${before.statusCode} without a controller of that class`)
 
-      const port = await install(trial)
+      const port = await install(sandbox)
       const target = { url: `http://${host}:${port}/`, address: traefik.address }
       let response = ''
-      const seconds = await trial.until(target.url, async () => {
+      const seconds = await sandbox.until(target.url, async () => {
         const after = await sendRequest('GET', target.url, { ...target, limitMs, run })
         response = `${after.statusCode}: ${await readBodyPrefix(after)}`
         return after.statusCode === 200 ? true : `status ${after.statusCode}`
@@ -57,22 +57,22 @@ export const installed: Check = {
   ),
 }
 
-/** Starts an instance of the controller for the trial's class, and returns its NodePort. */
-async function install(trial: Trial): Promise<number> {
-  const reference = imageOf(trial.run, 'small-ingress')
-  const name = trial.namespace
+/** Starts an instance of the controller for the sandbox's class, and returns its NodePort. */
+async function install(sandbox: Sandbox): Promise<number> {
+  const reference = imageOf(sandbox.run, 'small-ingress')
+  const name = sandbox.namespace
   const roleBinding = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
   // With a RoleBinding, it sees the objects of this namespace alone.
-  await trial.create(roleBinding, name, {
+  await sandbox.create(roleBinding, name, {
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'small-ingress' },
     subjects: [{ kind: 'ServiceAccount', namespace: name, name: 'default' }],
   })
-  await trial.pod('controller', {
+  await sandbox.pod('controller', {
     automountServiceAccountToken: true,
     container: { image: reference, args: [`-class=${name}`, `-namespace=${name}`, '-folder=/tmp'] },
   })
-  await trial.untilReady('controller')
-  return exposeNodePort(trial.writer, { name: 'controller', namespace: name, app: 'controller', port: 8000 })
+  await sandbox.untilReady('controller')
+  return exposeNodePort(sandbox.writer, { name: 'controller', namespace: name, app: 'controller', port: 8000 })
 }
 
 /** Opens a NodePort for pods, and returns its number. */
@@ -101,7 +101,7 @@ async function pagesOf(run: Run): Promise<readonly URL[]> {
 }
 
 /** What stays the same between two requests for a page: status, content type and title. */
-async function pageAt(run: Run, url: URL, endpoint: Way, port = 443): Promise<string> {
+async function pageAt(run: Run, url: URL, endpoint: ConnectOptions, port = 443): Promise<string> {
   const target = new URL(url)
   target.port = String(port)
   const response = await sendRequest('GET', target.href, { ...endpoint, limitMs, run })
@@ -143,9 +143,9 @@ const swapped = (isDemo: boolean): Check => ({
   async look(run) {
     const selectController = async (app: string) => {
       const args = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
-      if (isDemo) typed(run, `kubectl ${args.join(' ')}`, pickControlPlane(run))
+      if (isDemo) showCommand(run, `kubectl ${args.join(' ')}`, pickControlPlane(run))
       const output = await kubectlOf(run, args)
-      if (isDemo) printed(run, output)
+      if (isDemo) showOutput(run, output)
     }
     const [page] = await pagesOf(run)
     expect(page !== undefined, 'the lab has no Ingress')
@@ -170,7 +170,7 @@ const swapped = (isDemo: boolean): Check => ({
       await untilRedirected('Traefik', 301)
     })
     const summary = `${target.href}: ${describeLoad(load)}`
-    if (isDemo) printed(run, summary)
+    if (isDemo) showOutput(run, summary)
     expect(load.failed === 0, summary)
     return summary
   },

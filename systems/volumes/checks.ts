@@ -2,7 +2,7 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { PersistentVolume } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { inTrial, type Trial, trialNamespace } from '../trial.ts'
+import { inSandbox, type Sandbox, trialNamespace } from '../sandbox.ts'
 
 const text = 'kept'
 
@@ -13,38 +13,38 @@ export const volumesFromClaims: Check = {
   async look(run) {
     const workers = run.lab.groups.get('workers') ?? []
     const hasNfs = (run.lab.groups.get('storage') ?? []).length > 0
-    const summary = await inTrial(run, 'volumes', async trial => [
-      await checkLocalClass(trial),
-      ...(hasNfs ? [await checkNfsClass(trial, workers)] : []),
+    const summary = await inSandbox(run, 'volumes', async sandbox => [
+      await checkLocalClass(sandbox),
+      ...(hasNfs ? [await checkNfsClass(sandbox, workers)] : []),
     ])
     return [...summary, await untilVolumesDeleted(run)].join('; ')
   },
 }
 
-async function checkLocalClass(trial: Trial): Promise<string> {
+async function checkLocalClass(sandbox: Sandbox): Promise<string> {
   // Without a class, the claim gets the cluster's default one.
-  await claim(trial, 'disk', 'ReadWriteOnce')
-  await trial.pod('writer', mounting('disk'))
-  const [first] = await trial.untilReady('writer')
-  await trial.inPod('writer', 'write', '/data/file', text)
-  await trial.deletePod('writer')
-  await trial.pod('writer', mounting('disk'))
-  const [second] = await trial.untilReady('writer')
-  const read = await trial.inPod('writer', 'read', '/data/file')
+  await claim(sandbox, 'disk', 'ReadWriteOnce')
+  await sandbox.pod('writer', mounting('disk'))
+  const [first] = await sandbox.untilReady('writer')
+  await sandbox.inPod('writer', 'write', '/data/file', text)
+  await sandbox.deletePod('writer')
+  await sandbox.pod('writer', mounting('disk'))
+  const [second] = await sandbox.untilReady('writer')
+  const read = await sandbox.inPod('writer', 'read', '/data/file')
   const [before, after] = [first?.spec.nodeName, second?.spec.nodeName]
   expect(read === text && before === after, `the new pod on ${after} reads ${JSON.stringify(read)}`)
   return `local: a new pod on ${after} reads what the deleted one wrote`
 }
 
 /** With a single worker, both pods run there. */
-async function checkNfsClass(trial: Trial, workers: readonly string[]): Promise<string> {
+async function checkNfsClass(sandbox: Sandbox, workers: readonly string[]): Promise<string> {
   const [one = '', other = one] = workers
-  await claim(trial, 'shared', 'ReadWriteMany', 'nfs')
-  await trial.pod('one', { ...mounting('shared'), ...onNode(one) })
-  await trial.pod('other', { ...mounting('shared'), ...onNode(other) })
-  await Promise.all([trial.untilReady('one'), trial.untilReady('other')])
-  await trial.inPod('one', 'write', '/data/file', text)
-  const read = await trial.inPod('other', 'read', '/data/file')
+  await claim(sandbox, 'shared', 'ReadWriteMany', 'nfs')
+  await sandbox.pod('one', { ...mounting('shared'), ...onNode(one) })
+  await sandbox.pod('other', { ...mounting('shared'), ...onNode(other) })
+  await Promise.all([sandbox.untilReady('one'), sandbox.untilReady('other')])
+  await sandbox.inPod('one', 'write', '/data/file', text)
+  const read = await sandbox.inPod('other', 'read', '/data/file')
   expect(read === text, `${other} reads ${JSON.stringify(read)}, ${one} wrote ${text}`)
   return `nfs: ${other} reads what ${one} wrote`
 }
@@ -67,8 +67,8 @@ const mounting = (claimName: string) => ({
   container: { volumeMounts: [{ name: 'data', mountPath: '/data' }] },
 })
 
-const claim = (trial: Trial, name: string, mode: string, storageClassName?: string): Promise<void> =>
-  trial.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, name, {
+const claim = (sandbox: Sandbox, name: string, mode: string, storageClassName?: string): Promise<void> =>
+  sandbox.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, name, {
     spec: {
       accessModes: [mode],
       resources: { requests: { storage: '10Mi' } },

@@ -22,7 +22,7 @@ import { evidenceScript, parseEvidence } from '../../kube/control-plane/survey.t
 import { components, configScript, encryptionFlag, type NodeSettings, nodePaths } from '../../kube/kubeadm/config.ts'
 import { createEncryptionScript } from '../../kube/kubeadm/encryption-config.ts'
 import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
-import { type NodesWriter, turns } from '../../kube/nodes/target.ts'
+import { createQueue, type NodesWriter } from '../../kube/nodes/target.ts'
 import { findPrograms } from '../support/real-control-plane.ts'
 import { step } from '../support/step.ts'
 
@@ -68,7 +68,7 @@ async function apply(resource: AnyResource): Promise<string> {
     start: () => start,
     now: async () => start,
     again: read,
-    writerFor: async () => ({ ...nodes, inTurn: turns() }),
+    writerFor: async () => ({ ...nodes, inTurn: createQueue() }),
   })
   return outcome
 }

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../kube/api/client.ts'
 import { readAdminConf, serverName } from '../../kube/api/cluster.ts'
-import { Wire } from '../../kube/api/wire.ts'
+import { Transport } from '../../kube/api/transport.ts'
 import { ClusterWriter } from '../../kube/api/writer.ts'
 import * as dependents from '../../kube/manifest/dependents.ts'
 import * as losses from '../../kube/manifest/losses.ts'
@@ -22,7 +22,7 @@ let api: ClusterWriter
 beforeAll(async () => {
   // No controller runs that would remove the finalizer of a claim.
   controlPlane = await startControlPlane('test', ['--disable-admission-plugins=StorageObjectInUseProtection'])
-  client = new ApiClient(new Wire({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName }))
+  client = new ApiClient(new Transport({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName }))
   api = new ClusterWriter(client, () => undefined, new AbortController().signal)
   await api.until('the API server', 300, async () => (await api.readiness()).ready || 'it is starting')
   for (const object of prerequisites) await api.apply(object)

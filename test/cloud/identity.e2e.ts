@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } fro
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { configFolder, labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
-import { daemonLives, startDaemon } from '../../engine/process/daemon.ts'
+import { isDaemonRunning, startDaemon } from '../../engine/process/daemon.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { labLayout, recordName } from '../../engine/state/layout.ts'
 import { surveyLabs } from '../../lab/commands/list/list.ts'
@@ -155,13 +155,16 @@ test('down ends local hosts and mirror servers whose folder was deleted, but not
   startHost(at('linux'), { lab, host: 'cp', memory: '2G', cpus: 1 }, host)
   const server = { name: 'apt', folder: join(stateFolder(lab), 'mirror'), command: ['sleep', '120'], settings: [] }
   await startDaemon(
-    { ...server, title: 'The apt server', isReady: () => daemonLives(server) },
+    { ...server, title: 'The apt server', isReady: () => isDaemonRunning(server) },
     new AbortController().signal,
   )
   await expect.poll(() => hostRuns(host)).toBe(true)
   cpSync(stateFolder(lab), at('copy'), { recursive: true })
   const alive = () =>
-    Promise.all([hostRuns(labLayout(at('copy')).host('cp')), daemonLives({ name: 'apt', folder: at('copy/mirror') })])
+    Promise.all([
+      hostRuns(labLayout(at('copy')).host('cp')),
+      isDaemonRunning({ name: 'apt', folder: at('copy/mirror') }),
+    ])
 
   renameSync(stateFolder(lab), at('moved'))
   expect((await down('-i', at('lab.yaml'), '--yes', '--json')).stdout).toContain('lab-name-taken')

@@ -21,7 +21,7 @@ import { pinBuilds, readBuildLog } from '../../kube/registry/builds.ts'
 import { RegistryClient } from '../../kube/registry/client.ts'
 import { labRegistry, openRegistryIdentity, registryFact } from '../../kube/registry/identity.ts'
 import type { Image } from '../../kube/registry/oci-layout.ts'
-import { pushing } from '../../kube/registry/target.ts'
+import { retryingWriter } from '../../kube/registry/target.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { listUsedBuilds } from '../../lab/commands/backup/backup.ts'
 import { recordBackup } from '../../lab/commands/backup/history.ts'
@@ -53,7 +53,7 @@ const client = new RegistryClient({
   ca: identity.ca,
   login: { user, password: identity.password },
 })
-const { push } = pushing(client, new AbortController().signal)
+const { push } = retryingWriter(client, new AbortController().signal)
 afterAll(async () => {
   client.close()
   await remove()

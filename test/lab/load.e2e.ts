@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { adminConfPath, readAdminConf, serverName } from '../../kube/api/cluster.ts'
-import { Wire } from '../../kube/api/wire.ts'
+import { Transport } from '../../kube/api/transport.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { step } from '../support/step.ts'
@@ -33,14 +33,14 @@ async function whileBusy<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** Opens the API of the lab as its administrator. */
-async function api(): Promise<Wire> {
+async function api(): Promise<Transport> {
   const { port, ca, cert, key } = readAdminConf(await lab.on('cp', `cat ${adminConfPath}`))
   const host = readRecord(join(lab.stateFolder, 'network.json'))?.addresses.cp
   assert(host !== undefined, 'the control plane has an address')
-  return new Wire({ host, port, serverName, ca, cert, key })
+  return new Transport({ host, port, serverName, ca, cert, key })
 }
 
-async function restartsOfApiServer(wire: Wire): Promise<number> {
+async function restartsOfApiServer(wire: Transport): Promise<number> {
   const path = '/api/v1/namespaces/kube-system/pods/kube-apiserver-cp'
   const { body } = await wire.send({ method: 'GET', path, timeoutSeconds: 60 })
   return JSON.parse(body).status.containerStatuses[0].restartCount

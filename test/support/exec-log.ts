@@ -2,10 +2,10 @@ import { readFile } from 'node:fs/promises'
 import type { ExecEntry } from '../../engine/connection/exec-log.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
-import { udpKnock } from '../../lab/commands/doctor/network.ts'
+import { udpProbeScript } from '../../lab/commands/doctor/network.ts'
 
 /** This command only sends packets. */
-const isKnock = (text: string): boolean => text.startsWith(`bash -c ${quote(udpKnock)} `)
+const isKnock = (text: string): boolean => text.startsWith(`bash -c ${quote(udpProbeScript)} `)
 
 /**
  * Returns the number of commands in a log of `--exec-log`, and those that may have changed something, judging by their

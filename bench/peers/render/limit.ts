@@ -2,7 +2,7 @@ import { raw, sh } from '../../../engine/shell/sh.ts'
 import type { BenchHost } from '../bench-host.ts'
 import type { Work } from '../work.ts'
 import type { Files } from './files.ts'
-import { applyScript, lookScript } from './shell.ts'
+import { applyScript, checkScript } from './shell.ts'
 
 /**
  * The lower bound: OpenSSH's own client with one new connection per host, all in parallel, and one script each. No tool
@@ -10,7 +10,7 @@ import { applyScript, lookScript } from './shell.ts'
  */
 export function renderLimit(work: Work, hosts: readonly BenchHost[], spec: { key: string; folder: string }): Files {
   return {
-    'limit/look': lookScript(work),
+    'limit/look': checkScript(work),
     'limit/apply': applyScript(work),
     'limit/look.sh': onEach(hosts, 'look', spec),
     'limit/apply.sh': onEach(hosts, 'apply', spec),

@@ -4,13 +4,13 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { type Directory, type Mount, mountOptions, type Work } from '../work.ts'
 
 /** Last line of the check script if it found no difference. */
-export const allAsWished = 'all as wished'
+export const noDifferences = 'all as wished'
 
 /**
  * The lower bound for a check: a careful script for exactly this work, with as few processes as possible. Prints the
- * differences, or `allAsWished`.
+ * differences, or `noDifferences`.
  */
-export function lookScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
+export function checkScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
   const paths = [...directories, ...files]
   const stats = [
     ...directories.map(each => `directory ${each.mode.slice(1)} ${each.owner}:${each.owner} ${each.path}`),
@@ -33,7 +33,7 @@ printf '%s\\n' ${expected(sums)} | sha256sum -c --status - 2>/dev/null || differ
   )} ] || differ 'settings at boot'
 fstab=$(cat /etc/fstab); mounts=$(cat /proc/self/mounts)
 ${mounts.map(checkMount).join('\n')}
-[ "$bad" ] || echo ${quote(allAsWished)}
+[ "$bad" ] || echo ${quote(noDifferences)}
 `
 }
 

@@ -74,10 +74,10 @@ describe('the page', () => {
   it('stays small for a large lab', async () => {
     const script = new Script()
     const hosts = Array.from({ length: 50 }, (_, i) => `worker${i}`)
-    script.tell({ type: 'run.start', playbook: 'up', lab: 'large', inventory: 'large.yaml', check: false, hosts })
+    script.emit({ type: 'run.start', playbook: 'up', lab: 'large', inventory: 'large.yaml', check: false, hosts })
     for (let id = 0; id < 100; id++) {
       for (const [i, host] of hosts.entries()) {
-        script.at(id + i / 50).tell({
+        script.at(id + i / 50).emit({
           type: 'resource.end',
           play: 'Prepare',
           host,
@@ -90,7 +90,7 @@ describe('the page', () => {
         })
       }
     }
-    script.tell({ type: 'run.end', exit: 0, seconds: 100, roundTrips: 5000, memoryBytes: 9e7, hosts: script.counts() })
+    script.emit({ type: 'run.end', exit: 0, seconds: 100, roundTrips: 5000, memoryBytes: 9e7, hosts: script.counts() })
     expect((await renderPage(script.events)).length).toBeLessThan(2_000_000)
   })
 })

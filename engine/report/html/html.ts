@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Event, Reporter } from '../events.ts'
 import { writeReport } from '../file.ts'
-import { harmless } from '../text.ts'
+import { sanitize } from '../text.ts'
 import { pageOf } from './page.ts'
 
 /**
@@ -24,7 +24,7 @@ export function htmlReporter({ file }: { readonly file: string }): Reporter {
 export async function renderPage(events: readonly Event[]): Promise<string> {
   const [{ Eta }, template, css] = await Promise.all([import('eta'), read('page.eta'), read('page.css')])
   const eta = new Eta({ autoEscape: true, varName: 'page' })
-  return eta.renderString(template, { ...pageOf(events.map(harmless)), css })
+  return eta.renderString(template, { ...pageOf(events.map(sanitize)), css })
 }
 
 const read = (name: string) => readFile(new URL(name, import.meta.url), 'utf8')

@@ -35,15 +35,15 @@ export function failingRun(began?: number): readonly Event[] {
     { what: 'reading the inventory', seconds: 0.04 },
   ]
   const inventory = 'inventory/demo.yaml'
-  script.tell({ type: 'run.start', playbook: 'up', lab: 'demo', inventory, check: false, hosts, startup })
-  script.tell({
+  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory, check: false, hosts, startup })
+  script.emit({
     type: 'notice',
     level: 'warning',
     text: 'store-server 2.3 is supported until 2026-01-31, 19 days from now',
   })
-  script.tell({ type: 'play.start', play: 'Create the hosts', hosts })
+  script.emit({ type: 'play.start', play: 'Create the hosts', hosts })
   for (const done of [0, 400, 1204, 1932]) {
-    script.at(1 + done / 400).tell({
+    script.at(1 + done / 400).emit({
       type: 'progress',
       task: 'kernel',
       done,
@@ -53,10 +53,10 @@ export function failingRun(began?: number): readonly Event[] {
       seconds: done / 400,
     })
   }
-  script.at(6).tell({ type: 'progress', task: 'kernel', detail: '7.2, 11 MB', seconds: 5, ended: 'ok' })
+  script.at(6).emit({ type: 'progress', task: 'kernel', detail: '7.2, 11 MB', seconds: 5, ended: 'ok' })
   for (const [i, host] of hosts.entries()) {
     starts(script, 'Create the hosts', host, 'local', `machine ${host}`)
-    script.at(8 + i).tell({ type: 'wait', host, what: 'sshd to answer', limitSeconds: 120, seconds: 0 })
+    script.at(8 + i).emit({ type: 'wait', host, what: 'sshd to answer', limitSeconds: 120, seconds: 0 })
   }
   for (const [i, host] of hosts.entries()) {
     script.at(14 + i)
@@ -67,11 +67,11 @@ export function failingRun(began?: number): readonly Event[] {
         { attribute: 'address', before: null, after: `10.20.0.1${i}` },
       ],
     })
-    script.tell({ type: 'host.ready', host, address: `10.20.0.1${i}`, seconds: 6 + i })
+    script.emit({ type: 'host.ready', host, address: `10.20.0.1${i}`, seconds: 6 + i })
   }
-  script.tell({ type: 'play.end', play: 'Create the hosts', seconds: 17 })
+  script.emit({ type: 'play.end', play: 'Create the hosts', seconds: 17 })
 
-  script.tell({ type: 'play.start', play: prepare, hosts })
+  script.emit({ type: 'play.start', play: prepare, hosts })
   for (const { kind, id } of base) {
     for (const host of hosts) {
       script.at(18)
@@ -83,12 +83,12 @@ export function failingRun(began?: number): readonly Event[] {
       })
     }
   }
-  script.at(19).tell({ type: 'play.end', play: prepare, seconds: 1.9 })
+  script.at(19).emit({ type: 'play.end', play: prepare, seconds: 1.9 })
 
-  script.tell({ type: 'play.start', play: install, hosts: ['worker1', 'worker2', 'store'] })
+  script.emit({ type: 'play.start', play: install, hosts: ['worker1', 'worker2', 'store'] })
   for (const host of ['worker1', 'worker2', 'store'])
     starts(script, install, host, 'store', 'apt-packages store-server')
-  script.at(20).tell({
+  script.at(20).emit({
     type: 'wait',
     host: 'worker1',
     what: 'the apt lock',
@@ -98,7 +98,7 @@ export function failingRun(began?: number): readonly Event[] {
   })
   script
     .at(24)
-    .tell({ type: 'wait', host: 'worker1', what: 'the apt lock', detail: 'dpkg (930)', limitSeconds: 300, seconds: 4 })
+    .emit({ type: 'wait', host: 'worker1', what: 'the apt lock', detail: 'dpkg (930)', limitSeconds: 300, seconds: 4 })
   script.at(30)
   ended(script, install, 'worker2', 'store', 'apt-packages store-server', 'failed', { seconds: 11, failure: refused })
   script.at(33)
@@ -116,9 +116,9 @@ export function failingRun(began?: number): readonly Event[] {
     by: 'apt-packages store-server',
     changes: [{ attribute: 'fresh', before: false, after: true }],
   })
-  script.at(54).tell({ type: 'host.unreachable', host: 'store', failure: lost })
-  script.tell({ type: 'play.end', play: install, seconds: 35 })
-  script.tell({
+  script.at(54).emit({ type: 'host.unreachable', host: 'store', failure: lost })
+  script.emit({ type: 'play.end', play: install, seconds: 35 })
+  script.emit({
     type: 'run.end',
     exit: 70,
     seconds: 54,

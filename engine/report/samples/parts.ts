@@ -29,7 +29,7 @@ export function ended(
   more: Partial<Extract<Event, { type: 'resource.end' }>> = {},
 ): void {
   const [kind = '', ...id] = name.split(' ')
-  script.tell({
+  script.emit({
     type: 'resource.end',
     play,
     host,
@@ -45,5 +45,5 @@ export function ended(
 
 export function starts(script: Script, play: string, host: string, role: string, name: string): void {
   const [kind = '', ...id] = name.split(' ')
-  script.tell({ type: 'resource.start', play, host, role, kind, id: id.join(' ') })
+  script.emit({ type: 'resource.start', play, host, role, kind, id: id.join(' ') })
 }

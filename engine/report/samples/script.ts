@@ -18,7 +18,7 @@ export class Script {
     return this
   }
 
-  tell(event: Unstamped<Event>): this {
+  emit(event: Unstamped<Event>): this {
     this.events.push({ at: new Date(this.#now).toISOString(), ...event } as Event)
     return this
   }

@@ -2,7 +2,7 @@ import { createSecureServer, type Http2SecureServer, type ServerHttp2Stream } fr
 import type { AddressInfo } from 'node:net'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
 import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
-import type { Endpoint } from '../wire.ts'
+import type { Endpoint } from '../transport.ts'
 
 /** A request to the API server, and its response. */
 export interface Exchange {

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { isScalar, isSeq, parseDocument } from 'yaml'
 import { usageError } from '../../../engine/errors.ts'
 import { parseManifests } from './parse.ts'
-import { failedReading, joinReadings, limits, type Reading, showPath } from './reading.ts'
+import { failedReading, joinReadings, limits, type ParsedManifests, showPath } from './reading.ts'
 
 export type FolderType = 'chart' | 'kustomization' | 'plain'
 
@@ -78,7 +78,7 @@ function findTopLevelKeys(text: string): ReadonlySet<string> {
 }
 
 /** Reads a file as it is. Files of other tools are skipped with a note. */
-export function readManifestFile(path: string): Reading {
+export function readManifestFile(path: string): ParsedManifests {
   const file = showPath(path)
   try {
     const text = readText(path)

@@ -15,7 +15,7 @@ import {
   failedReading,
   fieldAt,
   joinReadings,
-  type Reading,
+  type ParsedManifests,
   type ReadObject,
   requireObjects,
   showPath,
@@ -47,7 +47,7 @@ interface Helm {
 }
 
 /** Renders a chart with `helm template`, as for its first install. No cluster is contacted. */
-export async function readChart(source: ChartSource, progress?: Progress): Promise<Reading> {
+export async function readChart(source: ChartSource, progress?: Progress): Promise<ParsedManifests> {
   const isLocal = isAbsolute(source.chart)
   const place = isLocal ? showPath(source.chart) : source.chart
   const scratch = await mkdtemp(join(tmpdir(), 'andamio-chart-'))
@@ -143,7 +143,7 @@ async function addDependencies(helm: Helm, chart: string, parents: readonly stri
   return copy
 }
 
-async function renderRelease({ program, scratch }: Helm, source: ChartSource, place: string): Promise<Reading> {
+async function renderRelease({ program, scratch }: Helm, source: ChartSource, place: string): Promise<ParsedManifests> {
   const { release, chart, namespace = 'default', valuesFiles = [], values = {} } = source
   // Values may hold passwords, so they are not passed as arguments.
   const valuesFile = join(scratch, 'values.json')
@@ -173,7 +173,7 @@ function apiVersionsOf({ object: { kind, spec } }: ReadObject): readonly string[
 }
 
 /** Runs Helm, or kustomize with charts, twice: what differs between the two renderings is generated. */
-export async function renderCharts(program: string, args: readonly string[], place: string): Promise<Reading> {
+export async function renderCharts(program: string, args: readonly string[], place: string): Promise<ParsedManifests> {
   const text = await runRenderer(program, args, place, { TZ: 'UTC' })
   // In another time zone, a timestamp differs even if both renderings fall into the same second.
   const secondText = await runRenderer(program, args, place, { TZ: 'Pacific/Chatham' })
@@ -184,7 +184,7 @@ export async function renderCharts(program: string, args: readonly string[], pla
 }
 
 /** Helm starts each document with the name of its template: `# Source: CHART/templates/web.yaml`. */
-function parseChartOutput(text: string, place: string): Reading {
+function parseChartOutput(text: string, place: string): ParsedManifests {
   const { objects, mistakes, notes } = joinReadings(
     text
       .split(/^---\n(?=# Source: )/m)
@@ -194,7 +194,7 @@ function parseChartOutput(text: string, place: string): Reading {
 }
 
 /** The cluster is to equal a fresh install, so only the hooks of an install count. */
-function classifyHook(read: ReadObject): Partial<Reading> {
+function classifyHook(read: ReadObject): Partial<ParsedManifests> {
   const { name, annotations } = read.object.metadata
   const events = annotations?.['helm.sh/hook']
   if (!events) return { objects: [read] }

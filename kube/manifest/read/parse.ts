@@ -10,7 +10,7 @@ import {
   joinReadings,
   type Mapping,
   type Note,
-  type Reading,
+  type ParsedManifests,
   type ReadObject,
   visitLeaves,
 } from './reading.ts'
@@ -48,7 +48,7 @@ interface Source extends ParseOptions {
 }
 
 /** Reads the objects of a YAML or JSON text. Each document is read even if another has a mistake. */
-export function parseManifests(content: string, file: string, options: ParseOptions = {}): Reading {
+export function parseManifests(content: string, file: string, options: ParseOptions = {}): ParsedManifests {
   const text = options.system ? content : normalizeLines(content)
   const reading = parseText(text, file, options)
   const isTooDeep = reading.mistakes.some(({ message }) => message === nestedTooDeeply(0).message)
@@ -64,7 +64,7 @@ function normalizeLines(content: string): string {
   return text.endsWith('\n') ? text : `${text}\n`
 }
 
-function parseText(text: string, file: string, options: ParseOptions): Reading {
+function parseText(text: string, file: string, options: ParseOptions): ParsedManifests {
   const lines = new LineCounter()
   const placeOf = (offset: number): string => {
     const { line, col } = lines.linePos(offset)
@@ -72,7 +72,7 @@ function parseText(text: string, file: string, options: ParseOptions): Reading {
   }
   const stream = joinJsonStream(text)
   const source = { ...options, file, text: stream ?? text, isJsonStream: stream !== undefined, placeOf }
-  const readings: Partial<Reading>[] = []
+  const readings: Partial<ParsedManifests>[] = []
   try {
     for (const document of parseDocuments(source.text, lines)) readings.push(readDocument(document, source))
   } catch (error) {
@@ -86,7 +86,7 @@ function toMistake(error: unknown, { placeOf }: Source): Failure {
   return { code: 'manifest-invalid', message: error.message, place: placeOf(error.offset), next: error.next }
 }
 
-function readDocument(document: Document.Parsed, source: Source): Reading {
+function readDocument(document: Document.Parsed, source: Source): ParsedManifests {
   const objects: ReadObject[] = []
   const notes: Note[] = []
   const errors: unknown[] = []

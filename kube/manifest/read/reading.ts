@@ -42,26 +42,26 @@ export interface Note {
 }
 
 /** With any mistake the objects are incomplete: nothing may be applied or pruned from them. */
-export interface Reading {
+export interface ParsedManifests {
   readonly objects: readonly ReadObject[]
   readonly mistakes: readonly Failure[]
   readonly notes: readonly Note[]
 }
 
-export const joinReadings = (readings: readonly Partial<Reading>[]): Reading => ({
+export const joinReadings = (readings: readonly Partial<ParsedManifests>[]): ParsedManifests => ({
   objects: readings.flatMap(({ objects = [] }) => objects),
   mistakes: readings.flatMap(({ mistakes = [] }) => mistakes),
   notes: readings.flatMap(({ notes = [] }) => notes),
 })
 
 /** Turns an error for users into a mistake. Any other error is a bug, and is thrown again. */
-export function failedReading(error: unknown): Reading {
+export function failedReading(error: unknown): ParsedManifests {
   if (error instanceof AndamioError) return { objects: [], mistakes: [error.failure], notes: [] }
   throw error
 }
 
 /** A source without any object is a mistake, so that an emptied folder never prunes an app. */
-export function requireObjects(reading: Reading, place: string): Reading {
+export function requireObjects(reading: ParsedManifests, place: string): ParsedManifests {
   if (reading.objects.length > 0 || reading.mistakes.length > 0) return reading
   const [note] = reading.notes
   const mistake = {

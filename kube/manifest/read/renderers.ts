@@ -11,7 +11,7 @@ import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { tryTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
-import { limits, type Reading } from './reading.ts'
+import { limits, type ParsedManifests } from './reading.ts'
 
 /** Called before a download. */
 export type Progress = (message: string) => void
@@ -168,7 +168,7 @@ export const isDownloadFailure = ({ code, next }: Failure): boolean =>
   next === networkAdvice || code === 'tool-missing' || code === 'package-altered'
 
 /** Line numbers in a renderer's output would mislead, so every place is the file that it was rendered from. */
-export function parseRendered(text: string, file: string): Reading {
+export function parseRendered(text: string, file: string): ParsedManifests {
   const { objects, mistakes, notes } = parseManifests(text, file)
   const inFile = <T>(item: T) => ({ ...item, place: file })
   return { objects: objects.map(inFile), mistakes: mistakes.map(inFile), notes: notes.map(inFile) }

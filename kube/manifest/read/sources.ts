@@ -14,7 +14,7 @@ import {
   withoutBases,
 } from './files.ts'
 import { renderCharts } from './helm.ts'
-import { failedReading, joinReadings, type Reading, requireObjects, showPath } from './reading.ts'
+import { failedReading, joinReadings, type ParsedManifests, requireObjects, showPath } from './reading.ts'
 import { findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
 interface Kustomize {
@@ -28,8 +28,8 @@ export async function readManifests(
   paths: readonly string[],
   progress?: Progress,
   loadRestrictor?: string,
-): Promise<Reading> {
-  const readings: Reading[] = []
+): Promise<ParsedManifests> {
+  const readings: ParsedManifests[] = []
   for (const path of paths)
     readings.push(
       requireObjects(await readPath(path, { progress, loadRestrictor }).catch(failedReading), showSource(path)),
@@ -39,7 +39,7 @@ export async function readManifests(
 
 export const showSource = (source: string): string => (isUrl(source) ? showUrl(source) : showPath(source))
 
-async function readPath(path: string, kustomize: Kustomize): Promise<Reading> {
+async function readPath(path: string, kustomize: Kustomize): Promise<ParsedManifests> {
   if (isUrl(path)) return readManifestFile(await fetchManifest(path, kustomize.progress))
   if (!access(path, entry => statSync(entry)).isDirectory())
     return kustomizationNames.includes(basename(path))
@@ -56,13 +56,13 @@ async function readPath(path: string, kustomize: Kustomize): Promise<Reading> {
   })
 }
 
-async function readFolder(folder: string, kustomize: Kustomize): Promise<Reading> {
+async function readFolder(folder: string, kustomize: Kustomize): Promise<ParsedManifests> {
   const entries = withoutBases(listFolder(folder))
   refuseOverlays(
     folder,
     entries.flatMap(({ type, path }) => (type === 'kustomization' ? [path] : [])),
   )
-  const readings: Partial<Reading>[] = []
+  const readings: Partial<ParsedManifests>[] = []
   for (const { type, path } of entries) {
     if (type === 'file') readings.push(readManifestFile(path))
     else if (type === 'kustomization') readings.push(await readKustomization(path, kustomize).catch(failedReading))
@@ -83,7 +83,7 @@ function refuseOverlays(folder: string, kustomizations: readonly string[]): void
   })
 }
 
-async function readKustomization(folder: string, { progress, loadRestrictor }: Kustomize): Promise<Reading> {
+async function readKustomization(folder: string, { progress, loadRestrictor }: Kustomize): Promise<ParsedManifests> {
   const files = [folder, ...findBases(folder)].flatMap(path => findKustomizationFile(path) ?? [])
   const place = showPath(files[0] ?? folder)
   const program = await findRenderer('kustomize', progress)

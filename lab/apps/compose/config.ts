@@ -9,7 +9,7 @@ import { quote } from '../../../engine/shell/quote.ts'
 import { tryTool } from '../../../kube/images/tool.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
-import { readDocuments, readHint } from '../declared-builds.ts'
+import { readDocuments, readOrEmpty } from '../declared-builds.ts'
 import { findExample, readEnvFile } from '../env-file.ts'
 import { listProject } from '../project.ts'
 
@@ -232,7 +232,7 @@ const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(l
  */
 function listPassedOn(written: Model, files: readonly string[]): readonly string[] {
   const others = listProject(dirname(files[0] ?? '')).filter(
-    file => /\.ya?ml$/.test(file) && /^services:/m.test(readHint(file)),
+    file => /\.ya?ml$/.test(file) && /^services:/m.test(readOrEmpty(file)),
   )
   const names: string[] = []
   visitLeaves([written, ...[...files, ...others].flatMap(readDocuments)], (leaf, path) => {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Container } from 'kubernetes-types/core/v1.js'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
-import { readRecipe } from './image.ts'
+import { inspectDockerfile } from './image.ts'
 import { isHeadless, isJob, listAliases, listConditions, listPorts, mentions } from './network.ts'
 import type { Scope } from './scope.ts'
 
@@ -19,7 +19,7 @@ function mayEnd(scope: Scope, key: string): boolean {
   const others = Object.values(project.services).filter(other => other !== service)
   const settings = JSON.stringify(others.map(other => [other.environment, other.command]))
   if ([key, ...listAliases(project, key)].some(host => mentions(settings, host))) return false
-  const recipe = readRecipe({ ...scope, service })
+  const recipe = inspectDockerfile({ ...scope, service })
   if (recipe) return !/^\s*EXPOSE\b/im.test(recipe.text)
   // Servers such as Redis get their settings as a command.
   return Boolean(command ?? entrypoint) && listConditions(project, key).length === 0

@@ -17,7 +17,7 @@ function findBuild({ project, service }: Scope): Service['build'] {
 }
 
 /** Returns the Dockerfile's text, base image and absolute COPY sources; undefined without a valid Dockerfile. */
-export function readRecipe(
+export function inspectDockerfile(
   scope: Scope,
 ): { text: string; base: string | undefined; copied: readonly string[] } | undefined {
   const build = findBuild(scope)
@@ -41,7 +41,7 @@ export function readRecipe(
 
 /** Whether a mount puts sources over their copies in the image, as for development. */
 export function isSourceMount({ type, source = '' }: Mount, scope: Scope): boolean {
-  const folders = type === 'bind' && isFolder(source) ? (readRecipe(scope)?.copied.filter(isFolder) ?? []) : []
+  const folders = type === 'bind' && isFolder(source) ? (inspectDockerfile(scope)?.copied.filter(isFolder) ?? []) : []
   return folders.some(folder => isInside(source, folder) || isInside(folder, source))
 }
 
@@ -81,7 +81,7 @@ export function extendImage(
   mounts: readonly Mount[],
 ): { build: ImageEntry; text: string } | undefined {
   const { root, name, service, warn } = scope
-  const recipe = build ? readRecipe(scope) : { text: `FROM ${service.image}`, copied: [] }
+  const recipe = build ? inspectDockerfile(scope) : { text: `FROM ${service.image}`, copied: [] }
   const context = build && recipe?.copied.length !== 0 ? build.context : root
   const dockerfile = join(root, 'k8s', `${name}.Dockerfile`)
   const copies = mounts.flatMap(({ source = '', target }) => {

@@ -9,7 +9,7 @@ import { showPath } from '../../../kube/manifest/read/reading.ts'
 import { isInside, listProject } from '../project.ts'
 import type { Mount } from './config.ts'
 import { compact, mebibytesOf } from './container.ts'
-import { isSourceMount, readRecipe, sqliteFile } from './image.ts'
+import { inspectDockerfile, isSourceMount, sqliteFile } from './image.ts'
 import { isJob } from './network.ts'
 import { Names, type Scope } from './scope.ts'
 
@@ -59,7 +59,7 @@ export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: 
       )
     }
   // Compose keeps the `VOLUME` of an image across restarts, and Kubernetes does not.
-  const data = dataFolderOf(readRecipe(scope)?.base ?? service.image ?? '')
+  const data = dataFolderOf(inspectDockerfile(scope)?.base ?? service.image ?? '')
   const isMounted = volumeMounts.some(({ mountPath }) => data && [data, `${data}/data`].includes(resolve(mountPath)))
   if (data && !isMounted && !isJob(project, scope.key) && (service.deploy?.replicas ?? service.scale ?? 1) === 1)
     add(data, { persistentVolumeClaim: { claimName: scope.claim(`${scope.name} data`) } })
@@ -97,7 +97,7 @@ const dataFolder =
 /** Docker fills a new volume with what the image has at its place. For a built image, an init container does that. */
 export function seedVolumes(scope: Scope, image: string, mounts: readonly VolumeMount[]): readonly Container[] {
   const { volumes = [] } = scope.service
-  const recipe = readRecipe(scope)
+  const recipe = inspectDockerfile(scope)
   const isVolume = (path: string) =>
     volumes.some(({ type, target }) => type === 'volume' && target === path && !dataFolder.test(target))
   const seeded = mounts.filter(({ mountPath, subPath }) => subPath === sqliteSubPath || (recipe && isVolume(mountPath)))

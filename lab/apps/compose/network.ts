@@ -1,7 +1,7 @@
 /** Converts the names and ports of a Compose service into Services. */
 import type { ServiceSpec } from 'kubernetes-types/core/v1.js'
 import { showPath } from '../../../kube/manifest/read/reading.ts'
-import { readHint } from '../declared-builds.ts'
+import { readOrEmpty } from '../declared-builds.ts'
 import { listProject } from '../project.ts'
 import type { ComposeProject, Port, Service } from './config.ts'
 import type { Scope } from './scope.ts'
@@ -58,7 +58,7 @@ function toServicePorts(ports: readonly Port[]): NonNullable<ServiceSpec['ports'
 /** Adds to `expose` the ports of built services that nginx's files name, so that these get a stable address. */
 export function exposeProxiedPorts(project: ComposeProject, root: string): ComposeProject {
   const files = listProject(root).filter(file => /\.conf(\.template)?$/.test(file))
-  const settings = files.map(readHint).join('\n')
+  const settings = files.map(readOrEmpty).join('\n')
   const services = Object.entries(project.services).map(([key, service]) => {
     const proxied = service.build ? findUsedPorts(project, key, settings).map(({ target }) => String(target)) : []
     return [key, proxied.length > 0 ? { ...service, expose: [...(service.expose ?? []), ...proxied] } : service]
@@ -120,7 +120,7 @@ export const mentions = (text: string, host: string): boolean =>
 export function findHostUses(root: string, hosts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const uses = new Map(hosts.map(host => [host, [] as string[]]))
   for (const file of hosts.length > 0 ? listProject(root) : []) {
-    const text = /\.md$/i.test(file) ? '' : readHint(file)
+    const text = /\.md$/i.test(file) ? '' : readOrEmpty(file)
     // Compose files and Docker's commands do not run in the cluster.
     if (/^services:|\0/m.test(text)) continue
     for (const host of hosts.filter(name => text.includes(name))) {

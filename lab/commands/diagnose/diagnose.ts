@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib'
 import { type TarEntry, tar } from '../../../engine/archive/tar.ts'
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byUp } from '../../../engine/play/run-parts.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
 import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
@@ -89,7 +89,7 @@ const nothingToGather = (run: Run, missing: string): AndamioError =>
       code: 'nothing-to-gather',
       message: `Nothing in the lab ${run.lab.name} could be read; no archive was written`,
       cause: `nothing answers: ${missing}`,
-      next: byUp(run, 'Build the lab or start its hosts'),
+      next: adviseUp(run, 'Build the lab or start its hosts'),
     },
     exitCode.unreachable,
   )

@@ -18,8 +18,8 @@ import { useEmptyFolder, useSharedFolder } from '../../../engine/testing/scratch
 import { eventsOf } from '../../testing/events-of.ts'
 import { inProcess } from '../../testing/in-process.ts'
 import { doctor } from './doctor.ts'
-import { daysOf, newerPatches, twins } from './hosts.ts'
-import { listening, requiredLinks, udpKnock } from './network.ts'
+import { daysOf, findDuplicates, newerPatches } from './hosts.ts'
+import { listening, requiredLinks, udpProbeScript } from './network.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
@@ -162,7 +162,7 @@ describe('connections between hosts', () => {
   it('distinguish an open port, a closed port and a timeout', async () => {
     const knock = (port: number): number => {
       try {
-        execFileSync('bash', ['-c', udpKnock, 'knock', '127.0.0.1', String(port)], { stdio: 'ignore' })
+        execFileSync('bash', ['-c', udpProbeScript, 'knock', '127.0.0.1', String(port)], { stdio: 'ignore' })
         return 0
       } catch (error) {
         return (error as { status: number }).status
@@ -188,7 +188,7 @@ it('finds a port in use that Kubernetes needs', async () => {
 
 it('finds hosts that report the same value', () => {
   expect(
-    twins([
+    findDuplicates([
       ['a', 'x'],
       ['b', 'y'],
       ['c', 'x'],

@@ -6,7 +6,7 @@ import type { Step } from '../../../engine/play/step.ts'
 import { isUnreachable, RunStopped } from '../../../engine/play/stop.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { proxyChecks } from '../../steps/host-proxy.ts'
-import { hostChecks, notAsked } from './hosts.ts'
+import { findSkippedHosts, hostChecks } from './hosts.ts'
 import { machineChecks, reachableHosts } from './machine.ts'
 import { networkChecks, portsCheck } from './network.ts'
 
@@ -37,7 +37,7 @@ export function doctor(plays: readonly Step[]): Step {
       if (failed === 0 && !hasFailed(run)) await runChecks(run, [playsPassed])
       if (reachableHosts(run).length > 0)
         failed += await runChecks(run, [...hostChecks, portsCheck, ...networkChecks, ...proxyChecks(run)])
-      const skipped = notAsked(run)
+      const skipped = findSkippedHosts(run)
       if (skipped) run.emit({ type: 'notice', level: 'info', ...skipped })
       // A problem that a play found on a host was reported as that host's failure.
       if (failed > 0 || hasFailed(run)) throw new RunStopped(exitCode.failed)

@@ -3,11 +3,11 @@ import { sshEndpoint } from '../../../engine/connection/testing/endpoint.ts'
 import { exitCode } from '../../../engine/errors.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
-import { notAsked } from './hosts.ts'
+import { findSkippedHosts } from './hosts.ts'
 
 const running: Found = { is: 'running', endpoint: sshEndpoint(), address: '10.0.0.1' }
 const seen = (found: Readonly<Record<string, Found>>, silent: readonly string[] = []) =>
-  notAsked({
+  findSkippedHosts({
     lab: labOf(Object.keys(found)),
     found: new Map(Object.entries(found)),
     failures: new Map(silent.map(host => [host, exitCode.unreachable])),

@@ -1,4 +1,4 @@
-import { daysLeft } from '../../../engine/pki/standing.ts'
+import { daysLeft } from '../../../engine/pki/renewal.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
@@ -17,7 +17,7 @@ const controlPlaneNeeds = { cpus: 2, memoryBytes: 1700 * 2 ** 20 }
 const warnDays = 30
 
 /** Pairs of hosts that report the same value, each with that value. */
-export function twins(shown: readonly (readonly [host: string, value: string])[]): readonly string[] {
+export function findDuplicates(shown: readonly (readonly [host: string, value: string])[]): readonly string[] {
   const owners = new Map<string, string>()
   return shown.flatMap(([host, value]) => {
     const owner = owners.get(value)
@@ -40,10 +40,10 @@ export const hostChecks: readonly Check[] = [
     async look(run) {
       const facts = await factsOf(run)
       if (facts.length === 0) return noneRunning
-      const ids = twins(facts.map(([host, { machineId }]) => [host, machineId]))
+      const ids = findDuplicates(facts.map(([host, { machineId }]) => [host, machineId]))
       const next = 'Give each copy its own id: rm /etc/machine-id && systemd-machine-id-setup, then reboot.'
       expect(ids.length === 0, `copies of one machine, by /etc/machine-id: ${ids.join(', ')}`, next)
-      const addresses = twins(
+      const addresses = findDuplicates(
         facts.flatMap(([host, { addresses }]) =>
           addresses.filter(isHostInterface).map(({ address }) => [host, address] as const),
         ),
@@ -177,7 +177,7 @@ interface NotAsked {
  * Reports hosts that were not checked because they do not run. Undefined if all were checked. A running host that does
  * not answer is reported as a failure of its own.
  */
-export function notAsked(run: Pick<Run, 'lab' | 'found' | 'failures'>): NotAsked | undefined {
+export function findSkippedHosts(run: Pick<Run, 'lab' | 'found' | 'failures'>): NotAsked | undefined {
   const states = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
   const notRunning = states.filter(({ found }) => found.is !== 'running')
   const data = { notAsked: (reachableHosts(run).length === 0 ? states : notRunning).map(({ name }) => name) }

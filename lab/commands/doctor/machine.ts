@@ -3,7 +3,7 @@ import { release } from 'node:os'
 import { dirname, join } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import type { SizeOf } from '../../../engine/inventory/provider-fields.ts'
-import { daysLeft } from '../../../engine/pki/standing.ts'
+import { daysLeft } from '../../../engine/pki/renewal.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -20,7 +20,7 @@ import { findKeptParts } from '../../../mirror/kept.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
 import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
 import { supportWarnings } from '../../inventory/lab-needs.ts'
-import { seeImageBuilder } from '../../steps/image-builder.ts'
+import { checkImageBuilder } from '../../steps/image-builder.ts'
 import { describeImport, findArchiveToImport, mirrorStepsFor } from '../../steps/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
@@ -91,7 +91,7 @@ export const machineChecks: readonly Check[] = [
   {
     id: 'images',
     title: "The lab's images can be built",
-    look: seeImageBuilder,
+    look: checkImageBuilder,
   },
   {
     id: 'state',

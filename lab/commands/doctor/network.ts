@@ -1,4 +1,4 @@
-import { within } from '../../../engine/connection/failures.ts'
+import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { shortened } from '../../../engine/report/text.ts'
@@ -44,7 +44,7 @@ const prohibited = 1
 async function probeTcp(run: Run, { from, address, port }: Link): Promise<PortState> {
   const { connection } = await run.session(from)
   try {
-    const stream = await within(probeTimeoutSeconds, connection.forward(address, port))
+    const stream = await openWithTimeout(probeTimeoutSeconds, connection.forward(address, port))
     stream.destroy()
     return 'open'
   } catch (error) {
@@ -60,7 +60,7 @@ async function probeUdp(run: Run, { from, to, address, port }: Link): Promise<Po
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   if (listening.is === 'present' && new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} `, 'm').test(listening.state)) return 'open'
   const { connection } = await run.session(from)
-  const command = `bash -c ${quote(udpKnock)} knock ${quote(address)} ${quote(String(port))}`
+  const command = `bash -c ${quote(udpProbeScript)} knock ${quote(address)} ${quote(String(port))}`
   const { code } = await connection.exec(command, { reads: true, timeoutSeconds: probeTimeoutSeconds })
   return code === 0 || code === 1 ? 'open' : 'closed'
 }
@@ -102,7 +102,8 @@ export const networkChecks: readonly Check[] = [
  * Script for `bash -c`, with a name, an address and a port as arguments: sends a UDP datagram and waits a second. Exits
  * with 0 if it was answered and with 1 if the port was reported closed: the network lets it through in both cases.
  */
-export const udpKnock = 'exec 3<>"/dev/udp/$1/$2" || exit 9; printf x >&3 || exit 9; read -r -t 1 -u 3 2>/dev/null'
+export const udpProbeScript =
+  'exec 3<>"/dev/udp/$1/$2" || exit 9; printf x >&3 || exit 9; read -r -t 1 -u 3 2>/dev/null'
 
 const kubeletPorts = [10250]
 const controlPlanePorts = [...kubeletPorts, 6443, 2379, 2380, 10257, 10259]

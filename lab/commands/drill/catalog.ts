@@ -12,7 +12,7 @@ import { addons } from '../../../kube/kubeadm/addons.ts'
 import { belongsTo } from '../../../kube/manifest/ownership.ts'
 import { images } from '../../../kube/versions.ts'
 import { dnsService, isServing, podsOf, portsOf } from '../status/services.ts'
-import type { Seen } from '../status/state.ts'
+import type { ObservedCluster } from '../status/state.ts'
 
 export interface Drill {
   readonly name: string
@@ -24,7 +24,7 @@ export interface Drill {
   /** What the lab lacks for it: `3 members of etcd`. */
   lacks?(run: Run): string | undefined
   /** Read-only and deterministic, so `--check` shows the faults that a real run would inject. */
-  plan(run: Run, seen: Seen): Promise<readonly Fault[]> | readonly Fault[]
+  plan(run: Run, seen: ObservedCluster): Promise<readonly Fault[]> | readonly Fault[]
 }
 
 const hostsIn = ({ lab }: Run, group: string): readonly string[] => lab.groups.get(group) ?? []
@@ -38,7 +38,7 @@ const plainWorkers = (run: Run): readonly string[] =>
   )
 
 /** Picks the worker with the fewest emptyDir volumes, which pods lose when they leave a NotReady node. */
-function safestWorker(run: Run, { pods }: Seen): string {
+function safestWorker(run: Run, { pods }: ObservedCluster): string {
   const atRisk = (host: string): number =>
     pods.filter(({ spec }) => spec.nodeName === host && spec.volumes?.some(({ emptyDir }) => emptyDir)).length
   const candidates = [plainWorkers(run), hostsIn(run, 'workers'), controlPlanes(run)].find(({ length }) => length > 0)
@@ -61,7 +61,7 @@ const closedPort = 8088
  * Picks an application's Service, preferably one that clients use; else the DNS Service. Never a headless one, which
  * replicas need to find each other, or a webhook's, which could block the undo.
  */
-function pickService({ lab }: Run, { services, pods }: Seen): Service {
+function pickService({ lab }: Run, { services, pods }: ObservedCluster): Service {
   function isSuitable(service: Service): boolean {
     const { clusterIP, ports = [] } = service.spec
     const declared = podsOf(service, pods).filter(isServing).flatMap(portsOf)

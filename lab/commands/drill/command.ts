@@ -91,7 +91,7 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   const losses = await findPodData(run, 'yes')
   if (losses.length > 0) await run.consent(losses, { reason: consequence, byName: true })
   else if (!run.options.check) await askName(run, consequence, 'no drill was started')
-  run.unlessDone.push(() =>
+  run.earlyExitReminders.push(() =>
     isDrillActive(run)
       ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }
       : undefined,

@@ -9,25 +9,25 @@ import { type Fault, injectFaults, partOf, undoFaults, untilRecovered } from '..
 import { type DrillRecord, refuseDuringDrill, removeRecord, writeRecord } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import type { Cause } from '../status/causes.ts'
-import { type LabState, readState, type Seen, troublesOf } from '../status/state.ts'
+import { type LabState, listHealthProblems, type ObservedCluster, readState } from '../status/state.ts'
 import type { Drill } from './catalog.ts'
 
 /** Returns the lab's objects. Throws `lab-not-ready`: a second fault could break quorum or confuse `drill judge`. */
-export async function needHealthyLab(run: Run): Promise<Seen> {
+export async function needHealthyLab(run: Run): Promise<ObservedCluster> {
   refuseDuringDrill(run, 'One drill runs at a time.')
   refuseDuringRestore(run)
   const [state] = await Promise.all([readState(run), connectHosts(run)])
   stopIfFailed(run)
-  const { notThere, unready } = troublesOf(run, state)
-  if ('nodes' in state.seen && notThere.length + unready.length === 0) return state.seen
+  const { unavailable, unready } = listHealthProblems(run, state)
+  if ('nodes' in state.seen && unavailable.length + unready.length === 0) return state.seen
   throw new AndamioError(
     {
       code: 'lab-not-ready',
       message: `A drill needs a healthy lab, and ${run.lab.name} is not; nothing was changed`,
-      cause: [...notThere, ...unready].join('; '),
+      cause: [...unavailable, ...unready].join('; '),
       next: `Find the cause: ${commandFor(run.lab, 'status')}`,
     },
-    notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
+    unavailable.length > 0 ? exitCode.unreachable : exitCode.failed,
   )
 }
 
@@ -52,8 +52,8 @@ export async function begin(run: Run, { name }: Drill, faults: readonly Fault[])
 export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
   until(run, 'the lab to recover', limitSeconds, async () => {
     const state = await readState(run)
-    const { notThere, unready } = troublesOf(run, state)
-    const troubles = [...notThere, ...unready, ...causesOf(state, faults).map(({ message }) => message)]
+    const { unavailable, unready } = listHealthProblems(run, state)
+    const troubles = [...unavailable, ...unready, ...causesOf(state, faults).map(({ message }) => message)]
     return [...new Set(troubles)].join('; ') || true
   })
 

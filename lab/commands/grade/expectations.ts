@@ -1,6 +1,6 @@
 // Compares the fields of an object, a response or a command's result with what a rubric expects.
 import * as z from 'zod'
-import { only } from '../../../engine/inventory/provider-fields.ts'
+import { strictObject } from '../../../engine/inventory/provider-fields.ts'
 import { clip, oneLine, shortened } from '../../../engine/report/text.ts'
 import { parseQuantity, quantityPattern } from '../../../kube/manifest/quantity.ts'
 import {
@@ -62,7 +62,7 @@ const conditionsOf = (inner: z.ZodType<Expected>) => ({
 })
 
 export const expected: z.ZodType<Expected> = z.lazy(() => {
-  const conditions = only('conditions', conditionsOf(expected)).refine(hasKeys, {
+  const conditions = strictObject('conditions', conditionsOf(expected)).refine(hasKeys, {
     error: 'at least one condition',
     when: ({ issues }) => issues.length === 0,
   })

@@ -6,7 +6,7 @@ import * as z from 'zod'
 import { usageError } from '../../../engine/errors.ts'
 import { ApiClient } from '../../../kube/api/client.ts'
 import { ClusterReader } from '../../../kube/api/reader.ts'
-import { type Endpoint, Wire } from '../../../kube/api/wire.ts'
+import { type Endpoint, Transport } from '../../../kube/api/transport.ts'
 import { checkAccess } from './access.ts'
 import { type Graded, markChecks, NotGraded } from './marks.ts'
 import { ClusterObjects } from './objects.ts'
@@ -24,7 +24,7 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
       next: 'Name a file with an https server, and a client certificate or a token, as kind and minikube write it.',
     })
   })
-  const client = new ApiClient(new Wire(endpoint), undefined, undefined, { failsFast: true })
+  const client = new ApiClient(new Transport(endpoint), undefined, undefined, { failsFast: true })
   const objects = new ClusterObjects(async () => new ClusterReader(client), rubric.namespace)
   const marks = await markChecks(rubric, {
     disturbs: () => false,
@@ -32,7 +32,7 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
       if (!('get' in check || 'as' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
       if (namespace !== 'default' && !(check.namespace ?? rubric.namespace))
         warn(`grade looks in the namespace default, not in that of the context; add --namespace ${namespace}`)
-      return 'get' in check ? objects.judge(check, warn) : checkAccess(check, objects)
+      return 'get' in check ? objects.evaluate(check, warn) : checkAccess(check, objects)
     },
   }).finally(() => client.close())
   return { target: `context ${name}`, marks }

@@ -5,7 +5,7 @@ import { limitTo } from '../../../engine/inventory/groups.ts'
 import { CheckFailed, expect, runCheck } from '../../../engine/play/checks.ts'
 import { agrees, askName } from '../../../engine/play/confirm.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byUp } from '../../../engine/play/run-parts.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
 import { foldNames, printable } from '../../../engine/report/text.ts'
@@ -13,7 +13,7 @@ import { adminConfPath, cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
-import { isUsersTurn } from '../../steps/manual-cluster.ts'
+import { isReadyForManualSetup } from '../../steps/manual-cluster.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
 import { checkAccess } from './access.ts'
@@ -124,7 +124,7 @@ class GradedLab implements Target {
   async look(check: RubricCheck, warn: Warn): Promise<string> {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     if (this.disturbs(check) && !this.#permissions.disturb) throw new NotGraded(needsDisturb)
-    if ('get' in check) return this.#objects.judge(check, warn)
+    if ('get' in check) return this.#objects.evaluate(check, warn)
     if ('as' in check) return checkAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)
     try {
@@ -194,8 +194,12 @@ class GradedLab implements Target {
   async #openCluster(): Promise<ClusterReader> {
     const session = await this.#unlessUnreachable(cluster.name, () => this.#run.api(cluster))
     if (session.is === 'present') return session.state.reader
-    expect(session.is !== 'absent' || !isUsersTurn(this.#run), 'there is no cluster yet')
-    throw noCluster(this.#run.lab.name, byUp(this.#run, 'Start it'), session.is === 'unknown' ? session.why : undefined)
+    expect(session.is !== 'absent' || !isReadyForManualSetup(this.#run), 'there is no cluster yet')
+    throw noCluster(
+      this.#run.lab.name,
+      adviseUp(this.#run, 'Start it'),
+      session.is === 'unknown' ? session.why : undefined,
+    )
   }
 
   async #requireLab(): Promise<void> {

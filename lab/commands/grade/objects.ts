@@ -47,7 +47,7 @@ export class ClusterObjects {
   }
 
   /** Runs the check and returns a summary. Throws `CheckFailed`. */
-  async judge(check: CheckOf<'get'>, warn: Warn): Promise<string> {
+  async evaluate(check: CheckOf<'get'>, warn: Warn): Promise<string> {
     const [kindName = ''] = check.get.split('/')
     // Only a name with its group can be that of a CRD which is not installed; any other is probably a typo.
     if (permitsNone(check.count) && kindName.includes('.') && !(await this.#findKind(kindName))) {

@@ -7,7 +7,7 @@ import type { Output } from '../../../engine/report/failures.ts'
 import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
 import { junitReporter } from '../../../engine/report/junit.ts'
 import { styleOf } from '../../../engine/report/layout.ts'
-import { harmless, shortened, wrap } from '../../../engine/report/text.ts'
+import { sanitize, shortened, wrap } from '../../../engine/report/text.ts'
 import { addUp, type Graded, type Mark, type Total } from './marks.ts'
 import type { Rubric } from './rubric.ts'
 
@@ -40,7 +40,7 @@ export interface Result {
 const readBeside = (path: string): Promise<string> => readFile(new URL(path, import.meta.url), 'utf8')
 
 export async function createResult(rubric: Rubric, { target, marks }: Graded, student?: string): Promise<Result> {
-  return harmless({
+  return sanitize({
     format: resultFormat,
     selfReported: true,
     student,

@@ -6,7 +6,7 @@ import { isPair, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
-import { listOf, only } from '../../../engine/inventory/provider-fields.ts'
+import { listOf, strictObject } from '../../../engine/inventory/provider-fields.ts'
 import { reportIssue } from '../../../engine/inventory/shape.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { counts, expected, fields } from './expectations.ts'
@@ -38,7 +38,7 @@ const common = {
 }
 
 const forms = {
-  get: only('a check', {
+  get: strictObject('a check', {
     ...common,
     get: matching('KIND or KIND/NAME, such as deployment/web', /^[A-Za-z][\w.-]*(\/\w[^\s/]*)?$/),
     namespace: namespace.optional(),
@@ -53,7 +53,7 @@ const forms = {
       .optional()
       .describe('By path: claim, container, and the fields of the volumeMount and its volume.'),
   }),
-  http: only('a check', {
+  http: strictObject('a check', {
     ...common,
     http: matching('service/NAME or ingress/NAME', /^(service|ingress)\/[a-z0-9][a-z0-9.-]*$/),
     namespace: namespace.optional(),
@@ -62,23 +62,25 @@ const forms = {
       .optional()
       .describe('Of an Ingress with several rules; default: the first.'),
     path: matching('a path that begins with /', /^\/\S*$/).default('/'),
-    expect: only('status and body', { status: expected.default(200), body: expected.optional() }).prefault({}),
+    expect: strictObject('status and body', { status: expected.default(200), body: expected.optional() }).prefault({}),
   }),
-  run: only('a check', {
+  run: strictObject('a check', {
     ...common,
     run: matching('a shell command', /\S/).describe('Runs as root, after the user has agreed.'),
     on: matching('hosts or groups, such as workers', /\S/).describe('The command must pass on all of them.'),
     timeout: between('seconds', 1, 3600).default(30),
     disturbs: z.boolean({ error: 'true or false' }).default(false).describe('It changes the lab: needs --disturb.'),
-    expect: only('status and output', { status: expected.default(0), output: expected.optional() }).prefault({}),
+    expect: strictObject('status and output', { status: expected.default(0), output: expected.optional() }).prefault(
+      {},
+    ),
   }),
-  verify: only('a check', {
+  verify: strictObject('a check', {
     ...common,
     verify: z
       .union([name, z.array(name).min(1, { error: 'at least one id' })], { error: 'an id of verify, or a list' })
       .describe('Checks of `andamio verify`, in order. All must pass.'),
   }),
-  as: only('a check', {
+  as: strictObject('a check', {
     ...common,
     as: matching('serviceaccount/NAME, serviceaccount/NAMESPACE:NAME, user/NAME or group/NAME', subjectPattern),
     namespace: namespace.optional(),
@@ -88,7 +90,7 @@ const forms = {
 }
 
 const rubricOf = <T extends z.ZodType>(check: T) =>
-  only('a rubric: name, checks', {
+  strictObject('a rubric: name, checks', {
     name,
     title: text.optional(),
     namespace: namespace.optional().describe('Of the checks that name none; default: default.'),

@@ -3,7 +3,7 @@ import type { SshEndpoint } from '../../../engine/connection/connection.ts'
 import { optionArguments, renderSshConfig } from '../../../engine/connection/ssh-options.ts'
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byUp } from '../../../engine/play/run-parts.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 
@@ -26,7 +26,7 @@ export function sshConfig({ ansible = false }: { readonly ansible?: boolean } = 
           {
             code: 'host-not-running',
             message: `No host of the lab ${run.lab.name} is running`,
-            next: byUp(run, 'Start it'),
+            next: adviseUp(run, 'Start it'),
           },
           exitCode.unreachable,
         )

@@ -5,7 +5,7 @@ import { adviseRestore, commandFor } from '../../../engine/inventory/command-for
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
-import { podReadiness, podStanding, readiness } from '../../../kube/api/readiness.ts'
+import { podReadiness, podState, readiness } from '../../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../../kube/checks/spread.ts'
 import { alarmFailures } from '../../../kube/control-plane/alarms.ts'
 import { type EtcdMember, hasQuorum, nameOf } from '../../../kube/control-plane/etcd.ts'
@@ -307,14 +307,14 @@ function isStarting(pod: Pod, reason: string): boolean {
 }
 
 /** The timestamp is the end of its grace period. A pod that hangs beyond it may keep its successor from starting. */
-export const isEnding = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
+export const isTerminating = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
   deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
 
 /** One cause per workload, required workloads first. Ignores pods that are only starting or terminating. */
 function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[] {
   const causes = [...new Set([...failing, ...pods])].flatMap((pod): Cause[] => {
-    const { ready, reason, container, restarts } = podStanding(pod)
-    if (ready || isEnding(pod) || isStarting(pod, reason)) return []
+    const { ready, reason, container, restarts } = podState(pod)
+    if (ready || isTerminating(pod) || isStarting(pod, reason)) return []
     const { namespace, name } = pod.metadata
     const hasCrashed =
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))

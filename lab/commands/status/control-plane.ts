@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseCertificate } from '../../../engine/pki/standing.ts'
+import { parseCertificate } from '../../../engine/pki/renewal.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'

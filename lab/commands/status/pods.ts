@@ -2,16 +2,16 @@
 
 import { type AnyObject, type KubeObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { podStanding } from '../../../kube/api/readiness.ts'
+import { podState } from '../../../kube/api/readiness.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
 import { needsOnlyOpenNodes, statusOf } from '../../../kube/manifest/status.ts'
-import { isEnding } from './causes.ts'
+import { isTerminating } from './causes.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
 export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly Pod[]> {
   // A terminating pod is not a fault: its workload has a replacement, or was deleted too.
-  const unready = pods.filter(pod => !podStanding(pod).ready && !isEnding(pod))
+  const unready = pods.filter(pod => !podState(pod).ready && !isTerminating(pod))
   const owners = await Promise.all(unready.map(pod => readControllers(reader, pod)))
   return unready.filter((pod, index) => isNeeded(pod, owners[index] ?? []))
 }
@@ -21,7 +21,7 @@ function isNeeded(pod: Pod, controllers: readonly AnyObject[]): boolean {
   const [controller] = controllers
   // A controller replaces a pod that has failed or was evicted, and leaves the old one for its logs.
   if (pod.status.phase === 'Failed' && controller && !statusOf(controller).failed) return false
-  if (podStanding(pod).reason === 'Unschedulable' && controllers.some(needsOnlyOpenNodes)) return false
+  if (podState(pod).reason === 'Unschedulable' && controllers.some(needsOnlyOpenNodes)) return false
   return [pod, ...controllers].some(object => isLabelledByUs(object) || isAddon(object))
 }
 

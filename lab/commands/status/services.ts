@@ -1,12 +1,12 @@
 // Services that cannot answer although every pod is ready.
 
-import { within } from '../../../engine/connection/failures.ts'
+import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { podStanding } from '../../../kube/api/readiness.ts'
+import { podState } from '../../../kube/api/readiness.ts'
 import { isOurs } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
@@ -24,7 +24,7 @@ const selects = ({ metadata, spec }: Service, { metadata: { namespace } }: KubeO
 export const podsOf = (service: Service, pods: readonly Pod[]): readonly Pod[] =>
   service.spec.selector ? pods.filter(pod => selects(service, pod, pod.metadata.labels)) : []
 
-export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' && podStanding(pod).ready
+export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' && podState(pod).ready
 
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
@@ -107,7 +107,7 @@ const connectSeconds = 3
 async function refuses(run: Pick<Run, 'session'>, pod: Pod, port: number): Promise<boolean> {
   const address = String(fieldAt(pod, ['status', 'podIP']))
   const connecting = run.session(pod.spec.nodeName ?? '').then(({ connection }) => connection.forward(address, port))
-  return within(connectSeconds, connecting).then(
+  return openWithTimeout(connectSeconds, connecting).then(
     stream => !stream.destroy(),
     (error: Error) => /connection refused/i.test(error.message),
   )

@@ -23,7 +23,7 @@ import { findFailingPods } from './pods.ts'
 import { serviceCauses } from './services.ts'
 import { findDeletedClaims, findStaleAddress, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
 
-export interface Seen extends ClusterObjects {
+export interface ObservedCluster extends ClusterObjects {
   readonly services: readonly Service[]
   readonly serviceCauses: readonly Cause[]
   readonly claimCauses: readonly Cause[]
@@ -38,7 +38,7 @@ interface UnreadableCluster {
 }
 
 export interface LabState {
-  readonly seen: Seen | UnreadableCluster
+  readonly seen: ObservedCluster | UnreadableCluster
   readonly findings: readonly Finding[]
   readonly firewalls: readonly Failure[]
   readonly causes: readonly Cause[]
@@ -79,7 +79,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
 /** A broken network or webhook explains pods that fail. A failed request is itself explained by any other fault. */
 async function clusterCauses(
   run: Run,
-  seen: Seen,
+  seen: ObservedCluster,
   onHosts: readonly Cause[],
   sendsRequests: boolean,
 ): Promise<readonly Cause[]> {
@@ -98,24 +98,24 @@ async function clusterCauses(
   return [...causes, ...systems, ...listObjectCauses([...onHosts, ...causes])]
 }
 
-/** Lists why the lab is unhealthy: `notThere` has what is missing or unreachable, `unready` all other problems. */
-export function troublesOf(
+/** Lists why the lab is unhealthy: `unavailable` has what is missing or unreachable, `unready` all other problems. */
+export function listHealthProblems(
   run: Run,
   { seen, findings, firewalls, causes }: LabState,
-): Record<'notThere' | 'unready', readonly string[]> {
-  const notThere = [...unavailableHosts(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
+): Record<'unavailable' | 'unready', readonly string[]> {
+  const unavailable = [...unavailableHosts(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
   const symptoms = [
     ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...addonTroubles(seen)] : []),
     ...firewalls.map(({ message }) => message),
     ...findings.flatMap(({ trouble }) => trouble ?? []),
   ]
   // Some causes have no symptom yet: a node stays Ready for a while without its kubelet.
-  const hidden = notThere.length + symptoms.length > 0 ? [] : causes.filter(isError)
-  return { notThere, unready: [...symptoms, ...hidden.map(({ message }) => message)] }
+  const hidden = unavailable.length + symptoms.length > 0 ? [] : causes.filter(isError)
+  return { unavailable, unready: [...symptoms, ...hidden.map(({ message }) => message)] }
 }
 
 /** `CoreDNS is scaled to 0 replicas: names do not resolve in pods`. */
-export const addonTroubles = (seen: Seen): readonly string[] =>
+export const addonTroubles = (seen: ObservedCluster): readonly string[] =>
   seen.addons.flatMap(addon => addonTrouble(addon.name, addon) ?? [])
 
 export const unavailableHosts = ({ lab, found }: Run): readonly string[] =>
@@ -124,14 +124,14 @@ export const unavailableHosts = ({ lab, found }: Run): readonly string[] =>
     return is === 'running' ? [] : [`${name} is ${is}`]
   })
 
-const nodesUnready = ({ lab }: Run, { nodes }: Seen): readonly string[] =>
+const nodesUnready = ({ lab }: Run, { nodes }: ObservedCluster): readonly string[] =>
   (lab.groups.get('cluster') ?? []).flatMap(host => {
     const node = nodes.find(({ metadata }) => metadata.name === host)
     if (node === undefined) return [`${host} is not a node`]
     return readiness(node).ready ? [] : [`node ${host} is not Ready`]
   })
 
-const podsUnready = ({ pods, failing }: Seen): readonly string[] =>
+const podsUnready = ({ pods, failing }: ObservedCluster): readonly string[] =>
   failing.length === 0 ? [] : [`${failing.length} of ${counted(pods.length, 'pod')} not ready`]
 
 /** Problems with the nodes' firewalls that affect pods; nodes that do not answer are reported separately. */
@@ -155,7 +155,7 @@ async function readCluster(
   run: Run,
   evidence: Promise<Evidence>,
   outages?: Outages['inCluster'],
-): Promise<Seen | UnreadableCluster> {
+): Promise<ObservedCluster | UnreadableCluster> {
   const exit = exitCode.unreachable
   const timedOut = { why: `The cluster did not answer within ${limitSeconds} s.`, exit }
   const timer = new AbortController()
@@ -172,7 +172,7 @@ async function readCluster(
   }
 }
 
-async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<Seen | UnreadableCluster> {
+async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<ObservedCluster | UnreadableCluster> {
   const session = await run.api(cluster)
   if (session.is === 'absent') return { why: 'There is no cluster.' }
   // A stopped control plane is a state to show, not a failure.

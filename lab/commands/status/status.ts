@@ -1,19 +1,19 @@
 import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
 import { connectHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byUp } from '../../../engine/play/run-parts.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
-import { formatRestarts, podStanding } from '../../../kube/api/readiness.ts'
+import { formatRestarts, podState } from '../../../kube/api/readiness.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import { adviseOnCluster } from '../../steps/manual-cluster.ts'
 import type { Cause } from './causes.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
-import { addonTroubles, type LabState, readState, troublesOf, unavailableHosts } from './state.ts'
+import { addonTroubles, type LabState, listHealthProblems, readState, unavailableHosts } from './state.ts'
 import { findUnfinishedRun } from './unfinished.ts'
 
 /**
@@ -32,9 +32,9 @@ export function status(playsOfUp?: PlaysOfUp): Step {
         const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
         for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
         stopIfFailed(run)
-        const notThere = unavailableHosts(run)
+        const unavailable = unavailableHosts(run)
         const unready = causes.filter(isError).map(({ message }) => message)
-        if (notThere.length + unready.length > 0) throw notReady(run, { notThere, unready }, causes)
+        if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
         return
       }
       const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
@@ -147,7 +147,7 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
   const podStates = pods.map(pod => {
     const { namespace = '', name } = pod.metadata
     const data = { namespace, pod: name, node: pod.spec.nodeName ?? null, phase: pod.status.phase }
-    return { name: `${namespace}/${name}`, data, ...podStanding(pod) }
+    return { name: `${namespace}/${name}`, data, ...podState(pod) }
   })
   const others = podStates.filter(({ ready }) => !ready)
   const ready = pods.length - others.length
@@ -176,18 +176,18 @@ function requireReady(run: Run, state: LabState): void {
         code: 'lab-not-ready',
         message: `The lab ${run.lab.name} does not exist`,
         cause: `none of its ${counted(run.lab.hosts.length, 'host')} exists`,
-        next: byUp(run, 'Build it'),
+        next: adviseUp(run, 'Build it'),
       },
       exitCode.unreachable,
     )
-  const troubles = troublesOf(run, state)
-  if (troubles.notThere.length + troubles.unready.length > 0) throw notReady(run, troubles, state.causes)
+  const troubles = listHealthProblems(run, state)
+  if (troubles.unavailable.length + troubles.unready.length > 0) throw notReady(run, troubles, state.causes)
 }
 
 /** For scripts: exit 69 if a host or the cluster does not exist or answer, 70 if all do and something else is wrong. */
 function notReady(
   run: Run,
-  { notThere, unready }: ReturnType<typeof troublesOf>,
+  { unavailable, unready }: ReturnType<typeof listHealthProblems>,
   causes: readonly Cause[],
 ): AndamioError {
   const first = run.heldBy ? undefined : causes.find(isError)
@@ -195,9 +195,9 @@ function notReady(
     {
       code: 'lab-not-ready',
       message: `The lab ${run.lab.name} is not ready`,
-      cause: [...notThere, ...unready].join('; '),
+      cause: [...unavailable, ...unready].join('; '),
       next: first ? `Begin with ${first.part}: ${first.next}` : adviseOnCluster(run, 'Start it'),
     },
-    notThere.length > 0 ? exitCode.unreachable : exitCode.failed,
+    unavailable.length > 0 ? exitCode.unreachable : exitCode.failed,
   )
 }

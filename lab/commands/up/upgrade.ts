@@ -7,7 +7,7 @@ import { defineStep, providing, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { isPassing } from '../../../kube/api/errors.ts'
+import { isTransient } from '../../../kube/api/errors.ts'
 import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { expectPresent, nodes, readerOf } from '../../../kube/nodes/target.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
@@ -86,7 +86,7 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
   const api = await run.api(cluster)
   if (isResumed && api.is !== 'present') return []
   const { blocking, losses } = await findObstacles(expectPresent(api, 'The cluster').reader, drained, isResumed).catch(
-    error => (isResumed && isPassing(error) ? { blocking: [], losses: [] } : Promise.reject(error)),
+    error => (isResumed && isTransient(error) ? { blocking: [], losses: [] } : Promise.reject(error)),
   )
   if (blocking.length > 0)
     throwIf({

@@ -3,7 +3,7 @@ import { unreachable } from '../../../engine/connection/failures.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
-import { nodesAndPods, unsettled } from '../../../kube/checks/nodes.ts'
+import { findUnready, nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { clientsOf } from './verify.ts'
 
 test('finds an export whose path is the beginning of another one', () => {
@@ -26,7 +26,7 @@ const boots = new Map([['cp', { id: 'this-boot', earlierContainers: ['c1'] }]])
 
 test('a completed pod is healthy; a failing one is reported with its reason', () => {
   const done = pod('job', { phase: 'Succeeded' })
-  expect(unsettled(['cp'], [node], [done], boots)).toBeUndefined()
+  expect(findUnready(['cp'], [node], [done], boots)).toBeUndefined()
   const waiting = [
     {
       name: 'web',
@@ -38,14 +38,14 @@ test('a completed pod is healthy; a failing one is reported with its reason', ()
     },
   ]
   const broken = pod('web', { phase: 'Pending', containerStatuses: waiting })
-  expect(unsettled(['cp'], [node], [done, broken], boots)).toBe('not running: app/web (web: ErrImagePull)')
-  expect(unsettled(['cp'], [node], Array(20).fill(broken), boots)).toMatch(/Pull\), and 17 more$/)
+  expect(findUnready(['cp'], [node], [done, broken], boots)).toBe('not running: app/web (web: ErrImagePull)')
+  expect(findUnready(['cp'], [node], Array(20).fill(broken), boots)).toMatch(/Pull\), and 17 more$/)
 })
 
 test('ignores the state of nodes and pods from before their host was started', () => {
   const restarted = new Map([['cp', { id: 'next-boot', earlierContainers: [] }]])
   const stale = 'no new report yet: cp: its kubelet has not reported since its host started'
-  expect(unsettled(['cp'], [node], [], restarted)).toBe(stale)
+  expect(findUnready(['cp'], [node], [], restarted)).toBe(stale)
   const running = {
     name: 'web',
     image: '',
@@ -60,8 +60,8 @@ test('ignores the state of nodes and pods from before their host was started', (
     ...pod('web', { phase: 'Running', conditions, containerStatuses: [running] }),
     spec: { nodeName: 'cp', containers: [] },
   }
-  expect(unsettled(['cp'], [node], [old], boots)).toContain('cp: the report of pod web is from before its start')
-  expect(unsettled(['cp'], [node], [{ ...old, spec: { nodeName: 'nfs', containers: [] } }], boots)).toBeUndefined()
+  expect(findUnready(['cp'], [node], [old], boots)).toContain('cp: the report of pod web is from before its start')
+  expect(findUnready(['cp'], [node], [{ ...old, spec: { nodeName: 'nfs', containers: [] } }], boots)).toBeUndefined()
 })
 
 test('contacts hosts in parallel, and names all that do not answer', async () => {

@@ -1,4 +1,4 @@
-import { type CallResult, complains, says, UnexpectedCall } from '../../testing/stand-in.ts'
+import { type CallResult, failsWith, succeedsWith, UnexpectedCall } from '../../testing/stand-in.ts'
 import recorded from '../fixtures/recorded.json' with { type: 'json' }
 
 type Labels = Readonly<Record<string, string>>
@@ -32,10 +32,10 @@ export class DockerStandIn {
     if (this.fails?.when.test(text)) {
       const { stderr, once } = this.fails
       if (once) this.fails = undefined
-      return complains(stderr, 1)
+      return failsWith(stderr, 1)
     }
-    if (text === 'info --format {{json .}}') return says(this.info)
-    if (text.startsWith('context inspect ')) return says(`${this.place}\n`)
+    if (text === 'info --format {{json .}}') return succeedsWith(this.info)
+    if (text.startsWith('context inspect ')) return succeedsWith(`${this.place}\n`)
     const [first = '', second = '', third = ''] = args
     const last = args.at(-1) ?? ''
     const labels = Object.fromEntries(optionsOf(args, '--label').map(label => label.split(/=(.*)/s)))
@@ -44,18 +44,18 @@ export class DockerStandIn {
       case 'container ls':
         return list(this.containers, ({ labels, args }) => ({ ...labels, ancestor: args.at(-1) ?? '' }), args)
       case 'container inspect':
-        return says(args.slice(2).map(name => this.#inspect(name)))
+        return succeedsWith(args.slice(2).map(name => this.#inspect(name)))
       case 'volume ls':
         return list(this.volumes, labels => labels, args)
       case 'volume create':
         this.volumes.set(last, labels)
-        return says(`${last}\n`)
+        return succeedsWith(`${last}\n`)
       case 'volume rm':
-        return says(this.volumes.delete(third) ? third : '')
+        return succeedsWith(this.volumes.delete(third) ? third : '')
       case 'network ls':
-        return says(['bridge', ...this.networks.keys()].join('\n'))
+        return succeedsWith(['bridge', ...this.networks.keys()].join('\n'))
       case 'network inspect':
-        return says([
+        return succeedsWith([
           ...recorded.networks
             .filter(({ Name }) => Name === 'bridge')
             .map(bridge => ({ ...bridge, Options: this.bridgeOptions })),
@@ -67,22 +67,22 @@ export class DockerStandIn {
         ])
       case 'network create':
         this.networks.set(last, { labels, subnet: optionsOf(args, '--subnet')[0] ?? '' })
-        return says('id\n')
+        return succeedsWith('id\n')
       case 'network rm':
-        return says(this.networks.delete(third) ? third : '')
+        return succeedsWith(this.networks.delete(third) ? third : '')
       case 'image ls':
-        return says([...this.images].filter(name => name === last || name.startsWith(`${last}:`)).join('\n'))
+        return succeedsWith([...this.images].filter(name => name === last || name.startsWith(`${last}:`)).join('\n'))
       case 'image rm':
         for (const name of args.slice(2)) this.images.delete(name)
-        return says('')
+        return succeedsWith('')
       case 'build':
         this.images.add(optionsOf(args, '--tag')[0] ?? '')
-        return says('')
+        return succeedsWith('')
       case 'run':
-        return says('nameserver 192.0.2.53\n')
+        return succeedsWith('nameserver 192.0.2.53\n')
       case 'create':
         this.containers.set(optionsOf(args, '--name')[0] ?? '', { state: 'created', labels, args })
-        return says('id\n')
+        return succeedsWith('id\n')
       case 'cp':
         return this.#change(third.replace(':/', ''), container => {
           container.seed = stdin
@@ -97,9 +97,9 @@ export class DockerStandIn {
           container.state = 'exited'
         })
       case 'logs':
-        return says('')
+        return succeedsWith('')
       case 'rm':
-        return says(this.containers.delete(last) ? last : '')
+        return succeedsWith(this.containers.delete(last) ? last : '')
       default:
         throw new UnexpectedCall('docker', args, 'unknown arguments')
     }
@@ -107,9 +107,9 @@ export class DockerStandIn {
 
   #change(name: string, change: (container: FakeContainer) => void): CallResult {
     const container = this.containers.get(name)
-    if (container === undefined) return complains(`Error response from daemon: No such container: ${name}`, 1)
+    if (container === undefined) return failsWith(`Error response from daemon: No such container: ${name}`, 1)
     change(container)
-    return says(name)
+    return succeedsWith(name)
   }
 
   #inspect(name: string) {
@@ -135,5 +135,5 @@ const optionsOf = (args: readonly string[], name: string): string[] =>
 function list<T>(items: ReadonlyMap<string, T>, labelsOf: (item: T) => Labels, args: readonly string[]): CallResult {
   const filters = optionsOf(args, '--filter').map(filter => filter.replace(/^label=/, '').split('='))
   const found = [...items].filter(([, item]) => filters.every(([key = '', value]) => labelsOf(item)[key] === value))
-  return says(found.map(([name]) => name).join('\n'))
+  return succeedsWith(found.map(([name]) => name).join('\n'))
 }

@@ -1,5 +1,5 @@
 import { parse } from 'yaml'
-import { type CallResult, complains, says, UnexpectedCall } from '../../testing/stand-in.ts'
+import { type CallResult, failsWith, succeedsWith, UnexpectedCall } from '../../testing/stand-in.ts'
 
 export interface Guest {
   state: string
@@ -21,7 +21,7 @@ export interface Remembered {
 }
 
 /** Boots the real host behind an instance, and gives its address; removes it. */
-export interface Behind {
+export interface BackingHosts {
   boot(name: string, userData: string): Promise<string>
   remove(name: string): Promise<void>
 }
@@ -41,9 +41,9 @@ const zone = { name: 'zone1', available: true }
 export class MultipassStandIn {
   readonly calls: string[] = []
   readonly remembered: Remembered
-  readonly #behind: Behind
+  readonly #behind: BackingHosts
 
-  constructor(remembered: Remembered, behind: Behind) {
+  constructor(remembered: Remembered, behind: BackingHosts) {
     this.remembered = remembered
     this.#behind = behind
   }
@@ -54,15 +54,15 @@ export class MultipassStandIn {
     const [command = '', ...rest] = args
     if (text === 'version --format json') {
       const { version } = this.remembered
-      return says({ multipass: version, multipassd: version })
+      return succeedsWith({ multipass: version, multipassd: version })
     }
-    if (text === 'list --format json') return says({ list: this.#list() })
+    if (text === 'list --format json') return succeedsWith({ list: this.#list() })
     if (text.startsWith('info --format json ')) return this.#info(rest.slice(2))
     if (launchForm.test(text)) return this.#launch(text, stdin)
     const [, name = ''] = /^(?:start --timeout \d+|stop|recover|delete --purge) (\S+)$/.exec(text) ?? []
     if (name === '') throw new UnexpectedCall('multipass', args, 'unknown arguments')
     const guest = this.remembered.instances[name]
-    if (guest === undefined) return complains(missing(command, name))
+    if (guest === undefined) return failsWith(missing(command, name))
     if (command === 'start') return this.#start(name, guest)
     if (command === 'stop') {
       if (guest.state !== 'Running') throw new UnexpectedCall('multipass', args, 'it is not running')
@@ -74,7 +74,7 @@ export class MultipassStandIn {
       await this.#behind.remove(name)
       delete this.remembered.instances[name]
     }
-    return says('')
+    return succeedsWith('')
   }
 
   #list() {
@@ -87,7 +87,7 @@ export class MultipassStandIn {
 
   #info(names: readonly string[]): CallResult {
     const lost = names.find(name => !(name in this.remembered.instances))
-    if (lost !== undefined || names.length === 0) return complains(missing('info', lost ?? ''))
+    if (lost !== undefined || names.length === 0) return failsWith(missing('info', lost ?? ''))
     const info = names.map(name => {
       const { state, ipv4, size } = this.remembered.instances[name] as Guest
       const instance = {
@@ -106,15 +106,15 @@ export class MultipassStandIn {
       }
       return [name, instance]
     })
-    return says({ errors: [], info: Object.fromEntries(info) })
+    return succeedsWith({ errors: [], info: Object.fromEntries(info) })
   }
 
   async #launch(text: string, userData: string): Promise<CallResult> {
     const [, name = '', cpus, memory, disk] = launchForm.exec(text) ?? []
     if (typeof parse(userData) !== 'object') throw new UnexpectedCall('multipass', [text], 'its user data is not a map')
-    if (name in this.remembered.instances) return complains(`launch failed: instance "${name}" already exists`)
+    if (name in this.remembered.instances) return failsWith(`launch failed: instance "${name}" already exists`)
     const { result, guest } = this.remembered.launch ?? {}
-    if (guest === null) return result ?? says('')
+    if (guest === null) return result ?? succeedsWith('')
     // An instance sees a little less than it was given.
     const size = {
       cpus: Number(cpus),
@@ -123,21 +123,21 @@ export class MultipassStandIn {
     }
     this.remembered.instances[name] = { state: 'Starting', ipv4: [], size, userData, ...guest }
     if (guest === undefined) await this.#run(name, userData)
-    return result ?? says(`Launched: ${name} in ${zone.name}\n`)
+    return result ?? succeedsWith(`Launched: ${name} in ${zone.name}\n`)
   }
 
   async #start(name: string, guest: Guest): Promise<CallResult> {
     if (guest.state === 'Deleted')
-      return complains(
+      return failsWith(
         `start failed: instance(s) missing\nInstance '${name}' is deleted. Use 'recover' to recover it or 'purge' to permanently delete it.`,
       )
     const { start } = this.remembered
     if (start) {
       Object.assign(guest, start)
-      return complains(`start failed: The following errors occurred:\n${name}: timed out waiting for response`)
+      return failsWith(`start failed: The following errors occurred:\n${name}: timed out waiting for response`)
     }
     await this.#run(name, guest.userData ?? '')
-    return says('')
+    return succeedsWith('')
   }
 
   async #run(name: string, userData: string): Promise<void> {

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type CallResult, complains, says, UnexpectedCall } from '../../testing/stand-in.ts'
+import { type CallResult, failsWith, succeedsWith, UnexpectedCall } from '../../testing/stand-in.ts'
 import { guestScript, readLines } from '../client.ts'
 import answers from '../fixtures/answers.json' with { type: 'json' }
 import { type Guest, guestAt, runInGuest } from './guest.ts'
@@ -37,7 +37,7 @@ export class VagrantStandIn {
   upFails: CallResult | undefined
   upFailsOf: { readonly name: string; readonly told: CallResult } | undefined
   /** Status of a project with one machine, which shows whether there is a hypervisor. */
-  elsewhere: CallResult = says(statusOf([['one', 'not_created']]))
+  elsewhere: CallResult = succeedsWith(statusOf([['one', 'not_created']]))
   /** A machine that runs, and is not ready for SSH yet. */
   notReady: string | undefined
   #made = 0
@@ -52,8 +52,8 @@ export class VagrantStandIn {
   answer(args: readonly string[]): CallResult {
     const text = args.join(' ')
     this.calls.push(text)
-    if (text === '--version') return says(`Vagrant ${this.version}\n`)
-    if (text === 'status --machine-readable') return says(this.#status())
+    if (text === '--version') return succeedsWith(`Vagrant ${this.version}\n`)
+    if (text === 'status --machine-readable') return succeedsWith(this.#status())
     const [command, ...names] = args
     if (command === 'ssh-config' && names.length > 0) return this.#sshConfig(names)
     const [, toStart = ''] = /^up ([^-].*) --machine-readable$/.exec(text) ?? []
@@ -84,18 +84,18 @@ export class VagrantStandIn {
     const isDown = (name: string) => this.machines[name]?.state !== 'running' || name === this.notReady
     const ready = names.slice(0, names.findIndex(isDown) < 0 ? names.length : names.findIndex(isDown))
     const stdout = ready.map(name => `${this.machines[name]?.login ?? loginOf(name, this.#folder)}\n`).join('')
-    return ready.length === names.length ? says(stdout) : { ...complains(notReadyForSsh, 1), stdout }
+    return ready.length === names.length ? succeedsWith(stdout) : { ...failsWith(notReadyForSsh, 1), stdout }
   }
 
   #ssh(name: string, command: string): CallResult {
     const { state, guest = guestAt('192.168.56.10') } = this.machines[name] ?? {}
     if (state === 'running') return runInGuest(guest, command)
-    return complains('VM must be created before running this command. Run `vagrant up` first.', 1)
+    return failsWith('VM must be created before running this command. Run `vagrant up` first.', 1)
   }
 
   #upAll(names: readonly string[]): CallResult {
     const results = names.map(name => this.#up(name))
-    return results.find(({ code }) => code !== 0) ?? says(results.map(({ stdout }) => stdout).join(''))
+    return results.find(({ code }) => code !== 0) ?? succeedsWith(results.map(({ stdout }) => stdout).join(''))
   }
 
   #up(name: string): CallResult {
@@ -109,7 +109,7 @@ export class VagrantStandIn {
       )
     if (machine.state === 'not_created') this.#make(name)
     machine.state = 'running'
-    return says(
+    return succeedsWith(
       lines([
         `${name},metadata,provider,virtualbox`,
         `,ui,info,Bringing machine '${name}' up with 'virtualbox' provider...`,
@@ -121,13 +121,15 @@ export class VagrantStandIn {
   /** Not recorded: these are the lines that Vagrant prints around every action. */
   #halt(name: string): CallResult {
     this.machines[name] = { ...this.machines[name], state: 'poweroff' }
-    return says(lines([`${name},metadata,provider,virtualbox`, `${name},action,halt,start`, `${name},action,halt,end`]))
+    return succeedsWith(
+      lines([`${name},metadata,provider,virtualbox`, `${name},action,halt,start`, `${name},action,halt,end`]),
+    )
   }
 
   #destroy(name: string): CallResult {
     rmSync(join(this.#folder, '.vagrant/machines', name), { recursive: true, force: true })
     this.machines[name] = { state: 'not_created' }
-    return says(
+    return succeedsWith(
       lines([
         ...[`${name},metadata,provider,virtualbox`, `${name},action,destroy,start`],
         `${name},ui,info,==> ${name}: Destroying VM and associated drives...`,

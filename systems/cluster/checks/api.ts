@@ -8,7 +8,7 @@ import { kindOf } from '../../../kube/checks/namespace.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import { kinds, type Lesson } from '../../lessons/checks/lesson.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 
 /** Namespace of the ServiceAccounts in manifests/cluster. */
 const namespace = 'rbac'
@@ -38,8 +38,8 @@ async function tokenOf(run: Run, name: string): Promise<string> {
 export const pipeline: Lesson = {
   id: 'S4-02',
   title: 'A request passes authentication, authorization, admission and validation',
-  async look(trial) {
-    const { run } = trial
+  async look(sandbox) {
+    const { run } = sandbox
     const [nobody, viewer] = await Promise.all([tokenOf(run, 'nobody'), tokenOf(run, 'viewer')])
     const pods = `/api/v1/namespaces/${namespace}/pods`
     const requests = [
@@ -54,20 +54,20 @@ export const pipeline: Lesson = {
       expect((expected as readonly number[]).includes(status), `${who}: ${status}, not ${expected.join(' or ')}`)
       return `${who} ${status}`
     })
-    return [(await Promise.all(statuses)).join(', '), await admission(trial), await noPlainPort(run)].join('; ')
+    return [(await Promise.all(statuses)).join(', '), await admission(sandbox), await noPlainPort(run)].join('; ')
   },
 }
 
 /** Both pods are dry runs. */
-async function admission(trial: Trial): Promise<string> {
+async function admission(sandbox: Sandbox): Promise<string> {
   const podWith = (containerPort: number) => ({
     ...kinds.pod,
-    metadata: { namespace: trial.namespace, name: 'example' },
-    spec: trial.podOf('example', ['serve'], { container: { ports: [{ containerPort }] } }).spec,
+    metadata: { namespace: sandbox.namespace, name: 'example' },
+    spec: sandbox.podOf('example', ['serve'], { container: { ports: [{ containerPort }] } }).spec,
   })
-  const [account] = stringsAt(await trial.writer.dryRun(podWith(80)), 'spec.serviceAccountName')
+  const [account] = stringsAt(await sandbox.writer.dryRun(podWith(80)), 'spec.serviceAccountName')
   expect(account === 'default', `admission gave a pod the ServiceAccount ${account}`)
-  const refusal = await trial.writer.dryRunCreate(podWith(70_000)).catch((error: unknown) => error)
+  const refusal = await sandbox.writer.dryRunCreate(podWith(70_000)).catch((error: unknown) => error)
   expect(refusal instanceof ApiRefusal && refusal.status === 422, `a pod with port 70000: ${refusal ?? 'accepted'}`)
   return `admission adds the ServiceAccount; port 70000: 422 for ${refusal.fields.join(', ')}`
 }
@@ -84,16 +84,16 @@ async function noPlainPort(run: Run): Promise<string> {
 export const watch: Lesson = {
   id: 'S4-04',
   title: 'A watch reports each change on one open connection',
-  async look(trial) {
-    const { run, writer } = trial
+  async look(sandbox) {
+    const { run, writer } = sandbox
     const token = await tokenOf(run, 'viewer')
-    await trial.create(kindOf('RoleBinding'), 'viewer', {
+    await sandbox.create(kindOf('RoleBinding'), 'viewer', {
       roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'view' },
       subjects: [{ kind: 'ServiceAccount', namespace, name: 'viewer' }],
     })
-    const path = `/api/v1/namespaces/${trial.namespace}/configmaps?fieldSelector=metadata.name%3Dwatched`
+    const path = `/api/v1/namespaces/${sandbox.namespace}/configmaps?fieldSelector=metadata.name%3Dwatched`
     let version = ''
-    await trial.until('the right to watch', async () => {
+    await sandbox.until('the right to watch', async () => {
       const { status, text } = await requestApi(run, path, token)
       if (status !== 200) return `a list is answered with ${status}`
       version = JSON.parse(text).metadata.resourceVersion
@@ -103,9 +103,9 @@ export const watch: Lesson = {
     let text = ''
     try {
       expect(stream.statusCode === 200, `the watch is answered with ${stream.statusCode}`)
-      await trial.create(kinds.configMap, 'watched', { data: { step: '1' } })
-      await writer.patch(trial.ref(kinds.configMap, 'watched'), { data: { step: '2' } })
-      await writer.delete(trial.ref(kinds.configMap, 'watched'))
+      await sandbox.create(kinds.configMap, 'watched', { data: { step: '1' } })
+      await writer.patch(sandbox.ref(kinds.configMap, 'watched'), { data: { step: '2' } })
+      await writer.delete(sandbox.ref(kinds.configMap, 'watched'))
       for await (const chunk of stream) {
         text += chunk
         if (/"DELETED".*\n/.test(text)) break

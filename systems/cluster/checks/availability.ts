@@ -5,7 +5,7 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup, pickControlPlane, proxyPort } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Lease, type Node } from '../../../kube/api/objects.ts'
 import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
-import { settled } from '../../../kube/checks/hosts.ts'
+import { waitUntilLabReady } from '../../../kube/checks/hosts.ts'
 import { requestText, untilAllRespond } from '../../../kube/checks/http.ts'
 import { limitSeconds } from '../../../kube/checks/namespace.ts'
 import { kubectlOf, outputOf } from '../../../kube/checks/scene.ts'
@@ -13,7 +13,7 @@ import { describeHealth } from '../../../kube/control-plane/etcd.ts'
 import { type Part, untilHealthy, whileStopped, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { formatSeconds, kinds } from '../../lessons/checks/lesson.ts'
-import { inTrial, type Trial } from '../../trial.ts'
+import { inSandbox, type Sandbox } from '../../sandbox.ts'
 import { etcdctl, etcdHosts, healthyMembers, membersOf, quorumOf, seeStatus } from './etcd.ts'
 import { deployWeb, nameOf, readyEndpoints, replicas } from './web.ts'
 
@@ -28,7 +28,7 @@ const needsControlPlanes = (run: Run, check: Check): Check =>
 /** API servers take a while to reconnect to etcd, and until then the pods of their hosts show an old state. */
 async function untilRecovered(run: Run): Promise<void> {
   await untilHealthy(run, apiServers(run))
-  await settled(run)
+  await waitUntilLabReady(run)
 }
 
 /** Waits for the lab to recover, even if the experiment failed, so that the next check can run. */
@@ -195,14 +195,14 @@ export function lostWorker(run: Run): Check {
     look: () =>
       thenSettle(
         run,
-        inTrial(run, 'worker', trial => loseWorker(trial, spare)),
+        inSandbox(run, 'worker', sandbox => loseWorker(sandbox, spare)),
       ),
   })
 }
 
 /** Stops a worker's kubelet and kills its pods. Unlike a power-off, this works on any provider. */
-async function loseWorker(trial: Trial, spare: readonly string[]): Promise<string> {
-  const { run } = trial
+async function loseWorker(sandbox: Sandbox, spare: readonly string[]): Promise<string> {
+  const { run } = sandbox
   // By default a pod waits 300 s for its node.
   const tolerations = ['unreachable', 'not-ready'].map(state => ({
     key: `node.kubernetes.io/${state}`,
@@ -210,7 +210,7 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
     effect: 'NoExecute',
     tolerationSeconds: 5,
   }))
-  const { pods, nodePort } = await deployWeb(trial, replicas, { tolerations })
+  const { pods, nodePort } = await deployWeb(sandbox, replicas, { tolerations })
   const host = spare.findLast(name => pods.some(({ spec }) => spec.nodeName === name))
   expect(host !== undefined, `no pod runs on ${spare.join(' or ')}`)
   const lost = pods.filter(({ spec }) => spec.nodeName === host).map(nameOf)
@@ -219,8 +219,8 @@ async function loseWorker(trial: Trial, spare: readonly string[]): Promise<strin
   return whileStopped(run, [{ host, name: 'kubelet' }], async () => {
     await (await run.hostWriter(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
     let fewest = replicas
-    const seconds = await trial.until(`pods in place of those on ${host}`, async () => {
-      const ready = (await readyEndpoints(trial)).filter(name => !lost.includes(name))
+    const seconds = await sandbox.until(`pods in place of those on ${host}`, async () => {
+      const ready = (await readyEndpoints(sandbox)).filter(name => !lost.includes(name))
       fewest = Math.min(fewest, ready.length)
       expect(ready.length > 0, `without ${host}, the Service has no endpoint`)
       return ready.length === replicas ? true : `${ready.length} of ${replicas} are ready`
@@ -239,21 +239,21 @@ export const quorum = (run: Run, show: () => Promise<void> = async () => undefin
     look: () =>
       thenSettle(
         run,
-        inTrial(run, 'quorum', trial => loseQuorum(trial, show)),
+        inSandbox(run, 'quorum', sandbox => loseQuorum(sandbox, show)),
       ),
   })
 
-async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<string> {
-  const { run, writer } = trial
+async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<string> {
+  const { run, writer } = sandbox
   const parts = etcdHosts(run).map((host): Part => ({ host, name: 'etcd' }))
   const needed = quorumOf(parts.length)
   const [spare, decisive] = [parts.slice(needed), parts.slice(needed - 1, needed)]
-  const url = `http://${pickControlPlane(run)}:${(await deployWeb(trial, 1)).nodePort}/`
+  const url = `http://${pickControlPlane(run)}:${(await deployWeb(sandbox, 1)).nodePort}/`
   await untilAllRespond(run, [url], limitSeconds)
   const written: string[] = []
   const write = (name: string) =>
-    trial.until(`the write of ${name}`, async () => {
-      await trial.create(kinds.configMap, name, {})
+    sandbox.until(`the write of ${name}`, async () => {
+      await sandbox.create(kinds.configMap, name, {})
       written.push(name)
       return true
     })
@@ -266,15 +266,15 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
 
   await write('with-all')
   const summary = await whileStopped(run, spare, async () => {
-    await trial.until('a write to etcd', async () => (await whyEtcdRefuses()) ?? true)
+    await sandbox.until('a write to etcd', async () => (await whyEtcdRefuses()) ?? true)
     await write('with-majority')
-    await trial.until(`${needed} healthy members`, async () => {
+    await sandbox.until(`${needed} healthy members`, async () => {
       const members = await membersOf(run)
       return members.filter(({ isHealthy }) => isHealthy).length === needed ? true : describeHealth(members)
     })
     await show()
     return whileStopped(run, decisive, async () => {
-      const args = ['-n', trial.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
+      const args = ['-n', sandbox.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
       const [refusal, created] = await Promise.all([whyEtcdRefuses(), kubectlOf(run, args).catch(() => undefined)])
       expect(refusal !== undefined && created === undefined, `${needed - 1} of ${parts.length} members took a write`)
       const { status } = await requestText('GET', url, { limitMs: 30_000, run })
@@ -285,8 +285,8 @@ async function loseQuorum(trial: Trial, show: () => Promise<void>): Promise<stri
   })
   await write('with-all-again')
   await healthyMembers(run, limitSeconds)
-  await trial.until('the earlier writes', async () => {
-    const found = (await writer.list(kinds.configMap, { namespace: trial.namespace })).map(nameOf)
+  await sandbox.until('the earlier writes', async () => {
+    const found = (await writer.list(kinds.configMap, { namespace: sandbox.namespace })).map(nameOf)
     const lost = written.filter(name => !found.includes(name))
     expect(lost.length === 0, `the ConfigMaps ${lost.join(', ')} are lost`)
     return true

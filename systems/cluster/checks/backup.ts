@@ -23,7 +23,7 @@ import { outputOf } from '../../../kube/checks/scene.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { etcdSnapshots } from '../../../roles/etcd-snapshots/role.ts'
 import { kinds } from '../../lessons/checks/lesson.ts'
-import { inTrial } from '../../trial.ts'
+import { inSandbox } from '../../sandbox.ts'
 import { etcdctl, etcdHosts, firstEtcdHost, keysIn } from './etcd.ts'
 
 /** `output` ends with that of `etcdutl snapshot status`; etcd had `revision` before the snapshot. */
@@ -109,17 +109,17 @@ export const restore: Check = {
   id: 'S4-10',
   title: 'A restored backup has the objects of its time, and no later ones',
   look: run =>
-    inTrial(run, 'restore', async trial => {
+    inSandbox(run, 'restore', async sandbox => {
       const host = firstEtcdHost(run)
       const on = await run.hostWriter(host)
-      const prefix = `/registry/configmaps/${trial.namespace}/object-`
+      const prefix = `/registry/configmaps/${sandbox.namespace}/object-`
       const namesIn = (keys: string) => keysIn(keys).map(key => key.slice(prefix.length).toUpperCase())
       const folder = await mkdtemp(join(tmpdir(), 'andamio-verify-'))
       try {
-        await trial.create(kinds.configMap, 'object-a', {})
+        await sandbox.create(kinds.configMap, 'object-a', {})
         const backup = await backUpEtcd(run, on, folder)
-        await trial.writer.delete(trial.ref(kinds.configMap, 'object-a'))
-        await trial.create(kinds.configMap, 'object-b', {})
+        await sandbox.writer.delete(sandbox.ref(kinds.configMap, 'object-a'))
+        await sandbox.create(kinds.configMap, 'object-b', {})
         await stageEtcd(on, run.view(host).lab.addressOf(host).now(), backup)
         const script = `programs=/proc/$(pidof -s etcd)/root/usr/local/bin${readRestoredScript(stage, prefix)}`
         const restored = namesIn(await on.run(script, { what: 'etcd on the restored data', timeoutSeconds: 300 }))

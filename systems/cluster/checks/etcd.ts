@@ -76,16 +76,16 @@ export const store: Lesson = {
   title: 'etcd has a leader, and a key for each object',
   // Starting pods make the members slow.
   alone: true,
-  async look(trial) {
-    const { run } = trial
+  async look(sandbox) {
+    const { run } = sandbox
     const members = await healthyMembers(run)
     const status = await etcdctl(run, 'endpoint status --cluster --write-out fields')
     const health = checkMembers(etcdHosts(run), members, status)
-    const key = `/registry/pods/${trial.namespace}/stored`
+    const key = `/registry/pods/${sandbox.namespace}/stored`
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
     // The scheduling gate saves a node from starting the pod.
-    await trial.pod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
+    await sandbox.pod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
     const keys = await listKeys()
     expect(keys.includes(key), `no ${key} among ${counted(keys.length, 'key')}`)
     return `${health}; ${counted(keys.length, 'key')} in /registry/pods, with ${key} since its pod was created`
@@ -163,11 +163,11 @@ export const encryption = (run: Run): Lesson => ({
   ...(run.view(pickControlPlane(run)).varsOf(controlPlane).encryptSecrets === false && {
     skip: 'encryptSecrets is false',
   }),
-  async look(trial) {
+  async look(sandbox) {
     const text = randomUUID()
-    await trial.create(kindOf('Secret'), 'at-rest', { stringData: { text } })
-    await trial.create(kinds.configMap, 'at-rest', { data: { text } })
-    const read = (kind: string) => etcdctl(run, `get /registry/${kind}/${trial.namespace}/at-rest --write-out fields`)
+    await sandbox.create(kindOf('Secret'), 'at-rest', { stringData: { text } })
+    await sandbox.create(kinds.configMap, 'at-rest', { data: { text } })
+    const read = (kind: string) => etcdctl(run, `get /registry/${kind}/${sandbox.namespace}/at-rest --write-out fields`)
     return checkEncryption(text, await read('secrets'), await read('configmaps'))
   },
 })

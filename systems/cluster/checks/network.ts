@@ -11,7 +11,7 @@ import { dnsServiceAddress } from '../../../kube/nodes/service-subnet.ts'
 import { addons } from '../../../roles/addons/role.ts'
 import { untilRules } from '../../ingress/load-balancer-checks.ts'
 import { formatSeconds, kinds, type Lesson, nodesOf } from '../../lessons/checks/lesson.ts'
-import { inTrial, type Trial } from '../../trial.ts'
+import { inSandbox, type Sandbox } from '../../sandbox.ts'
 import { seeStatus } from './etcd.ts'
 import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
 
@@ -26,15 +26,15 @@ export async function readServiceAddresses(reader: Pick<ClusterReader, 'get'>): 
 export const serviceSpreads: Lesson = {
   id: 'S4-15',
   title: 'kube-proxy spreads the connections to a Service over its pods',
-  async look(trial) {
-    const { pods, clusterIP } = await web(trial)
+  async look(sandbox) {
+    const { pods, clusterIP } = await web(sandbox)
     let counts: readonly number[] = []
-    await trial.until('answers of all pods', async () => {
-      const responses = await getFromClient(trial, Array(30).fill(`http://${clusterIP}:${port}`))
+    await sandbox.until('answers of all pods', async () => {
+      const responses = await getFromClient(sandbox, Array(30).fill(`http://${clusterIP}:${port}`))
       counts = pods.map(pod => responses.filter(response => response === nameOf(pod)).length)
       return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : true
     })
-    return `mode ${proxyModeOf(trial.run)}: the pods answered ${counts.join(', ')} of 30 requests to ${clusterIP}`
+    return `mode ${proxyModeOf(sandbox.run)}: the pods answered ${counts.join(', ')} of 30 requests to ${clusterIP}`
   },
 }
 
@@ -44,9 +44,9 @@ export const proxyRules = (run: Run): Lesson => ({
   id: 'S4-15-rules',
   title: "Every node has iptables rules that route to a Service's pods",
   ...(proxyModeOf(run) !== 'iptables' && { skip: `kube-proxy is in mode ${proxyModeOf(run)}` }),
-  async look(trial) {
-    const { pods } = await web(trial)
-    await untilRules(trial, replicas)
+  async look(sandbox) {
+    const { pods } = await web(sandbox)
+    await untilRules(sandbox, replicas)
     return `${run.lab.groups.get('cluster')?.join(', ')}: to ${pods.map(({ status }) => status.podIP).join(', ')}`
   },
 })
@@ -54,18 +54,18 @@ export const proxyRules = (run: Run): Lesson => ({
 export const podNetwork: Lesson = {
   id: 'S4-17',
   title: 'Pods reach each other without NAT, and by the name of a Service after a replacement',
-  async look(trial) {
-    const frontend = await client(trial)
+  async look(sandbox) {
+    const frontend = await client(sandbox)
     const podAffinityTerm = { labelSelector: { matchLabels: { app: 'client' } }, topologyKey: 'kubernetes.io/hostname' }
-    const hasOtherNode = nodesOf((await web(trial)).pods).length > 1
+    const hasOtherNode = nodesOf((await web(sandbox)).pods).length > 1
     const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [podAffinityTerm] } }
-    await trial.create(kinds.service, 'backend', { spec: { selector: { app: 'backend' }, ports: [{ port }] } })
+    await sandbox.create(kinds.service, 'backend', { spec: { selector: { app: 'backend' }, ports: [{ port }] } })
     async function callNewBackend(): Promise<Pod> {
-      const backend = await startPod(trial, 'backend', hasOtherNode ? { affinity } : {})
+      const backend = await startPod(sandbox, 'backend', hasOtherNode ? { affinity } : {})
       const urls = [backend.status.podIP, 'backend'].map(host => `http://${host}:${port}/peer`)
       let sources: readonly string[] = []
-      await trial.until('answers of backend', async () => {
-        sources = await getFromClient(trial, urls)
+      await sandbox.until('answers of backend', async () => {
+        sources = await getFromClient(sandbox, urls)
         return true
       })
       const isOwn = sources.length === urls.length && sources.every(source => source === frontend.status.podIP)
@@ -73,7 +73,7 @@ export const podNetwork: Lesson = {
       return backend
     }
     const first = await callNewBackend()
-    await trial.deletePod('backend')
+    await sandbox.deletePod('backend')
     const second = await callNewBackend()
     const place = ({ spec, status }: Pod) => `${status.podIP} on ${spec.nodeName}`
     return `${place(first)}, then its successor ${place(second)}, saw the client as ${place(frontend)}, by address and by name`
@@ -82,11 +82,11 @@ export const podNetwork: Lesson = {
 
 const dnsPods = { namespace: 'kube-system', labelSelector: 'k8s-app=kube-dns' }
 
-const readyDnsPods = async ({ writer }: Trial): Promise<readonly Pod[]> =>
+const readyDnsPods = async ({ writer }: Sandbox): Promise<readonly Pod[]> =>
   (await writer.list<Pod>(kinds.pod, dnsPods)).filter(pod => podReadiness(pod).ready)
 
-async function twoDnsPods(trial: Trial): Promise<readonly [Pod, ...Pod[]]> {
-  const [first, ...others] = await readyDnsPods(trial)
+async function twoDnsPods(sandbox: Sandbox): Promise<readonly [Pod, ...Pod[]]> {
+  const [first, ...others] = await readyDnsPods(sandbox)
   expect(first !== undefined && others.length > 0, `${first ? 'one' : 'no'} pod of CoreDNS is ready`, seeStatus)
   return [first, ...others]
 }
@@ -98,9 +98,9 @@ export const wrongLookups = (expected: Readonly<Record<string, string>>, output:
     return line?.endsWith(` ${result}`) ? [] : (line ?? `${name}: no answer`)
   })
 
-async function lookUp(trial: Trial, expected: Readonly<Record<string, string>>): Promise<true | string> {
-  await client(trial)
-  return wrongLookups(expected, await trial.inPod('client', 'lookup', ...Object.keys(expected))).join('; ') || true
+async function lookUp(sandbox: Sandbox, expected: Readonly<Record<string, string>>): Promise<true | string> {
+  await client(sandbox)
+  return wrongLookups(expected, await sandbox.inPod('client', 'lookup', ...Object.keys(expected))).join('; ') || true
 }
 
 /** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
@@ -109,19 +109,19 @@ const apiName = 'kubernetes.default.svc.cluster.local.'
 export const dns: Lesson = {
   id: 'S4-20',
   title: 'CoreDNS resolves a Service by all four forms of its name',
-  async look(trial) {
-    const { length } = await twoDnsPods(trial)
-    const { clusterIP } = await web(trial)
-    const { api, dns } = await readServiceAddresses(trial.writer)
-    const domain = `${trial.namespace}.svc.cluster.local.`
-    const names = ['web', `web.${trial.namespace}`, `web.${trial.namespace}.svc`, `web.${domain}`]
+  async look(sandbox) {
+    const { length } = await twoDnsPods(sandbox)
+    const { clusterIP } = await web(sandbox)
+    const { api, dns } = await readServiceAddresses(sandbox.writer)
+    const domain = `${sandbox.namespace}.svc.cluster.local.`
+    const names = ['web', `web.${sandbox.namespace}`, `web.${sandbox.namespace}.svc`, `web.${domain}`]
     // The short names come second, because the resolver forwards them upstream if they are not found.
-    await trial.until('the full name', () => lookUp(trial, { [`web.${domain}`]: clusterIP }))
+    await sandbox.until('the full name', () => lookUp(sandbox, { [`web.${domain}`]: clusterIP }))
     const forms = Object.fromEntries(names.map(name => [name, clusterIP]))
-    await trial.until('all names', () =>
-      lookUp(trial, { ...forms, [apiName]: api, [`missing.${domain}`]: 'no such host' }),
+    await sandbox.until('all names', () =>
+      lookUp(sandbox, { ...forms, [apiName]: api, [`missing.${domain}`]: 'no such host' }),
     )
-    const resolver = await readInPod(trial, 'client', 'read', '/etc/resolv.conf')
+    const resolver = await readInPod(sandbox, 'client', 'read', '/etc/resolv.conf')
     expect(resolver.includes(`nameserver ${dns}`), `the pod's resolv.conf: ${resolver}`)
     return `${length} replicas at ${dns}: ${names.join(', ')} are ${clusterIP}; kubernetes is ${api}; an unknown name is not found`
   },
@@ -131,17 +131,17 @@ export const lostDnsReplica: Check = {
   id: 'S4-20-replica',
   title: 'Names resolve while a pod of CoreDNS is replaced',
   look: run =>
-    inTrial(run, 'dns', async trial => {
-      const pods = await twoDnsPods(trial)
-      const expected = { [apiName]: (await readServiceAddresses(trial.writer)).api }
-      await trial.until('a first answer', () => lookUp(trial, expected))
-      await trial.writer.delete(refOf(pods[0]))
+    inSandbox(run, 'dns', async sandbox => {
+      const pods = await twoDnsPods(sandbox)
+      const expected = { [apiName]: (await readServiceAddresses(sandbox.writer)).api }
+      await sandbox.until('a first answer', () => lookUp(sandbox, expected))
+      await sandbox.writer.delete(refOf(pods[0]))
       let lookups = 0
-      const seconds = await trial.until('its successor', async () => {
-        const isGone = !(await trial.writer.get(refOf(pods[0])))
-        const failure = await lookUp(trial, expected)
+      const seconds = await sandbox.until('its successor', async () => {
+        const isGone = !(await sandbox.writer.get(refOf(pods[0])))
+        const failure = await lookUp(sandbox, expected)
         expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
-        return isGone && (await readyDnsPods(trial)).length >= pods.length ? true : 'it is not ready yet'
+        return isGone && (await readyDnsPods(sandbox)).length >= pods.length ? true : 'it is not ready yet'
       })
       return `${nameOf(pods[0])} was replaced in ${formatSeconds(seconds)}; ${counted(lookups, 'lookup')} meanwhile, none failed`
     }),
@@ -169,14 +169,17 @@ export function checkSubnets(nodes: readonly Node[], flannel: readonly Pod[], po
 export const cni: Lesson = {
   id: 'S4-21',
   title: 'The CNI plugin gives each node a subnet, and connects their pods',
-  async look(trial) {
-    const [{ pods }, from] = await Promise.all([web(trial), client(trial)])
+  async look(sandbox) {
+    const [{ pods }, from] = await Promise.all([web(sandbox), client(sandbox)])
     const where = { namespace: flannelPods.namespace, labelSelector: flannelPods.selector }
-    const [nodes, flannel] = [await trial.writer.list<Node>(kinds.node), await trial.writer.list<Pod>(kinds.pod, where)]
+    const [nodes, flannel] = [
+      await sandbox.writer.list<Node>(kinds.node),
+      await sandbox.writer.list<Pod>(kinds.pod, where),
+    ]
     const subnets = checkSubnets(nodes, flannel, [from, ...pods])
     const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
-    await trial.until('answers of all pods', async () => {
-      const responses = await getFromClient(trial, urls)
+    await sandbox.until('answers of all pods', async () => {
+      const responses = await getFromClient(sandbox, urls)
       return String(responses) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${responses.join(', ')}`
     })
     return `${subnets}; a pod on ${from.spec.nodeName} reaches pods on ${nodesOf(pods).join(', ')}`

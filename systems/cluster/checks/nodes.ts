@@ -89,16 +89,16 @@ export const parseContainers = (output: string): readonly Container[] =>
   })
 
 /** A pod with two containers: a client with resource limits, and a server without. */
-const pair = shared(async trial => {
+const pair = shared(async sandbox => {
   const resources = { requests: { cpu: '10m', memory: '16Mi' }, limits: { cpu: '1', memory: '512Mi' } }
-  const [server] = trial.podOf('pair', ['serve']).spec.containers
+  const [server] = sandbox.podOf('pair', ['serve']).spec.containers
   const containers = [
     { ...server, name: 'client', args: ['load', `http://localhost:${port}`, '1m'], resources },
     { ...server, name: 'server' },
   ]
-  const { metadata, spec, status } = await startPod(trial, 'pair', { containers })
+  const { metadata, spec, status } = await startPod(sandbox, 'pair', { containers })
   const node = spec.nodeName ?? ''
-  const found = parseContainers(await outputOf(trial.run, node, containersScript(metadata.uid ?? '')))
+  const found = parseContainers(await outputOf(sandbox.run, node, containersScript(metadata.uid ?? '')))
   const find = (what: string, matches: (container: Container) => boolean): Container => {
     const container = found.find(matches)
     expect(container !== undefined, `${node} has no process for ${what}`)
@@ -113,10 +113,10 @@ const pair = shared(async trial => {
 export const runtime: Lesson = {
   id: 'S4-16',
   title: 'containerd runs a pod with a pause container, and cgroups enforce its limits',
-  async look(trial) {
-    const { node, client, server } = await pair(trial)
+  async look(sandbox) {
+    const { node, client, server } = await pair(sandbox)
     const [version] = stringsAt(
-      await trial.writer.get({ ...kinds.node, name: node }),
+      await sandbox.writer.get({ ...kinds.node, name: node }),
       'status.nodeInfo.containerRuntimeVersion',
     )
     const limitsOf = ({ memoryMax, cpuMax }: Container) => `memory.max ${memoryMax}, cpu.max ${cpuMax}`
@@ -142,12 +142,12 @@ export function checkNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client'
 export const namespaces: Lesson = {
   id: 'S4-34',
   title: 'The containers of a pod share their network, and not their processes',
-  async look(trial) {
-    const summary = checkNamespaces(await pair(trial))
+  async look(sandbox) {
+    const summary = checkNamespaces(await pair(sandbox))
     // Commands run in the first container.
-    const response = await readInPod(trial, 'pair', 'get', `http://localhost:${port}`)
+    const response = await readInPod(sandbox, 'pair', 'get', `http://localhost:${port}`)
     expect(response === 'pair', `localhost answers ${response}`)
-    const first = (await readInPod(trial, 'pair', 'read', '/proc/1/cmdline')).replaceAll('\0', ' ')
+    const first = (await readInPod(sandbox, 'pair', 'read', '/proc/1/cmdline')).replaceAll('\0', ' ')
     expect(first.startsWith('/toolbox load'), `the client sees ${first} as process 1`)
     return `the client reaches the server on localhost, and is its own process 1; ${summary}`
   },

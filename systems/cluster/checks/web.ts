@@ -5,7 +5,7 @@ import type { Json } from '../../../engine/report/events.ts'
 import type { EndpointSlice, KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
 import { NoResponse } from '../../../kube/checks/cluster-reader.ts'
 import { kinds, shared, untilPods } from '../../lessons/checks/lesson.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 
 export const port = 8080
 export const replicas = 3
@@ -19,46 +19,56 @@ export interface Web {
 }
 
 /** Starts pods that answer with their names, spread evenly over the nodes that take pods. */
-export async function deployWeb(trial: Trial, count: number, spec: Readonly<Record<string, Json>> = {}): Promise<Web> {
+export async function deployWeb(
+  sandbox: Sandbox,
+  count: number,
+  spec: Readonly<Record<string, Json>> = {},
+): Promise<Web> {
   const labelSelector = { matchLabels: { app: 'web' } }
   const spread = { topologyKey: 'kubernetes.io/hostname', maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }
   const topologySpreadConstraints = [{ ...spread, labelSelector, nodeTaintsPolicy: 'Honor' }]
-  const template = trial.podOf('web', ['serve'], { topologySpreadConstraints, ...spec })
-  await trial.create(kinds.service, 'web', { spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port }] } })
+  const template = sandbox.podOf('web', ['serve'], { topologySpreadConstraints, ...spec })
+  await sandbox.create(kinds.service, 'web', {
+    spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port }] },
+  })
   const startedAt = performance.now()
-  await trial.create(kinds.deployment, 'web', { spec: { replicas: count, selector: labelSelector, template } })
-  const pods = await untilPods(trial, 'web', count)
+  await sandbox.create(kinds.deployment, 'web', { spec: { replicas: count, selector: labelSelector, template } })
+  const pods = await untilPods(sandbox, 'web', count)
   const seconds = (performance.now() - startedAt) / 1000
-  const service = await trial.writer.get<Service>(trial.ref(kinds.service, 'web'))
+  const service = await sandbox.writer.get<Service>(sandbox.ref(kinds.service, 'web'))
   const [clusterIP, nodePort] = [service?.spec.clusterIP, service?.spec.ports?.[0]?.nodePort]
   expect(clusterIP !== undefined && nodePort !== undefined, 'the Service web is gone')
   return { pods, seconds, clusterIP, nodePort }
 }
 
-export const web = shared(trial => deployWeb(trial, replicas))
+export const web = shared(sandbox => deployWeb(sandbox, replicas))
 
-export async function startPod(trial: Trial, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<Pod> {
-  await trial.pod(name, spec)
-  const [pod] = await trial.untilReady(name)
+export async function startPod(
+  sandbox: Sandbox,
+  name: string,
+  spec: Readonly<Record<string, Json>> = {},
+): Promise<Pod> {
+  await sandbox.pod(name, spec)
+  const [pod] = await sandbox.untilReady(name)
   return pod as Pod
 }
 
-export const client = shared(trial => startPod(trial, 'client'))
+export const client = shared(sandbox => startPod(sandbox, 'client'))
 
 /** Runs an idempotent command in a pod and returns its output. Retries if the connection to the API is lost. */
-export async function readInPod(trial: Trial, pod: string, ...command: readonly string[]): Promise<string> {
+export async function readInPod(sandbox: Sandbox, pod: string, ...command: readonly string[]): Promise<string> {
   let output = ''
-  await trial.until(`an answer of ${pod}`, async () => {
-    output = await trial.inPod(pod, ...command)
+  await sandbox.until(`an answer of ${pod}`, async () => {
+    output = await sandbox.inPod(pod, ...command)
     return true
   })
   return output
 }
 
 /** Sends requests from the pod `client` and returns the responses. Throws `NoResponse`, which `until` retries. */
-export async function getFromClient(trial: Trial, urls: readonly string[]): Promise<readonly string[]> {
-  await client(trial)
-  const output = await trial.inPod('client', 'get', ...urls).catch((error: Error) => {
+export async function getFromClient(sandbox: Sandbox, urls: readonly string[]): Promise<readonly string[]> {
+  await client(sandbox)
+  const output = await sandbox.inPod('client', 'get', ...urls).catch((error: Error) => {
     // Omits the command from the message, because it lists every URL.
     throw new NoResponse(error.message.replace(/^kubectl .*?: /, ''))
   })
@@ -66,7 +76,7 @@ export async function getFromClient(trial: Trial, urls: readonly string[]): Prom
 }
 
 /** Names of the ready pods behind the Service `web`. */
-export async function readyEndpoints({ writer, namespace }: Trial): Promise<readonly string[]> {
+export async function readyEndpoints({ writer, namespace }: Sandbox): Promise<readonly string[]> {
   const slices = await writer.list<EndpointSlice>(
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
     { namespace, labelSelector: 'kubernetes.io/service-name=web' },

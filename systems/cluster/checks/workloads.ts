@@ -7,17 +7,17 @@ import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { flannelPods } from '../../../kube/nodes/pod-network.ts'
 import { formatSeconds, kinds, type Lesson, nodesOf, untilPods } from '../../lessons/checks/lesson.ts'
 import { podFor, untilOn, untilRefused } from '../../lessons/checks/placement.ts'
-import { type Trial, trialNamespace } from '../../trial.ts'
+import { type Sandbox, trialNamespace } from '../../sandbox.ts'
 import { nameOf, port, readyEndpoints, replicas, startPod, web } from './web.ts'
 
-const eventsIn = ({ writer, namespace }: Trial): Promise<readonly Event[]> =>
+const eventsIn = ({ writer, namespace }: Sandbox): Promise<readonly Event[]> =>
   writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace })
 
 /** Waits for an event about an object, and returns its message. */
-async function untilEvent(trial: Trial, name: string, expected: string): Promise<string> {
+async function untilEvent(sandbox: Sandbox, name: string, expected: string): Promise<string> {
   let found: Event | undefined
-  await trial.until(`the event ${expected}`, async () => {
-    found = (await eventsIn(trial)).find(
+  await sandbox.until(`the event ${expected}`, async () => {
+    found = (await eventsIn(sandbox)).find(
       ({ involvedObject, reason }) => involvedObject.name === name && reason === expected,
     )
     return found ? true : `${name} has no event ${expected}`
@@ -40,16 +40,19 @@ export function missingSteps(events: readonly Event[], set: string, pods: readon
 export const objectFlow: Lesson = {
   id: 'S4-03',
   title: 'A Deployment becomes a ReplicaSet, pods on nodes, and endpoints',
-  async look(trial) {
-    const { pods, seconds } = await web(trial)
-    const [set] = await trial.writer.list({ apiVersion: 'apps/v1', kind: 'ReplicaSet' }, { namespace: trial.namespace })
+  async look(sandbox) {
+    const { pods, seconds } = await web(sandbox)
+    const [set] = await sandbox.writer.list(
+      { apiVersion: 'apps/v1', kind: 'ReplicaSet' },
+      { namespace: sandbox.namespace },
+    )
     expect(set !== undefined && ownerOf(set) === 'Deployment web', `the ReplicaSet belongs to ${ownerOf(set)}`)
     for (const pod of pods)
       expect(ownerOf(pod) === `ReplicaSet ${nameOf(set)}`, `${nameOf(pod)} belongs to ${ownerOf(pod)}`)
-    await trial.until('events and endpoints', async () => {
-      const missing = missingSteps(await eventsIn(trial), nameOf(set), pods.map(nameOf))
+    await sandbox.until('events and endpoints', async () => {
+      const missing = missingSteps(await eventsIn(sandbox), nameOf(set), pods.map(nameOf))
       if (missing.length > 0) return `no event ${missing.join(', ')}`
-      const { length } = await readyEndpoints(trial)
+      const { length } = await readyEndpoints(sandbox)
       return length === replicas ? true : `${length} endpoints`
     })
     const events = ['ScalingReplicaSet', 'SuccessfulCreate', ...podSteps].join(', ')
@@ -61,32 +64,32 @@ export const reconciliation: Lesson = {
   id: 'S4-05',
   title: 'Controllers replace a deleted pod, and follow a new number of replicas',
   alone: true,
-  async look(trial) {
-    const { pods } = await web(trial)
+  async look(sandbox) {
+    const { pods } = await web(sandbox)
     const [victim] = pods as readonly [Pod]
     const startedAt = performance.now()
-    await trial.deletePod(nameOf(victim))
-    const successor = (await untilPods(trial, 'web', replicas))
+    await sandbox.deletePod(nameOf(victim))
+    const successor = (await untilPods(sandbox, 'web', replicas))
       .map(nameOf)
       .find(name => !pods.map(nameOf).includes(name))
     expect(successor !== undefined, 'there is no new pod')
     const replaced = performance.now()
-    await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: 5 } })
-    await untilPods(trial, 'web', 5)
+    await sandbox.writer.patch(sandbox.ref(kinds.deployment, 'web'), { spec: { replicas: 5 } })
+    await untilPods(sandbox, 'web', 5)
     const [first, second] = [replaced - startedAt, performance.now() - replaced].map(time => formatSeconds(time / 1000))
     return `${successor} replaced ${nameOf(victim)} in ${first}; ${replicas} -> 5 pods in ${second}`
   },
 }
 
-export const namespaceDeletion = (trialOf: () => Promise<Trial>): Check => ({
+export const namespaceDeletion = (trialOf: () => Promise<Sandbox>): Check => ({
   id: 'S4-05-namespace',
   title: 'A namespace gets a ServiceAccount, and takes its objects with it',
   async look() {
-    const trial = await trialOf()
-    await trial.create(kinds.configMap, 'last', {})
+    const sandbox = await trialOf()
+    await sandbox.create(kinds.configMap, 'last', {})
     const listAll = async () => {
       const lists = ['ServiceAccount', 'ConfigMap', 'Deployment', 'Service', 'Pod'].map(kind =>
-        trial.writer.list(kindOf(kind), { namespace: trial.namespace }),
+        sandbox.writer.list(kindOf(kind), { namespace: sandbox.namespace }),
       )
       return (await Promise.all(lists)).flat().map(({ kind, metadata }) => `${kind} ${metadata.name}`)
     }
@@ -95,23 +98,23 @@ export const namespaceDeletion = (trialOf: () => Promise<Trial>): Check => ({
       before.includes('ServiceAccount default') && before.includes('ConfigMap last'),
       `it has ${before.join(', ')}`,
     )
-    await trial.end()
+    await sandbox.end()
     const after = await listAll()
     expect(after.length === 0, `left: ${after.join(', ')}`)
-    return `${trial.namespace} got the ServiceAccount default; its ${before.length} objects were deleted with it`
+    return `${sandbox.namespace} got the ServiceAccount default; its ${before.length} objects were deleted with it`
   },
 })
 
 export const resourceFilter: Lesson = {
   id: 'S4-12',
   title: 'The scheduler leaves a pod Pending that fits on no node, and says why',
-  async look(trial) {
+  async look(sandbox) {
     const requesting = (cpu: string) => ({ container: { resources: { requests: { cpu } } } })
-    await podFor(trial, 'small', requesting('1m'))
-    await podFor(trial, 'too-large', requesting('1000'))
-    const node = await untilOn(trial, 'small')
-    await untilRefused(trial, 'too-large')
-    const message = await untilEvent(trial, 'too-large', 'FailedScheduling')
+    await podFor(sandbox, 'small', requesting('1m'))
+    await podFor(sandbox, 'too-large', requesting('1000'))
+    const node = await untilOn(sandbox, 'small')
+    await untilRefused(sandbox, 'too-large')
+    const message = await untilEvent(sandbox, 'too-large', 'FailedScheduling')
     expect(message.includes('Insufficient cpu'), message)
     return `1m CPU: ${node}; 1000 CPUs: FailedScheduling, ${message.split('. ')[0]}`
   },
@@ -120,18 +123,18 @@ export const resourceFilter: Lesson = {
 export const liveness: Lesson = {
   id: 'S4-14',
   title: 'The kubelet restarts a container whose HTTP liveness probe fails',
-  async look(trial) {
+  async look(sandbox) {
     const livenessProbe = { httpGet: { path: '/', port }, initialDelaySeconds: 10, periodSeconds: 5, timeoutSeconds: 5 }
-    const ref = refOf(await startPod(trial, 'hangs', { container: { livenessProbe } }))
-    const restarts = async () => (await trial.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
-    await trial.until('an answer of the pod', async () => {
-      const response = await trial.writer.askPod(trial.namespace, 'hangs', port, '/')
+    const ref = refOf(await startPod(sandbox, 'hangs', { container: { livenessProbe } }))
+    const restarts = async () => (await sandbox.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
+    await sandbox.until('an answer of the pod', async () => {
+      const response = await sandbox.writer.getFromPod(sandbox.namespace, 'hangs', port, '/')
       return response.trim() === 'hangs' ? true : response
     })
     expect((await restarts()) === 0, 'it was restarted while it answered')
-    await trial.writer.askPod(trial.namespace, 'hangs', port, '/hang')
-    const seconds = await trial.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
-    const message = await untilEvent(trial, 'hangs', 'Killing')
+    await sandbox.writer.getFromPod(sandbox.namespace, 'hangs', port, '/hang')
+    const seconds = await sandbox.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
+    const message = await untilEvent(sandbox, 'hangs', 'Killing')
     expect(message.includes('failed liveness probe'), message)
     return `0 -> 1 restarts ${formatSeconds(seconds)} after its port closed; event: ${message}`
   },

@@ -3,13 +3,13 @@ import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { namespace, podsOf } from './pods.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 /** Lines of the broker's log to read from its start; each client adds one. */
 const maxLogLines = 100_000
 
 /** A7: the broker has logged that it listens, and that all servers are registered. */
-export const brokerLog = ({ run, variant }: Visit): Check => ({
+export const brokerLog = ({ run, variant }: FileManagerFixture): Check => ({
   id: 'S1-A7',
   title: 'The broker listens, and knows the servers',
   async look() {

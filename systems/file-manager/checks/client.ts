@@ -7,7 +7,7 @@ import { withTimeout } from '../../../engine/connection/failures.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { brokerPort, serverPort } from '../../../images/file-manager/protocol/limits.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 const program = fileURLToPath(new URL('../../../images/file-manager/client/clienteFileManager.mjs', import.meta.url))
 
@@ -48,7 +48,7 @@ interface ClientOptions {
 
 /** Starts the real client through a node, as a user would. */
 export async function startClient(
-  visit: Visit,
+  visit: FileManagerFixture,
   node: string,
   { commands = [], args = [], place = 'client', json = true }: ClientOptions,
 ): Promise<ClientResult> {
@@ -70,7 +70,7 @@ export async function startClient(
 }
 
 /** The node's address, or forwarded local ports if the node is reachable only over SSH. */
-async function addressArguments({ run: { ports } }: Visit, node: string): Promise<readonly string[]> {
+async function addressArguments({ run: { ports } }: FileManagerFixture, node: string): Promise<readonly string[]> {
   const [broker, server] = await Promise.all([ports.expose(node, brokerPort), ports.expose(node, serverPort)])
   if (broker.port === brokerPort && server.port === serverPort) return [broker.host]
   return ['--server', `${server.host}:${server.port}`, `${broker.host}:${broker.port}`]
@@ -78,7 +78,7 @@ async function addressArguments({ run: { ports } }: Visit, node: string): Promis
 
 /** Like `startClient`, but the check fails unless all commands succeeded. */
 export async function expectClientSuccess(
-  visit: Visit,
+  visit: FileManagerFixture,
   node: string,
   commands: readonly string[],
   place?: string,
@@ -86,7 +86,7 @@ export async function expectClientSuccess(
   const result = await startClient(visit, node, { commands, ...(place !== undefined && { place }) })
   expect(
     result.exit === 0,
-    `clienteFileManager ${node}, ${commands.join(', ')}: status ${result.exit}; ${trouble(result)}`,
+    `clienteFileManager ${node}, ${commands.join(', ')}: status ${result.exit}; ${describeClientFailure(result)}`,
   )
   const server = result.events.find(({ type }) => type === 'connected')?.server
   expect(server !== undefined, `clienteFileManager ${node} did not report its server`)
@@ -97,7 +97,7 @@ export async function expectClientSuccess(
 export const listed = ({ events }: Pick<ClientResult, 'events'>): readonly string[] =>
   events.flatMap(({ type, where, name }) => (type === 'file' && where === 'remote' && name !== undefined ? [name] : []))
 
-export const trouble = ({ events, stderr }: ClientResult): string =>
+export const describeClientFailure = ({ events, stderr }: ClientResult): string =>
   events.find(({ problem }) => problem)?.problem?.message ?? stderr.trim().split('\n').at(-1) ?? ''
 
 /** Skips a line that was cut off when the program ended. */
@@ -105,7 +105,7 @@ const eventsOf = (stdout: string): readonly ClientEvent[] =>
   stdout.split('\n').flatMap(line => (line.endsWith('}') ? [JSON.parse(line) as ClientEvent] : []))
 
 /** A10 to A14: the real client, as a user runs it on this machine. */
-export function clientChecks(visit: Visit): readonly Check[] {
+export function clientChecks(visit: FileManagerFixture): readonly Check[] {
   const [first, ...others] = visit.files.map(({ name }) => name)
   return [
     {
@@ -135,7 +135,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
       title: 'lls lists the files of the server',
       async look() {
         const remoteFiles = listed(await expectClientSuccess(visit, visit.node, ['lls']))
-        return remoteFiles.length === 0 ? 'none yet' : some(remoteFiles)
+        return remoteFiles.length === 0 ? 'none yet' : abbreviateNames(remoteFiles)
       },
     },
     {
@@ -152,7 +152,7 @@ export function clientChecks(visit: Visit): readonly Check[] {
 }
 
 /** Uploads files, then expects the server to list them and all earlier test files. */
-async function uploadAndList(visit: Visit, names: readonly string[]): Promise<string> {
+async function uploadAndList(visit: FileManagerFixture, names: readonly string[]): Promise<string> {
   const result = await expectClientSuccess(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
   const done = result.events.filter(({ type, outcome }) => type === 'transfer.end' && outcome === 'done')
   expect(
@@ -167,14 +167,14 @@ async function uploadAndList(visit: Visit, names: readonly string[]): Promise<st
   const remoteFiles = listed(result)
   expect(
     expected.every(name => remoteFiles.includes(name)),
-    `${expected.join(', ')} should be listed; found: ${some(remoteFiles)}`,
+    `${expected.join(', ')} should be listed; found: ${abbreviateNames(remoteFiles)}`,
   )
-  return `${names.join(', ')} by ${result.server}; listed: ${some(remoteFiles)}`
+  return `${names.join(', ')} by ${result.server}; listed: ${abbreviateNames(remoteFiles)}`
 }
 
 const sameNames = (a: readonly (string | undefined)[], b: readonly (string | undefined)[]): boolean =>
   JSON.stringify([...a].sort()) === JSON.stringify([...b].sort())
 
 /** Shortens a long list of names. */
-export const some = (names: readonly string[]): string =>
+export const abbreviateNames = (names: readonly string[]): string =>
   names.length <= 6 ? names.join(', ') || 'none' : `${names.slice(-5).join(', ')} and ${names.length - 5} more`

@@ -6,10 +6,10 @@ import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
 import { connect, type Session } from '../../../images/file-manager/protocol/session.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { namespace, podsOf } from './pods.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 /** Connects to a server through the broker on `node`; the cluster chooses the server. The caller closes the session. */
-async function connectToServer({ access, run }: Visit, node: string): Promise<Session> {
+async function connectToServer({ access, run }: FileManagerFixture, node: string): Promise<Session> {
   const { authority, token } = access
   const client = randomBytes(16).toString('hex')
   const hello = { role: 'client', host: node, client, ...(token !== undefined && { token }) } as const
@@ -26,8 +26,8 @@ async function connectToServer({ access, run }: Visit, node: string): Promise<Se
  * Connects through one node after the other until the server of this name answers; returns the result of `use`. A node
  * may not know the new endpoints yet, so a failed connection counts as one attempt.
  */
-export async function meetServer<T>(
-  visit: Visit,
+export async function connectToNamedServer<T>(
+  visit: FileManagerFixture,
   name: string,
   attempts: number,
   use: (session: Session) => Promise<T>,
@@ -53,7 +53,7 @@ function ignoreTransientError(error: unknown): undefined {
 }
 
 /** All file names that a server lists. */
-export async function namesBy(session: Session): Promise<readonly string[]> {
+export async function listFileNames(session: Session): Promise<readonly string[]> {
   const names: string[] = []
   let after: string | undefined
   do {
@@ -84,7 +84,10 @@ interface ConnectionStats {
  * Opens a connection every second, through one node after the other, without retries: what impatient users would see.
  * Continues until it is stopped.
  */
-export function visitEverySecond(visit: Visit): { stop(): void; readonly visited: Promise<ConnectionStats> } {
+export function visitEverySecond(visit: FileManagerFixture): {
+  stop(): void
+  readonly visited: Promise<ConnectionStats>
+} {
   const controller = new AbortController()
   const { nodes } = visit
   const tryConnect = async (node: string): Promise<Attempt> => {
@@ -125,7 +128,7 @@ export const describeVisits = ({ connections, failed, longest }: ConnectionStats
 const connections = 40
 
 /** A18: connections are spread over the servers, and each server's log mentions clients. */
-export const balanced = (visit: Visit): Check => ({
+export const balanced = (visit: FileManagerFixture): Check => ({
   id: 'S1-A18',
   title: 'Every server gets clients',
   async look() {

@@ -1,13 +1,13 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Check, expect } from '../../../engine/play/checks.ts'
-import { followed, onHost, onMaster, printed, scene, typed } from '../../../kube/checks/scene.ts'
-import { startClient, trouble } from './client.ts'
+import { onHost, onMaster, scene, showCommand, showOutput, withCommands } from '../../../kube/checks/scene.ts'
+import { describeClientFailure, startClient } from './client.ts'
 import { balanced } from './connections.ts'
 import { onStorageHost } from './lost.ts'
 import { replacement } from './replaced.ts'
 import { sharedPlace } from './stored.ts'
-import { type Visit, withOutcome } from './visit.ts'
+import { type FileManagerFixture, withOutcome } from './visit.ts'
 
 /** Columns like those of `-o wide`, which is too wide for a terminal. */
 const podColumns = '-o custom-columns=POD:.metadata.name,PHASE:.status.phase,ADDRESS:.status.podIP,NODE:.spec.nodeName'
@@ -16,7 +16,7 @@ const volumeColumns =
 const servers = `get pods --selector app=server ${podColumns}`
 
 /** The presentation, scene by scene: each command as a user would type it, and its output. */
-export function demoScenes(visit: Visit): readonly Check[] {
+export function demoScenes(visit: FileManagerFixture): readonly Check[] {
   const { run } = visit
   const [first = '', ...others] = visit.files.map(({ name }) => name)
   const [node = ''] = visit.nodes
@@ -49,7 +49,7 @@ export function demoScenes(visit: Visit): readonly Check[] {
       for (const name of others) await client(node, ['upload', name])
       await client(node, ['lls'])
     }),
-    followed(onStorageHost(visit), async () => {
+    withCommands(onStorageHost(visit), async () => {
       const { host, folder } = sharedPlace(run)
       await onHost(run, host, `ls -la ${folder}`)
     }),
@@ -60,36 +60,41 @@ export function demoScenes(visit: Visit): readonly Check[] {
     scene('S1-A17', 'It downloads one', async () => {
       await client(another, ['download', first], 'second')
       const content = await readFile(join(await visit.place('second'), first), 'utf8')
-      typed(run, `cat ${first}`)
-      printed(run, content)
+      showCommand(run, `cat ${first}`)
+      showOutput(run, content)
       expect(content === visit.files[0]?.content, `it is not what was uploaded: ${content}`)
     }),
-    followed(balanced(visit), () => master('logs --selector app=server --prefix --tail 3')),
+    withCommands(balanced(visit), () => master('logs --selector app=server --prefix --tail 3')),
     ...(removed
       ? [
-          followed(
+          withCommands(
             removed,
             () => master(servers),
             () => master(servers),
           ),
         ]
       : []),
-    ...(newcomer ? [followed(newcomer, () => client(node, ['lls']))] : []),
+    ...(newcomer ? [withCommands(newcomer, () => client(node, ['lls']))] : []),
   ]
   return scenes.map(withOutcome)
 }
 
 /** Starts and ends a session; the client itself prints the name of the server. */
-async function showSession(visit: Visit, node: string): Promise<void> {
-  typed(visit.run, `clienteFileManager ${node}`)
+async function showSession(visit: FileManagerFixture, node: string): Promise<void> {
+  showCommand(visit.run, `clienteFileManager ${node}`)
   const result = await startClient(visit, node, { commands: ['exit'], json: false })
-  printed(visit.run, `${result.stderr}${result.stdout}> exit`)
-  expect(result.exit === 0, trouble(result))
+  showOutput(visit.run, `${result.stderr}${result.stdout}> exit`)
+  expect(result.exit === 0, describeClientFailure(result))
 }
 
-async function showClientCommand(visit: Visit, node: string, args: readonly string[], place = 'client'): Promise<void> {
-  typed(visit.run, `clienteFileManager ${node} ${args.join(' ')}`)
+async function showClientCommand(
+  visit: FileManagerFixture,
+  node: string,
+  args: readonly string[],
+  place = 'client',
+): Promise<void> {
+  showCommand(visit.run, `clienteFileManager ${node} ${args.join(' ')}`)
   const result = await startClient(visit, node, { args, place, json: false })
-  printed(visit.run, result.stderr + result.stdout)
-  expect(result.exit === 0, trouble(result))
+  showOutput(visit.run, result.stderr + result.stdout)
+  expect(result.exit === 0, describeClientFailure(result))
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { CheckedLab } from '../../../kube/systems/system.ts'
 import { registered } from './broker-log.ts'
-import { some } from './client.ts'
+import { abbreviateNames } from './client.ts'
 import { describeVisits, summary } from './connections.ts'
 import { checks, disruptiveChecks } from './index.ts'
 import { mountShown } from './replaced.ts'
@@ -52,6 +52,6 @@ test('computes the longest outage from one connection per second', () => {
 })
 
 test('shortens a long list of names to the last ones', () => {
-  expect([some([]), some(['a', 'b'])]).toEqual(['none', 'a, b'])
-  expect(some(['1', '2', '3', '4', '5', '6', '7', '8'])).toBe('4, 5, 6, 7, 8 and 3 more')
+  expect([abbreviateNames([]), abbreviateNames(['a', 'b'])]).toEqual(['none', 'a, b'])
+  expect(abbreviateNames(['1', '2', '3', '4', '5', '6', '7', '8'])).toBe('4, 5, 6, 7, 8 and 3 more')
 })

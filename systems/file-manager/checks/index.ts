@@ -15,19 +15,19 @@ import { mounted, replacement, volume } from './replaced.ts'
 import { scaled } from './scaled.ts'
 import { deployments, imagesAvailable, placement, services } from './services.ts'
 import { sharedPlace } from './stored.ts'
-import { type TestFile, testFiles, Visit, withOutcome } from './visit.ts'
+import { FileManagerFixture, type TestFile, testFiles, withOutcome } from './visit.ts'
 
 type Lab = CheckedLab<{ readonly variant: string }>
 
 /** One visit shared by all checks of a run, so that they find each other's files. */
-const visits = new WeakMap<Lab, Promise<Visit>>()
+const visits = new WeakMap<Lab, Promise<FileManagerFixture>>()
 
-function visitTo(lab: Lab, files?: readonly TestFile[]): Promise<Visit> {
+function visitTo(lab: Lab, files?: readonly TestFile[]): Promise<FileManagerFixture> {
   const known = visits.get(lab)
   if (known) return known
   const variant = variantOf(lab.vars.variant)
   if (!variant) throw new Error('a lab without a file manager has no checks of it')
-  const visit = Visit.open(lab.run, variant, files)
+  const visit = FileManagerFixture.open(lab.run, variant, files)
   visits.set(lab, visit)
   return visit
 }
@@ -76,7 +76,7 @@ export async function demo(lab: Lab): Promise<readonly Check[]> {
 }
 
 /** Names of the demo's files that the file manager has with other contents. */
-async function findConflictingFiles(visit: Visit): Promise<readonly string[]> {
+async function findConflictingFiles(visit: FileManagerFixture): Promise<readonly string[]> {
   const { node, files } = visit
   const existing = new Set(listed(await expectClientSuccess(visit, node, ['lls'])))
   const taken = files.filter(({ name }) => existing.has(name))

@@ -4,18 +4,18 @@ import { join } from 'node:path'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart, rebootHosts, settled, startHosts, stopHost } from '../../../kube/checks/hosts.ts'
+import { canStart, rebootHosts, startHosts, stopHost, waitUntilLabReady } from '../../../kube/checks/hosts.ts'
 import { expectClientSuccess, listed } from './client.ts'
-import { nodeOf, podRef, podsOf, readyPods, shown } from './pods.ts'
+import { describePod, nodeOf, podRef, podsOf, readyPods } from './pods.ts'
 import { sharedPlace } from './stored.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 /** Seconds until the pod of a lost node is replaced: 50 s to notice, a minute until eviction, and the start. */
 const limitSeconds = 420
 const rounds = 5
 
 /** A21: a worker is stopped; every file is still available through any other node. */
-export const workerLost = (visit: Visit): Check => ({
+export const workerLost = (visit: FileManagerFixture): Check => ({
   id: 'S1-A21',
   title: 'A worker is stopped, and clients continue through the others',
   async look() {
@@ -45,14 +45,14 @@ export const workerLost = (visit: Visit): Check => ({
     } finally {
       await startHosts(run)
     }
-    await settled(run)
+    await waitUntilLabReady(run)
     expect(served.size >= 2, `only ${[...served].join(', ')} served`)
-    return `${worker} stopped with ${shown(victim)}; ${served.size} servers gave every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
+    return `${worker} stopped with ${describePod(victim)}; ${served.size} servers gave every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
   },
 })
 
 /** A22: all servers are deleted and all workers restarted; afterwards the files are still there. */
-export const allRestarted = (visit: Visit): Check => ({
+export const allRestarted = (visit: FileManagerFixture): Check => ({
   id: 'S1-A22',
   title: 'Files outlive all servers and a restart of all workers',
   async look() {
@@ -63,7 +63,7 @@ export const allRestarted = (visit: Visit): Check => ({
     for (const { metadata } of pods) await writer.delete(podRef(metadata.name), metadata.uid)
     const workers = run.lab.groups.get('workers') ?? []
     await rebootHosts(run, workers)
-    const seconds = await settled(run)
+    const seconds = await waitUntilLabReady(run)
     await until(run, 'all servers', limitSeconds, async () => {
       const ready = await readyPods(writer, 'server')
       return ready.length === variant.replicas ? true : `${ready.length} servers are ready`
@@ -77,7 +77,7 @@ export const allRestarted = (visit: Visit): Check => ({
 })
 
 /** A15: the files on the storage host's own disk are byte for byte what was uploaded. */
-export const onStorageHost = ({ run, files }: Visit): Check => ({
+export const onStorageHost = ({ run, files }: FileManagerFixture): Check => ({
   id: 'S1-A15',
   title: 'The storage host has the files, byte for byte',
   async look() {
@@ -95,7 +95,7 @@ export const onStorageHost = ({ run, files }: Visit): Check => ({
 })
 
 /** A16: a second client sees the same files, whichever server it gets. */
-export const seenBySecondClient = (visit: Visit): Check => ({
+export const seenBySecondClient = (visit: FileManagerFixture): Check => ({
   id: 'S1-A16',
   title: 'A second client sees the same files',
   async look() {
@@ -109,7 +109,7 @@ export const seenBySecondClient = (visit: Visit): Check => ({
 })
 
 /** A17: a file downloaded into an empty folder equals the uploaded one. */
-export const downloaded = (visit: Visit): Check => ({
+export const downloaded = (visit: FileManagerFixture): Check => ({
   id: 'S1-A17',
   title: 'It downloads what was uploaded',
   async look() {
@@ -120,7 +120,7 @@ export const downloaded = (visit: Visit): Check => ({
 })
 
 /** Downloads every file of the visit through `node` into its own folder. The check fails if one differs. */
-async function downloadAll(visit: Visit, node: string, place: string): Promise<string> {
+async function downloadAll(visit: FileManagerFixture, node: string, place: string): Promise<string> {
   const { files } = visit
   const result = await expectClientSuccess(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)
   const folder = await visit.place(place)

@@ -30,13 +30,13 @@ export async function readyPods(reader: ClusterReader, app: App): Promise<readon
 
 export const nodeOf = (pod: Pod): string => pod.spec.nodeName ?? 'no node'
 
-export const shown = (pod: Pod): string => `${pod.metadata.name} on ${nodeOf(pod)}`
+export const describePod = (pod: Pod): string => `${pod.metadata.name} on ${nodeOf(pod)}`
 
 export const restartsOf = ({ status }: Pod): number =>
   (status.containerStatuses ?? []).reduce((sum: number, { restartCount }: ContainerStatus) => sum + restartCount, 0)
 
 /** Ready and wanted replicas of a deployment, as kubectl shows them: `3/3`; or that it does not exist. */
-export async function standingOf(reader: ClusterReader, app: App): Promise<string> {
+export async function describeReplicas(reader: ClusterReader, app: App): Promise<string> {
   const found = (await reader.get<AnyObject>(deploymentOf(app))) as Deployment | undefined
   return found ? `${found.status.readyReplicas ?? 0}/${found.spec.replicas ?? 1}` : 'missing'
 }

@@ -3,10 +3,10 @@ import type { Run } from '../../../engine/play/run.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { boundTo, clusterOf, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { linesOfBroker } from './broker-log.ts'
-import { describeVisits, meetServer, namesBy, visitEverySecond } from './connections.ts'
-import { namespace, podRef, podsOf, readyPods, restartsOf, shown } from './pods.ts'
+import { connectToNamedServer, describeVisits, listFileNames, visitEverySecond } from './connections.ts'
+import { describePod, namespace, podRef, podsOf, readyPods, restartsOf } from './pods.ts'
 import { findProcess, mountedAt } from './stored.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 /** Seconds until a replacement is ready. */
 const limitSeconds = 180
@@ -16,7 +16,7 @@ const endpointSeconds = 5
 export const attempts = 200
 
 /** A19 and A20: a server is deleted; another replaces it, and users hardly notice. */
-export function replacement(visit: Visit): readonly Check[] {
+export function replacement(visit: FileManagerFixture): readonly Check[] {
   let newPod: Pod | undefined
   return [
     {
@@ -39,7 +39,7 @@ export function replacement(visit: Visit): readonly Check[] {
   ]
 }
 
-async function replaceOne(visit: Visit): Promise<{ readonly newPod: Pod; readonly summary: string }> {
+async function replaceOne(visit: FileManagerFixture): Promise<{ readonly newPod: Pod; readonly summary: string }> {
   const { run, variant } = visit
   const writer = await writerOf(run)
   const before = await readyPods(writer, 'server')
@@ -62,18 +62,18 @@ async function replaceOne(visit: Visit): Promise<{ readonly newPod: Pod; readonl
     const same = now.find(({ metadata }) => metadata.uid === pod.metadata.uid)
     return same === undefined || restartsOf(same) !== restartsOf(pod)
   })
-  expect(disturbed.length === 0, `${disturbed.map(shown).join(', ')} changed as well`)
+  expect(disturbed.length === 0, `${disturbed.map(describePod).join(', ')} changed as well`)
   expect(visited.longest <= endpointSeconds, describeVisits(visited))
   expect(newPod !== undefined, 'there is no new server')
-  const summary = `${shown(victim)} deleted, ${shown(newPod)} ready after ${seconds.toFixed(0)} s; ${describeVisits(visited)}`
+  const summary = `${describePod(victim)} deleted, ${describePod(newPod)} ready after ${seconds.toFixed(0)} s; ${describeVisits(visited)}`
   return { newPod, summary }
 }
 
-async function checkNewServer(visit: Visit, pod: Pod): Promise<string> {
+async function checkNewServer(visit: FileManagerFixture, pod: Pod): Promise<string> {
   const { name } = pod.metadata
   const mount = await mountOf(visit.run, pod)
   const expected = visit.files.map(({ name }) => name)
-  const listed = await meetServer(visit, name, attempts, namesBy)
+  const listed = await connectToNamedServer(visit, name, attempts, listFileNames)
   const missing = expected.filter(file => !listed.includes(file))
   expect(missing.length === 0, `${name} does not list ${missing.join(', ')}`)
   const lines = await linesOfBroker(await writerOf(visit.run))
@@ -85,20 +85,20 @@ async function checkNewServer(visit: Visit, pod: Pod): Promise<string> {
 }
 
 /** A6: the volume on the NFS export is bound to the servers' claim. */
-export const volume = (_: Visit): Check => ({
+export const volume = (_: FileManagerFixture): Check => ({
   id: 'S1-A6',
   title: "The servers' volume is bound",
   look: run => boundTo(run, { volume: 'nfs-pv', claim: 'nfs-pvc', namespace }),
 })
 
 /** A9: every server sees its files on the NFS export. */
-export const mounted = ({ run }: Visit): Check => ({
+export const mounted = ({ run }: FileManagerFixture): Check => ({
   id: 'S1-A9',
   title: 'Every server has the export mounted',
   async look() {
     const pods = await podsOf(await clusterOf(run), 'server')
     expect(pods.length > 0, 'there are no servers')
-    const mounts = await Promise.all(pods.map(async pod => `${shown(pod)}: ${await mountOf(run, pod)}`))
+    const mounts = await Promise.all(pods.map(async pod => `${describePod(pod)}: ${await mountOf(run, pod)}`))
     return mounts.join(', ')
   },
 })
@@ -111,7 +111,10 @@ async function mountOf(run: Run, pod: Pod): Promise<string> {
   expect(node !== undefined, `${pod.metadata.name} is on no node`)
   const script = `${findProcess(pod)}grep ' ${mountedAt} ' "$process/mountinfo" && df -hP "$process/root${mountedAt}" | tail -n 1`
   const result = await run.reach().readOn(node, script)
-  expect(result.is === 'present', `${shown(pod)}: ${result.is === 'unknown' ? result.why : 'its host is not there'}`)
+  expect(
+    result.is === 'present',
+    `${describePod(pod)}: ${result.is === 'unknown' ? result.why : 'its host is not there'}`,
+  )
   return mountShown(result.state)
 }
 

@@ -1,16 +1,16 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
-import { meetServer, namesBy } from './connections.ts'
-import { deploymentOf, podsOf, readyPods, shown, standingOf } from './pods.ts'
+import { connectToNamedServer, listFileNames } from './connections.ts'
+import { deploymentOf, describePod, describeReplicas, podsOf, readyPods } from './pods.ts'
 import { attempts } from './replaced.ts'
-import type { Visit } from './visit.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 const replicas = 5
 const limitSeconds = 300
 
 /** A23: additional servers see the same files; then the old number is restored. */
-export const scaled = (visit: Visit): Check => ({
+export const scaled = (visit: FileManagerFixture): Check => ({
   id: 'S1-A23',
   title: `${replicas} servers see the same files, and are ${visit.variant.replicas} again`,
   async look() {
@@ -22,11 +22,11 @@ export const scaled = (visit: Visit): Check => ({
       const newPods = (await readyPods(writer, 'server')).filter(({ metadata }) => !before.has(metadata.uid))
       const count = visit.files.map(({ name }) => name)
       for (const { metadata } of newPods) {
-        const listed = await meetServer(visit, metadata.name, attempts, namesBy)
+        const listed = await connectToNamedServer(visit, metadata.name, attempts, listFileNames)
         const missing = count.filter(name => !listed.includes(name))
         expect(missing.length === 0, `${metadata.name} does not list ${missing.join(', ')}`)
       }
-      summary = `${await standingOf(writer, 'server')}; ${newPods.map(shown).join(' and ')} list the same files`
+      summary = `${await describeReplicas(writer, 'server')}; ${newPods.map(describePod).join(' and ')} list the same files`
       // Scales down one at a time. Kubernetes first removes pods from the fullest nodes, but ranks them only once per
       // step: it could remove both new pods from one node and leave other nodes crowded.
       for (let count = replicas - 1; count >= visit.variant.replicas; count--) await scale(visit, writer, count)
@@ -34,11 +34,11 @@ export const scaled = (visit: Visit): Check => ({
       await writer.patch(deploymentOf('server'), { spec: { replicas: visit.variant.replicas } })
       throw error
     }
-    return `${summary}; then ${await standingOf(writer, 'server')}`
+    return `${summary}; then ${await describeReplicas(writer, 'server')}`
   },
 })
 
-async function scale({ run }: Visit, writer: ClusterWriter, count: number): Promise<void> {
+async function scale({ run }: FileManagerFixture, writer: ClusterWriter, count: number): Promise<void> {
   await writer.patch(deploymentOf('server'), { spec: { replicas: count } })
   await until(run, `${count} servers`, limitSeconds, async () => {
     const [all, ready] = await Promise.all([podsOf(writer, 'server'), readyPods(writer, 'server')])

@@ -6,8 +6,8 @@ import type { Pod, Service } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
 import type { Variant } from '../variants.ts'
-import { type App, namespace, nodeOf, podsOf, shown, standingOf } from './pods.ts'
-import type { Visit } from './visit.ts'
+import { type App, describePod, describeReplicas, namespace, nodeOf, podsOf } from './pods.ts'
+import type { FileManagerFixture } from './visit.ts'
 
 const ports: readonly (readonly [App, number])[] = [
   ['broker', brokerPort],
@@ -15,7 +15,7 @@ const ports: readonly (readonly [App, number])[] = [
 ]
 
 /** A5: both Services have the ports that clients use, and every node answers on them. */
-export const services = (visit: Visit): Check => ({
+export const services = (visit: FileManagerFixture): Check => ({
   id: 'S1-A5',
   title: 'Broker and servers answer on every node',
   async look() {
@@ -58,12 +58,12 @@ export const services = (visit: Visit): Check => ({
 })
 
 /** A3: there is one broker, and as many servers as the variant has. */
-export const deployments = ({ run, variant }: Visit): Check => ({
+export const deployments = ({ run, variant }: FileManagerFixture): Check => ({
   id: 'S1-A3',
   title: 'The deployments are complete',
   async look() {
     const reader = await clusterOf(run)
-    const [broker, server] = await Promise.all([standingOf(reader, 'broker'), standingOf(reader, 'server')])
+    const [broker, server] = await Promise.all([describeReplicas(reader, 'broker'), describeReplicas(reader, 'server')])
     const observed = `broker-deployment ${broker}, server-deployment ${server}`
     expect(broker === '1/1' && server === `${variant.replicas}/${variant.replicas}`, observed)
     return observed
@@ -73,7 +73,7 @@ export const deployments = ({ run, variant }: Visit): Check => ({
 const isPinned = ({ storage }: Variant): boolean => storage !== undefined && 'firstWorker' in storage
 
 /** A4: all pods run, and the servers are where the variant places them: on different workers, or all on one. */
-export const placement = ({ run, variant }: Visit): Check => ({
+export const placement = ({ run, variant }: FileManagerFixture): Check => ({
   id: 'S1-A4',
   title: isPinned(variant) ? 'The servers run on one worker' : 'The servers run on different workers',
   async look() {
@@ -81,8 +81,8 @@ export const placement = ({ run, variant }: Visit): Check => ({
     const [brokers, servers] = await Promise.all([podsOf(reader, 'broker'), podsOf(reader, 'server')])
     const all = [...brokers, ...servers]
     const waiting = all.map(pod => ({ pod, ...podReadiness(pod) })).filter(({ ready }) => !ready)
-    expect(waiting.length === 0, waiting.map(({ pod, why }) => `${shown(pod)}: ${why}`).join(', '))
-    const observed = all.map(shown).join(', ')
+    expect(waiting.length === 0, waiting.map(({ pod, why }) => `${describePod(pod)}: ${why}`).join(', '))
+    const observed = all.map(describePod).join(', ')
     const workers = run.lab.groups.get('workers') ?? []
     const nodes = new Set(servers.map(nodeOf))
     const expected = isPinned(variant) ? 1 : Math.min(variant.replicas, workers.length)
@@ -99,7 +99,7 @@ export const placement = ({ run, variant }: Visit): Check => ({
 const pullSeconds = 180
 
 /** A2: every worker has the images of both programs, or can pull them; pulled ones are removed again. */
-export const imagesAvailable = ({ run }: Visit): Check => ({
+export const imagesAvailable = ({ run }: FileManagerFixture): Check => ({
   id: 'S1-A2',
   title: 'Every worker has both images, or can pull them',
   async look() {

@@ -25,7 +25,7 @@ export const testFiles = (prefix = ''): readonly TestFile[] => [
 ]
 
 /** One use of a lab's file manager, with everything that must be cleaned up afterwards. */
-export class Visit {
+export class FileManagerFixture {
   readonly run: Run
   readonly variant: Variant
   readonly files: readonly TestFile[]
@@ -44,9 +44,9 @@ export class Visit {
     run: Run,
     variant: Variant,
     files: readonly TestFile[] = testFiles(`verify-${randomBytes(3).toString('hex')}-`),
-  ): Promise<Visit> {
+  ): Promise<FileManagerFixture> {
     const folder = await mkdtemp(join(tmpdir(), 'andamio-visit-'))
-    const visit = new Visit(run, variant, files, folder)
+    const visit = new FileManagerFixture(run, variant, files, folder)
     const client = await visit.place('client')
     for (const { name, content } of files) await writeFile(join(client, name), content)
     return visit

@@ -75,28 +75,28 @@ export const cluster: readonly Lesson[] = [
   {
     id: 'S5-06',
     title: 'ClusterIP, NodePort and LoadBalancer each expose a Service as specified',
-    async look(trial) {
-      const { run, writer } = trial
-      const serviceRef = trial.ref(kinds.service, 'door')
+    async look(sandbox) {
+      const { run, writer } = sandbox
+      const serviceRef = sandbox.ref(kinds.service, 'door')
       // This type includes the other two: an address in the cluster, and a port on every node.
       const ports = [{ port: 80, targetPort: 8080 }]
-      await trial.create(kinds.service, 'door', { spec: { type: 'LoadBalancer', selector: { app: 'page' }, ports } })
-      await untilPods(trial, 'page', 1)
+      await sandbox.create(kinds.service, 'door', { spec: { type: 'LoadBalancer', selector: { app: 'page' }, ports } })
+      await untilPods(sandbox, 'page', 1)
       const port = (await writer.get<Service>(serviceRef))?.spec.ports?.[0]?.nodePort
       const urls = [...nodeAddresses(run).values()].map(address => `http://${address}:${port}/`)
       await untilAllRespond(run, urls, limitSeconds)
       const readAddress = async () => (await writer.get<Service>(serviceRef))?.status.loadBalancer?.ingress?.[0]?.ip
       if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
-        await trial.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
+        await sandbox.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
       const address = await readAddress()
       if (address !== undefined) await untilAllRespond(run, [`http://${address}/`], limitSeconds)
 
       await writer.patch(serviceRef, { spec: { type: 'ClusterIP' } })
-      await trial.until('the nodes to close the port', async () => {
+      await sandbox.until('the nodes to close the port', async () => {
         const open = await Promise.all(urls.map(url => responds(run, url)))
         return open.includes(true) ? 'one still answers' : true
       })
-      await trial.inPod('page', 'get', 'http://door')
+      await sandbox.inPod('page', 'get', 'http://door')
       const balancer = address ?? 'no address, because the lab has no load balancer'
       return `LoadBalancer: ${balancer}; NodePort: ${port} on ${urls.length} nodes; ClusterIP: only from pods`
     },

@@ -1,8 +1,8 @@
 import { expect } from '../../../engine/play/checks.ts'
 import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../kube/api/objects.ts'
-import { podStanding } from '../../../kube/api/readiness.ts'
+import { podState } from '../../../kube/api/readiness.ts'
 import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 import { formatSeconds, kinds, type Lesson, namespace, podLike, shared } from './lesson.ts'
 
 /** The probes of the pod `patient` succeed while this file exists. */
@@ -11,39 +11,39 @@ const healthFile = '/state/well'
 /** What the kubelet reports when each probe of `patient` fails. They are an exec, an HTTP and a TCP probe. */
 const failures = { Startup: 'no such file', Readiness: 'statuscode: 404', Liveness: 'connection refused' }
 
-const slowStart = shared(async trial => {
+const slowStart = shared(async sandbox => {
   const selector = { app: 'patient' }
-  await trial.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
+  await sandbox.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
   // Without the init container that writes the health file, the pod does not become ready.
-  await podLike(trial, 'patient', 'patient')
-  await untilRestarted(trial, 0)
-  const { startedAt = '', finishedAt = '' } = (await patientIn(trial)).lastState?.terminated ?? {}
+  await podLike(sandbox, 'patient', 'patient')
+  await untilRestarted(sandbox, 0)
+  const { startedAt = '', finishedAt = '' } = (await patientIn(sandbox)).lastState?.terminated ?? {}
   const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
   // Five failures, one every three seconds, the first one at once; times are in whole seconds.
   expect(ran >= 11, `restarted after ${ran} s`)
-  await trial.inPod('patient', 'write', healthFile, 'yes')
-  await untilServing(trial, true)
+  await sandbox.inPod('patient', 'write', healthFile, 'yes')
+  await untilServing(sandbox, true)
   return `not started: restarted after ${ran} s`
 })
 
-const notReady = shared(async trial => {
-  await slowStart(trial)
-  const { restartCount } = await patientIn(trial)
-  await trial.inPod('patient', 'remove', healthFile)
-  const out = await untilServing(trial, false)
-  await trial.inPod('patient', 'write', healthFile, 'yes')
-  const back = await untilServing(trial, true)
-  const { restartCount: after } = await patientIn(trial)
+const notReady = shared(async sandbox => {
+  await slowStart(sandbox)
+  const { restartCount } = await patientIn(sandbox)
+  await sandbox.inPod('patient', 'remove', healthFile)
+  const out = await untilServing(sandbox, false)
+  await sandbox.inPod('patient', 'write', healthFile, 'yes')
+  const back = await untilServing(sandbox, true)
+  const { restartCount: after } = await patientIn(sandbox)
   expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
   return `not ready: out of its Service after ${formatSeconds(out)}, back after ${formatSeconds(back)}, not restarted`
 })
 
-const hanging = shared(async trial => {
-  await notReady(trial)
-  const { restartCount } = await patientIn(trial)
-  await trial.writer.askPod(trial.namespace, 'patient', 8080, '/hang')
-  const hung = await untilRestarted(trial, restartCount)
-  await untilServing(trial, true)
+const hanging = shared(async sandbox => {
+  await notReady(sandbox)
+  const { restartCount } = await patientIn(sandbox)
+  await sandbox.writer.getFromPod(sandbox.namespace, 'patient', 8080, '/hang')
+  const hung = await untilRestarted(sandbox, restartCount)
+  await untilServing(sandbox, true)
   return `hung: restarted after ${formatSeconds(hung)}`
 })
 
@@ -54,12 +54,12 @@ export const health: readonly Lesson[] = [
   {
     id: 'S3-27',
     title: 'Exec, HTTP and TCP probes work',
-    look: trial => hanging(trial).then(() => failedProbes(trial)),
+    look: sandbox => hanging(sandbox).then(() => failedProbes(sandbox)),
   },
   {
     id: 'S5-11',
     title: 'The failure of each probe has its own effect',
-    look: async trial => (await Promise.all([slowStart, notReady, hanging].map(part => part(trial)))).join('; '),
+    look: async sandbox => (await Promise.all([slowStart, notReady, hanging].map(part => part(sandbox)))).join('; '),
   },
   {
     id: 'S3-28',
@@ -68,7 +68,7 @@ export const health: readonly Lesson[] = [
       const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=patient' })
       expect(pod !== undefined, 'there is no pod patient')
       const { name } = pod.metadata
-      await writer.askPod(namespace, name, 8080, '/?work=never')
+      await writer.getFromPod(namespace, name, 8080, '/?work=never')
       const [own = '', other = ''] = await Promise.all(
         ['patient', 'visitor'].map(container => writer.logs(namespace, name, container, 100)),
       )
@@ -81,12 +81,12 @@ export const health: readonly Lesson[] = [
   {
     id: 'S5-19',
     title: 'The cluster says why a pod does not run',
-    async look(trial) {
-      const { containers } = trial.podOf('any', []).spec
+    async look(sandbox) {
+      const { containers } = sandbox.podOf('any', []).spec
       const image = `${containers[0]?.image.replace(/:[^:]*$/, '')}:none`
-      await trial.pod('no-image', { container: { image } })
-      await trial.pod('crashes', { container: { args: ['serv'] } })
-      await trial.pod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
+      await sandbox.pod('no-image', { container: { image } })
+      await sandbox.pod('crashes', { container: { args: ['serv'] } })
+      await sandbox.pod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
       const causes = [
         ['no-image', /^(ErrImagePull|ImagePullBackOff)$/, 'not found'],
         // The kubelet may show the last exit for most of the pause before a restart.
@@ -95,11 +95,11 @@ export const health: readonly Lesson[] = [
       ] as const
       const summary = causes.map(async ([name, reasons, cause]) => {
         let reason = ''
-        await trial.until(`${name} to fail`, async () => {
-          const pod = await trial.writer.get<Pod>(trial.ref(kinds.pod, name))
+        await sandbox.until(`${name} to fail`, async () => {
+          const pod = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, name))
           // What a person reads in `kubectl describe pod` and `kubectl logs --previous`.
-          const [trouble = 'it runs'] = pod ? await podTroubles(trial.writer, [pod]) : []
-          reason = (pod && podStanding(pod).reason) ?? ''
+          const [trouble = 'it runs'] = pod ? await podTroubles(sandbox.writer, [pod]) : []
+          reason = (pod && podState(pod).reason) ?? ''
           return reasons.test(reason) && trouble.includes(cause) ? true : trouble
         })
         return `${name}: ${reason}, ${cause}`
@@ -109,30 +109,30 @@ export const health: readonly Lesson[] = [
   },
 ]
 
-async function patientIn(trial: Trial): Promise<Partial<ContainerStatus> & { readonly restartCount: number }> {
-  const found = await trial.writer.get<Pod>(trial.ref(kinds.pod, 'patient'))
+async function patientIn(sandbox: Sandbox): Promise<Partial<ContainerStatus> & { readonly restartCount: number }> {
+  const found = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, 'patient'))
   return found?.status.containerStatuses?.[0] ?? { restartCount: 0 }
 }
 
 /** Waits for one more restart. The kubelet counts it a moment before it says how the container ended. */
-const untilRestarted = (trial: Trial, before: number): Promise<number> =>
-  trial.until('a restart of patient', async () => {
-    const { restartCount, lastState } = await patientIn(trial)
+const untilRestarted = (sandbox: Sandbox, before: number): Promise<number> =>
+  sandbox.until('a restart of patient', async () => {
+    const { restartCount, lastState } = await patientIn(sandbox)
     return restartCount > before && lastState?.terminated ? true : `${restartCount} restarts`
   })
 
 /** Waits until `patient` is, or is no longer, a ready endpoint of its Service. */
-const untilServing = (trial: Trial, expected: boolean): Promise<number> =>
-  trial.until(`patient to be ${expected ? 'in' : 'out of'} its Service`, async () => {
-    const slices = await trial.writer.list<EndpointSlice>(
+const untilServing = (sandbox: Sandbox, expected: boolean): Promise<number> =>
+  sandbox.until(`patient to be ${expected ? 'in' : 'out of'} its Service`, async () => {
+    const slices = await sandbox.writer.list<EndpointSlice>(
       { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
-      { namespace: trial.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
+      { namespace: sandbox.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
     )
     const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
     return ready === expected ? true : `it is ${ready ? 'in' : 'out'}`
   })
 
-async function failedProbes({ writer, namespace }: Trial): Promise<string> {
+async function failedProbes({ writer, namespace }: Sandbox): Promise<string> {
   const fieldSelector = 'reason=Unhealthy'
   const events = await writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
   const summary = Object.entries(failures).map(([probe, cause]) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Run } from '../../../engine/play/run.ts'
-import type { Trial } from '../../trial.ts'
-import { type Lesson, sideBySide } from './lesson.ts'
+import type { Sandbox } from '../../sandbox.ts'
+import { concurrentChecks, type Lesson } from './lesson.ts'
 
 test('the chosen lessons begin together, and one that must be alone waits for their end', async () => {
   const log: string[] = []
@@ -25,7 +25,11 @@ test('the chosen lessons begin together, and one that must be alone waits for th
     lesson('other'),
   ]
   const run = { signal: new AbortController().signal } as Run
-  const [alone, a, b] = sideBySide({ run, ids: ['alone', 'a', 'b', 'skipped'] }, lessons, async () => ({}) as Trial)
+  const [alone, a, b] = concurrentChecks(
+    { run, ids: ['alone', 'a', 'b', 'skipped'] },
+    lessons,
+    async () => ({}) as Sandbox,
+  )
   expect([await alone?.look(run), await a?.look(run)]).toEqual(['alone', 'a'])
   await expect(b?.look(run)).rejects.toThrow('b fails')
   expect(log).toEqual(['a begins', 'b begins', 'a ends', 'b ends', 'alone begins', 'alone ends'])

@@ -4,7 +4,7 @@ import type { Json } from '../../../engine/report/events.ts'
 import { type KindRef, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import type { CheckedLab } from '../../../kube/systems/system.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 
 /** A check that runs concurrently with the other lessons, in a shared namespace. */
 export interface Lesson {
@@ -14,26 +14,26 @@ export interface Lesson {
   readonly alone?: true
   /** Why it cannot run on this lab. */
   readonly skip?: string
-  look(trial: Trial): Promise<string>
+  look(sandbox: Sandbox): Promise<string>
 }
 
 /**
  * Turns lessons into checks. The first check starts all selected lessons at once, because they mostly wait for pods to
  * start and for probes to fail.
  */
-export function sideBySide(
+export function concurrentChecks(
   { run, ids }: Pick<CheckedLab, 'run' | 'ids'>,
   lessons: readonly Lesson[],
-  trialOf: () => Promise<Trial>,
+  trialOf: () => Promise<Sandbox>,
 ): readonly Check[] {
   const together = lessons.filter(({ id, alone, skip }) => !alone && skip === undefined && (ids?.includes(id) ?? true))
   let results: Map<Lesson, Promise<string>> | undefined
   async function resultOf(lesson: Lesson): Promise<string> {
-    const trial = await trialOf()
+    const sandbox = await trialOf()
     // Node warns about more than ten listeners.
     setMaxListeners(0, run.signal)
-    results ??= new Map(together.map(one => [one, deferRejection(one.look(trial))]))
-    return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(trial))
+    results ??= new Map(together.map(one => [one, deferRejection(one.look(sandbox))]))
+    return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(sandbox))
   }
   return lessons.map(lesson => ({ ...lesson, look: () => resultOf(lesson) }))
 }
@@ -45,11 +45,11 @@ function deferRejection(result: Promise<string>): Promise<string> {
 }
 
 /** One experiment for several lessons: the first one starts it, and all get its result. */
-export function shared<T>(experiment: (trial: Trial) => Promise<T>): (trial: Trial) => Promise<T> {
-  const results = new WeakMap<Trial, Promise<T>>()
-  return trial => {
-    const result = results.get(trial) ?? experiment(trial)
-    results.set(trial, result)
+export function shared<T>(experiment: (sandbox: Sandbox) => Promise<T>): (sandbox: Sandbox) => Promise<T> {
+  const results = new WeakMap<Sandbox, Promise<T>>()
+  return sandbox => {
+    const result = results.get(sandbox) ?? experiment(sandbox)
+    results.set(sandbox, result)
     return result
   }
 }
@@ -72,27 +72,27 @@ export const kinds = {
 type Fields = { readonly [field: string]: Json }
 
 /** The `spec` of an object in the namespace `lessons`. */
-export async function specOf(trial: Trial, kind: KindRef, name: string): Promise<Fields> {
+export async function specOf(sandbox: Sandbox, kind: KindRef, name: string): Promise<Fields> {
   const ref = { ...kind, name, namespace }
-  const found = await trial.writer.get(ref)
+  const found = await sandbox.writer.get(ref)
   expect(found !== undefined, `there is no ${showRef(ref)}`, 'Run up.')
   return found.spec as Fields
 }
 
 /** Creates a single pod with the first container of a workload in `lessons`, under another name. */
-export async function podLike(trial: Trial, workload: string, name: string): Promise<void> {
-  const { template } = await specOf(trial, kinds.deployment, workload)
+export async function podLike(sandbox: Sandbox, workload: string, name: string): Promise<void> {
+  const { template } = await specOf(sandbox, kinds.deployment, workload)
   const { containers, initContainers: _, ...spec } = (template as { readonly spec: Fields }).spec
   const [first = null] = containers as readonly Json[]
-  const metadata = { name, namespace: trial.namespace, labels: { app: name } }
-  await trial.writer.create({ ...kinds.pod, metadata, spec: { ...spec, containers: [first] } })
+  const metadata = { name, namespace: sandbox.namespace, labels: { app: name } }
+  await sandbox.writer.create({ ...kinds.pod, metadata, spec: { ...spec, containers: [first] } })
 }
 
 /** Waits until this number of pods with the label is there, all of them ready, and returns them. */
-export async function untilPods(trial: Trial, app: string, expected: number): Promise<readonly Pod[]> {
+export async function untilPods(sandbox: Sandbox, app: string, expected: number): Promise<readonly Pod[]> {
   let found: readonly Pod[] = []
-  await trial.until(`${expected} pods ${app}`, async () => {
-    found = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: `app=${app}` })
+  await sandbox.until(`${expected} pods ${app}`, async () => {
+    found = await sandbox.writer.list<Pod>(kinds.pod, { namespace: sandbox.namespace, labelSelector: `app=${app}` })
     const waiting = found.map(podReadiness).filter(({ ready }) => !ready)
     if (found.length === expected && waiting.length === 0) return true
     return `${found.length - waiting.length} of ${expected} pods ${app} are ready${waiting[0] ? `: ${waiting[0].why}` : ''}`

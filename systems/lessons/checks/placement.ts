@@ -3,25 +3,25 @@ import type { Json } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { conditionOf, type Pod } from '../../../kube/api/objects.ts'
 import { kubectl } from '../../../kube/checks/scene.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 import { kinds, type Lesson } from './lesson.ts'
 
 /** Creates a pod that is scheduled but never starts, because it mounts a missing ConfigMap. */
-export const podFor = (trial: Trial, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<void> =>
-  trial.pod(name, { ...spec, volumes: [{ name: 'settings', configMap: { name: 'missing' } }] })
+export const podFor = (sandbox: Sandbox, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<void> =>
+  sandbox.pod(name, { ...spec, volumes: [{ name: 'settings', configMap: { name: 'missing' } }] })
 
 /** Where the scheduler puts a pod, or why it finds no node. */
-async function decisionOn(trial: Trial, name: string): Promise<{ readonly node?: string; readonly why?: string }> {
-  const pod = await trial.writer.get<Pod>(trial.ref(kinds.pod, name))
+async function decisionOn(sandbox: Sandbox, name: string): Promise<{ readonly node?: string; readonly why?: string }> {
+  const pod = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, name))
   const scheduled = conditionOf(pod?.status.conditions, 'PodScheduled')
   if (pod?.spec.nodeName !== undefined) return { node: pod.spec.nodeName }
   return scheduled?.message === undefined ? {} : { why: scheduled.message }
 }
 
-export async function untilOn(trial: Trial, name: string, expected?: string): Promise<string> {
+export async function untilOn(sandbox: Sandbox, name: string, expected?: string): Promise<string> {
   let found = ''
-  await trial.until(`a node for ${name}`, async () => {
-    const { node, why = 'the scheduler has not seen it yet' } = await decisionOn(trial, name)
+  await sandbox.until(`a node for ${name}`, async () => {
+    const { node, why = 'the scheduler has not seen it yet' } = await decisionOn(sandbox, name)
     found = node ?? ''
     return node === undefined ? why : true
   })
@@ -29,10 +29,10 @@ export async function untilOn(trial: Trial, name: string, expected?: string): Pr
   return found
 }
 
-export async function untilRefused(trial: Trial, name: string): Promise<string> {
+export async function untilRefused(sandbox: Sandbox, name: string): Promise<string> {
   let refusal = ''
-  await trial.until(`the scheduler to refuse ${name}`, async () => {
-    const { node, why } = await decisionOn(trial, name)
+  await sandbox.until(`the scheduler to refuse ${name}`, async () => {
+    const { node, why } = await decisionOn(sandbox, name)
     expect(node === undefined, `${name} is on ${node}`)
     refusal = why ?? ''
     return why === undefined ? 'it has not seen it yet' : true
@@ -49,20 +49,20 @@ const speedAbove = (megahertz: number) => [{ key: 'lessons/cpu-speed', operator:
 export const nodeAffinity: Lesson = {
   id: 'S3-30',
   title: 'Required node affinity keeps a pod Pending, preferred node affinity does not',
-  async look(trial) {
-    const node = { ...kinds.node, name: trial.run.lab.groups.get('workers')?.at(-1) ?? '' }
+  async look(sandbox) {
+    const node = { ...kinds.node, name: sandbox.run.lab.groups.get('workers')?.at(-1) ?? '' }
     const label = (gpu: string | null, speed: string | null) =>
-      trial.writer.patch(node, { metadata: { labels: { 'lessons/gpu': gpu, 'lessons/cpu-speed': speed } } })
-    await podFor(trial, 'needs-gpu', { nodeSelector: { 'lessons/gpu': 'true' } })
-    await podFor(trial, 'needs-speed', { affinity: { nodeAffinity: required(speedAbove(3000)) } })
+      sandbox.writer.patch(node, { metadata: { labels: { 'lessons/gpu': gpu, 'lessons/cpu-speed': speed } } })
+    await podFor(sandbox, 'needs-gpu', { nodeSelector: { 'lessons/gpu': 'true' } })
+    await podFor(sandbox, 'needs-speed', { affinity: { nodeAffinity: required(speedAbove(3000)) } })
     const preference = { weight: 1, preference: { matchExpressions: speedAbove(2500) } }
     const preferred = { preferredDuringSchedulingIgnoredDuringExecution: [preference] }
-    await podFor(trial, 'prefers-speed', { affinity: { nodeAffinity: preferred } })
-    const anywhere = await untilOn(trial, 'prefers-speed')
-    for (const name of ['needs-gpu', 'needs-speed']) await untilRefused(trial, name)
+    await podFor(sandbox, 'prefers-speed', { affinity: { nodeAffinity: preferred } })
+    const anywhere = await untilOn(sandbox, 'prefers-speed')
+    for (const name of ['needs-gpu', 'needs-speed']) await untilRefused(sandbox, name)
     try {
       await label('true', '3200')
-      for (const name of ['needs-gpu', 'needs-speed']) await untilOn(trial, name, node.name)
+      for (const name of ['needs-gpu', 'needs-speed']) await untilOn(sandbox, name, node.name)
     } finally {
       await label(null, null)
     }
@@ -73,18 +73,18 @@ export const nodeAffinity: Lesson = {
 const podAffinity: Lesson = {
   id: 'S3-31',
   title: 'Pod affinity schedules a pod beside another',
-  async look(trial) {
-    await podFor(trial, 'partner')
-    const node = await untilOn(trial, 'partner')
+  async look(sandbox) {
+    await podFor(sandbox, 'partner')
+    const node = await untilOn(sandbox, 'partner')
     const podAffinityTerm = {
       labelSelector: { matchLabels: { app: 'partner' } },
       topologyKey: 'kubernetes.io/hostname',
     }
     const preferredDuringSchedulingIgnoredDuringExecution = [{ weight: 100, podAffinityTerm }]
-    await podFor(trial, 'follower', {
+    await podFor(sandbox, 'follower', {
       affinity: { podAffinity: { preferredDuringSchedulingIgnoredDuringExecution } },
     })
-    await untilOn(trial, 'follower', node)
+    await untilOn(sandbox, 'follower', node)
     return `both on ${node}`
   },
 }
@@ -93,22 +93,22 @@ export const taints: Lesson = {
   id: 'S3-33',
   title: 'A tainted node takes only pods that tolerate the taint',
   alone: true,
-  async look(trial) {
-    const node = trial.run.lab.groups.get('workers')?.[0] ?? ''
-    const taint = (text: string) => kubectl(trial.run, sh`taint node ${node} --overwrite ${text}`)
+  async look(sandbox) {
+    const node = sandbox.run.lab.groups.get('workers')?.[0] ?? ''
+    const taint = (text: string) => kubectl(sandbox.run, sh`taint node ${node} --overwrite ${text}`)
     const nodeSelector = { 'kubernetes.io/hostname': node }
     let refusal: string
     try {
       await taint('lessons/reserved=true:NoSchedule')
-      await podFor(trial, 'stranger', { nodeSelector })
-      await podFor(trial, 'guest', { nodeSelector, tolerations: [{ key: 'lessons/reserved', operator: 'Exists' }] })
-      await untilOn(trial, 'guest', node)
-      refusal = await untilRefused(trial, 'stranger')
+      await podFor(sandbox, 'stranger', { nodeSelector })
+      await podFor(sandbox, 'guest', { nodeSelector, tolerations: [{ key: 'lessons/reserved', operator: 'Exists' }] })
+      await untilOn(sandbox, 'guest', node)
+      refusal = await untilRefused(sandbox, 'stranger')
     } finally {
       await taint('lessons/reserved-')
     }
     expect(refusal.includes('untolerated taint'), refusal)
-    await untilOn(trial, 'stranger', node)
+    await untilOn(sandbox, 'stranger', node)
     return `${node} took the pod that tolerates the taint; the other one waited until it was removed`
   },
 }

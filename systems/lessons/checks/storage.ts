@@ -7,41 +7,43 @@ import {
   type StorageClass,
 } from '../../../kube/api/objects.ts'
 import { nfsClient } from '../../../roles/nfs-client/role.ts'
-import type { Trial } from '../../trial.ts'
+import type { Sandbox } from '../../sandbox.ts'
 import { kinds, type Lesson, namespace, specOf } from './lesson.ts'
 
 /** The checks name their static PVs after the namespace, because deleting the namespace does not delete them. */
-const isStatic = ({ metadata }: PersistentVolume, trial: Trial): boolean => metadata.name.startsWith(trial.namespace)
+const isStatic = ({ metadata }: PersistentVolume, sandbox: Sandbox): boolean =>
+  metadata.name.startsWith(sandbox.namespace)
 
 /** Volumes of the checks' claims, and their static PVs. */
-export const volumesOf = async (trial: Trial): Promise<readonly PersistentVolume[]> =>
-  (await trial.writer.list<PersistentVolume>(kinds.volume)).filter(
-    volume => volume.spec.claimRef?.namespace === trial.namespace || isStatic(volume, trial),
+export const volumesOf = async (sandbox: Sandbox): Promise<readonly PersistentVolume[]> =>
+  (await sandbox.writer.list<PersistentVolume>(kinds.volume)).filter(
+    volume => volume.spec.claimRef?.namespace === sandbox.namespace || isStatic(volume, sandbox),
   )
 
 /** Deletes the checks' namespace, and waits until its volumes are gone, too. Returns the seconds it took. */
-export async function removeAll(trial: Trial): Promise<number> {
+export async function removeAll(sandbox: Sandbox): Promise<number> {
   const startedAt = performance.now()
-  await trial.end()
-  await trial.until('its volumes to be gone', async () => {
-    const left = await volumesOf(trial)
-    for (const volume of left) if (isStatic(volume, trial)) await trial.writer.delete(refOf(volume))
+  await sandbox.end()
+  await sandbox.until('its volumes to be gone', async () => {
+    const left = await volumesOf(sandbox)
+    for (const volume of left) if (isStatic(volume, sandbox)) await sandbox.writer.delete(refOf(volume))
     return left.length === 0 ? true : `${left.length} volumes are left`
   })
   return (performance.now() - startedAt) / 1000
 }
 
-const claim = (trial: Trial, name: string, storageClassName: string, mode = 'ReadWriteOnce'): Promise<void> =>
-  trial.create(kinds.claim, name, {
+const claim = (sandbox: Sandbox, name: string, storageClassName: string, mode = 'ReadWriteOnce'): Promise<void> =>
+  sandbox.create(kinds.claim, name, {
     spec: { accessModes: [mode], storageClassName, resources: { requests: { storage: '10Mi' } } },
   })
 
-const claimOf = (trial: Trial, name: string) => trial.writer.get<PersistentVolumeClaim>(trial.ref(kinds.claim, name))
+const claimOf = (sandbox: Sandbox, name: string) =>
+  sandbox.writer.get<PersistentVolumeClaim>(sandbox.ref(kinds.claim, name))
 
-async function untilBound(trial: Trial, name: string): Promise<string> {
+async function untilBound(sandbox: Sandbox, name: string): Promise<string> {
   let volume = ''
-  await trial.until(`a volume for ${name}`, async () => {
-    const { spec, status } = (await claimOf(trial, name)) ?? {}
+  await sandbox.until(`a volume for ${name}`, async () => {
+    const { spec, status } = (await claimOf(sandbox, name)) ?? {}
     volume = spec?.volumeName ?? ''
     return status?.phase === 'Bound' ? true : `the claim is ${status?.phase}`
   })
@@ -49,9 +51,9 @@ async function untilBound(trial: Trial, name: string): Promise<string> {
 }
 
 /** Claims a shared volume and returns its name. Claims of the other classes would wait for a pod. */
-export async function newVolume(trial: Trial, name: string): Promise<string> {
-  await claim(trial, name, 'lento-compartido', 'ReadWriteMany')
-  return untilBound(trial, name)
+export async function newVolume(sandbox: Sandbox, name: string): Promise<string> {
+  await claim(sandbox, name, 'lento-compartido', 'ReadWriteMany')
+  return untilBound(sandbox, name)
 }
 
 export const storage: readonly Lesson[] = [
@@ -73,32 +75,32 @@ export const storage: readonly Lesson[] = [
   {
     id: 'S3-02',
     title: 'An unbound PV stays Available, and an unbound PVC Pending',
-    async look(trial) {
-      const { claimRef: _, ...spec } = await specOf(trial, kinds.volume, 'volumen1')
+    async look(sandbox) {
+      const { claimRef: _, ...spec } = await specOf(sandbox, kinds.volume, 'volumen1')
       const volume = (name: string) =>
-        trial.writer.create({ ...kinds.volume, metadata: { name }, spec: { ...spec, storageClassName: name } })
-      const [first, second] = [`${trial.namespace}-1`, `${trial.namespace}-2`]
+        sandbox.writer.create({ ...kinds.volume, metadata: { name }, spec: { ...spec, storageClassName: name } })
+      const [first, second] = [`${sandbox.namespace}-1`, `${sandbox.namespace}-2`]
       await volume(first)
-      await claim(trial, 'early', second)
+      await claim(sandbox, 'early', second)
       const phases = async () => [
-        (await trial.writer.get<PersistentVolume>({ ...kinds.volume, name: first }))?.status.phase,
-        (await claimOf(trial, 'early'))?.status.phase,
+        (await sandbox.writer.get<PersistentVolume>({ ...kinds.volume, name: first }))?.status.phase,
+        (await claimOf(sandbox, 'early'))?.status.phase,
       ]
-      await trial.until('both to wait', async () => {
+      await sandbox.until('both to wait', async () => {
         const summary = (await phases()).join(' and ')
         return summary === 'Available and Pending' ? true : summary
       })
-      await Promise.all([claim(trial, 'late', first), volume(second)])
-      await Promise.all([untilBound(trial, 'late'), untilBound(trial, 'early')])
+      await Promise.all([claim(sandbox, 'late', first), volume(second)])
+      await Promise.all([untilBound(sandbox, 'late'), untilBound(sandbox, 'early')])
       return 'volume Available, claim Pending; both Bound once the missing halves were there'
     },
   },
   {
     id: 'S3-03',
     title: 'A PVC gets a dynamically provisioned volume',
-    async look(trial) {
-      const name = await newVolume(trial, 'alone')
-      const volume = await trial.writer.get<PersistentVolume>({ ...kinds.volume, name })
+    async look(sandbox) {
+      const name = await newVolume(sandbox, 'alone')
+      const volume = await sandbox.writer.get<PersistentVolume>({ ...kinds.volume, name })
       return `a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
     },
   },
@@ -138,7 +140,7 @@ export const storage: readonly Lesson[] = [
         }),
       )
       const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=every-node' })
-      const files = await writer.askPod(namespace, pod?.metadata.name ?? '', 8080, '/files/')
+      const files = await writer.getFromPod(namespace, pod?.metadata.name ?? '', 8080, '/files/')
       const missing = nodes.filter(node => !files.includes(`>${node}<`))
       expect(missing.length === 0, `the shared volume has no file of ${missing.join(', ')}`)
       return `${packages.join(', ')}; the shared volume has a file of each`

@@ -5,25 +5,25 @@ import { formatSeconds, kinds, type Lesson, namespace, nodesOf, shared, specOf, 
 
 const maxReplicas = 4
 
-const scaled = shared(async trial => {
-  const spec = await specOf(trial, kinds.deployment, 'web')
-  await trial.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
-  await trial.writer.patch(trial.ref(kinds.deployment, 'web'), { spec: { replicas: maxReplicas } })
-  return untilPods(trial, 'web', maxReplicas)
+const scaled = shared(async sandbox => {
+  const spec = await specOf(sandbox, kinds.deployment, 'web')
+  await sandbox.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
+  await sandbox.writer.patch(sandbox.ref(kinds.deployment, 'web'), { spec: { replicas: maxReplicas } })
+  return untilPods(sandbox, 'web', maxReplicas)
 })
 
-const healed = shared(async trial => {
-  const pods = await scaled(trial)
+const healed = shared(async sandbox => {
+  const pods = await scaled(sandbox)
   const [victim = ''] = pods.map(({ metadata }) => metadata.name)
-  await trial.writer.delete(trial.ref(kinds.pod, victim))
+  await sandbox.writer.delete(sandbox.ref(kinds.pod, victim))
   let successor: Pod | undefined
-  const seconds = await trial.until('another pod', async () => {
-    const now = await trial.writer.list<Pod>(kinds.pod, { namespace: trial.namespace, labelSelector: 'app=web' })
+  const seconds = await sandbox.until('another pod', async () => {
+    const now = await sandbox.writer.list<Pod>(kinds.pod, { namespace: sandbox.namespace, labelSelector: 'app=web' })
     successor = now.find(({ metadata }) => pods.every(({ metadata: { uid } }) => uid !== metadata.uid))
     return successor ? podReadiness(successor).why || true : 'there is none yet'
   })
   // Frees resources for the checks that still wait for pods.
-  await trial.writer.delete(trial.ref(kinds.deployment, 'web'))
+  await sandbox.writer.delete(sandbox.ref(kinds.deployment, 'web'))
   return `1 -> ${maxReplicas} pods; ${successor?.metadata.name} was ready ${formatSeconds(seconds)} after ${victim} was deleted`
 })
 
@@ -33,9 +33,9 @@ export const workloads: readonly Lesson[] = [
   {
     id: 'S3-32',
     title: 'Pod anti-affinity spreads a Deployment over the nodes',
-    async look(trial) {
-      const workers = trial.run.lab.groups.get('workers') ?? []
-      const nodes = nodesOf(await scaled(trial))
+    async look(sandbox) {
+      const workers = sandbox.run.lab.groups.get('workers') ?? []
+      const nodes = nodesOf(await scaled(sandbox))
       const observed = `${maxReplicas} pods on ${nodes.join(', ')}`
       expect(nodes.length === Math.min(maxReplicas, workers.length), observed)
       return observed
@@ -44,22 +44,22 @@ export const workloads: readonly Lesson[] = [
   {
     id: 'S3-19',
     title: 'A pod of a StatefulSet keeps its name and its volume when it is replaced',
-    async look(trial) {
-      const spec = await specOf(trial, kinds.statefulSet, 'store')
+    async look(sandbox) {
+      const spec = await specOf(sandbox, kinds.statefulSet, 'store')
       // Both at once, to save time. By default, the second pod waits for the first.
       const copy = { ...spec, replicas: 2, podManagementPolicy: 'Parallel' }
-      await trial.create(kinds.statefulSet, 'store', { spec: copy })
-      const pods = await untilPods(trial, 'store', 2)
+      await sandbox.create(kinds.statefulSet, 'store', { spec: copy })
+      const pods = await untilPods(sandbox, 'store', 2)
       const victim = pods.find(({ metadata }) => metadata.name === 'store-1')
       expect(victim !== undefined, `the pods are ${pods.map(({ metadata }) => metadata.name).join(' and ')}`)
-      await trial.inPod('store-1', 'write', '/data/note', 'mine')
-      await trial.writer.delete(refOf(victim))
-      await trial.until('another store-1', async () => {
-        const found = await trial.writer.get<Pod>(refOf(victim))
+      await sandbox.inPod('store-1', 'write', '/data/note', 'mine')
+      await sandbox.writer.delete(refOf(victim))
+      await sandbox.until('another store-1', async () => {
+        const found = await sandbox.writer.get<Pod>(refOf(victim))
         if (!found || found.metadata.uid === victim.metadata.uid) return 'the old one ends'
         return podReadiness(found).why || true
       })
-      const read = await trial.writer.askPod(trial.namespace, 'store-1', 8080, '/files/note')
+      const read = await sandbox.writer.getFromPod(sandbox.namespace, 'store-1', 8080, '/files/note')
       expect(read === 'mine', `the new store-1 reads ${JSON.stringify(read)}`)
       return 'store-0 and store-1 have a volume each; another pod store-1 reads what the deleted one wrote'
     },
@@ -67,20 +67,20 @@ export const workloads: readonly Lesson[] = [
   {
     id: 'S5-03',
     title: 'A ConfigMap as a variable and as a file: only the file follows a change',
-    async look(trial) {
+    async look(sandbox) {
       const [before, after] = ['hello', 'good evening']
-      await untilPods(trial, 'page', 1)
-      const file = () => trial.writer.askPod(trial.namespace, 'page', 8080, '/files/greeting')
+      await untilPods(sandbox, 'page', 1)
+      const file = () => sandbox.writer.getFromPod(sandbox.namespace, 'page', 8080, '/files/greeting')
       const first = await file()
       expect(first === before, `the file says ${first}`)
-      await trial.writer.patch(trial.ref(kinds.configMap, 'web'), { data: { greeting: after } })
+      await sandbox.writer.patch(sandbox.ref(kinds.configMap, 'web'), { data: { greeting: after } })
       // The kubelet syncs the volumes of a pod about once a minute, and at once if the pod itself has changed.
-      await trial.writer.patch(trial.ref(kinds.pod, 'page'), { metadata: { annotations: { look: 'now' } } })
-      const seconds = await trial.until('the changed file', async () => {
+      await sandbox.writer.patch(sandbox.ref(kinds.pod, 'page'), { metadata: { annotations: { look: 'now' } } })
+      const seconds = await sandbox.until('the changed file', async () => {
         const text = await file()
         return text === after ? true : `the file still says ${text}`
       })
-      const variables = (await trial.inPod('page', 'read', '/proc/self/environ')).split('\0')
+      const variables = (await sandbox.inPod('page', 'read', '/proc/self/environ')).split('\0')
       expect(variables.includes(`GREETING=${before}`), variables.join(' '))
       return `the file says "${after}" ${formatSeconds(seconds)} after the change, the variable still "${before}"`
     },
@@ -88,8 +88,8 @@ export const workloads: readonly Lesson[] = [
   {
     id: 'S3-20',
     title: 'A DaemonSet has a pod on every node, and sets vm.max_map_count there',
-    async look(trial) {
-      const { run, writer } = trial
+    async look(sandbox) {
+      const { run, writer } = sandbox
       const nodes = run.lab.groups.get('cluster') ?? []
       const found = await writer.get({ ...kinds.daemonSet, name: 'every-node', namespace })
       const { desiredNumberScheduled = 0, numberReady = 0 } = (found?.status ?? {}) as Readonly<Record<string, number>>

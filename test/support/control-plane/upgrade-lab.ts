@@ -3,7 +3,7 @@ import pRetry from 'p-retry'
 import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { cacheFolder } from '../../../engine/play/folders.ts'
-import { companionsOf, images } from '../../../kube/versions.ts'
+import { componentVersionsOf, images } from '../../../kube/versions.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { patchSteps } from '../../../mirror/other-kubernetes.ts'
 import { smallHosts, type TestLab } from '../lab.ts'
@@ -136,7 +136,7 @@ export class UpgradeLab {
       `v${version}`,
     ])
     expect(await list('nodes', '.spec.unschedulable'), 'cordoned nodes').toEqual([])
-    const { etcd, coredns } = companionsOf(version)
+    const { etcd, coredns } = componentVersionsOf(version)
     const running = await list('pods --namespace kube-system', '.spec.containers[*].image')
     const tags = distinct(running.map(image => image.split(':')[1]))
     expect(tags, 'tags of the images in kube-system').toEqual([`${etcd}-0`, `v${coredns}`, `v${version}`])

@@ -6,8 +6,8 @@ import { accountState } from './account-state.ts'
 import { type Ran, type Rig, smallLab } from './rig.ts'
 
 /** Returns the instances that a run reports as created, and its final message about what still exists. */
-const reported = ({ changed, unlessDone }: Ran) => {
-  const { text = '', data } = unlessDone[0] ?? {}
+const reported = ({ changed, earlyExitReminders }: Ran) => {
+  const { text = '', data } = earlyExitReminders[0] ?? {}
   const made = changed.filter(id => id.startsWith('ec2-instance ')).map(id => id.replace('ec2-instance ', ''))
   return { text, made, instances: (data?.instances ?? []) as readonly { readonly id: string; readonly host: string }[] }
 }
@@ -50,5 +50,5 @@ export async function endedEarly(rig: Rig): Promise<void> {
   assert(/^1 instance of the lab rig runs/.test(text), text)
   rig.proxy.setFaults({ clock: rig.clock })
   const down = await rig.down()
-  expect([down.error, down.unlessDone], 'message after down').toEqual([undefined, []])
+  expect([down.error, down.earlyExitReminders], 'message after down').toEqual([undefined, []])
 }

@@ -30,7 +30,7 @@ export interface Ran {
   /** Messages at the end of the run. */
   readonly reminders: readonly string[]
   /** Further messages at the end of an incomplete run. */
-  readonly unlessDone: readonly Description[]
+  readonly earlyExitReminders: readonly Description[]
 }
 
 export const noError = ({ error }: Ran, what: string): void =>
@@ -190,8 +190,16 @@ export class Rig {
         : [],
     )
     const calls = this.proxy.calls.slice(before)
-    const unlessDone = run.unlessDone.flatMap(tell => tell() ?? [])
-    return { killed: killed.signal.aborted, error, events, changed, calls, reminders: run.reminders, unlessDone }
+    const earlyExitReminders = run.earlyExitReminders.flatMap(tell => tell() ?? [])
+    return {
+      killed: killed.signal.aborted,
+      error,
+      events,
+      changed,
+      calls,
+      reminders: run.reminders,
+      earlyExitReminders,
+    }
   }
 }
 

@@ -68,7 +68,7 @@ export async function expiringCredentials(rig: Rig): Promise<void> {
     expectFailure(cut, 'ec2-credentials-expired', /Start Lab/)
     for (const host of (await accountState(rig.account)).hosts)
       assert(
-        cut.unlessDone.some(({ text }) => text.includes(host)),
+        cut.earlyExitReminders.some(({ text }) => text.includes(host)),
         `the run names ${host}, which costs money`,
       )
     rig.proxy.setFaults({ clock: rig.clock })

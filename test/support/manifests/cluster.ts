@@ -16,7 +16,7 @@ import { ApiClient } from '../../../kube/api/client.ts'
 import { readAdminConf, serverName } from '../../../kube/api/cluster.ts'
 import { builtIn, rareCoreKinds } from '../../../kube/api/kinds.ts'
 import { type KubeObject, refOf, showRef } from '../../../kube/api/objects.ts'
-import { Wire } from '../../../kube/api/wire.ts'
+import { Transport } from '../../../kube/api/transport.ts'
 import { ClusterWriter } from '../../../kube/api/writer.ts'
 import type { ReadObject } from '../../../kube/manifest/read/reading.ts'
 import { credentialsFact } from '../../../kube/systems/credentials.ts'
@@ -90,7 +90,7 @@ interface Options {
 
 export class Cluster {
   readonly controlPlane: ControlPlane
-  readonly wire: Wire
+  readonly wire: Transport
   readonly client: ApiClient
   readonly api: ClusterWriter
   /** What runs have printed besides their changes. */
@@ -99,7 +99,7 @@ export class Cluster {
 
   private constructor(controlPlane: ControlPlane) {
     this.controlPlane = controlPlane
-    this.wire = new Wire({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName })
+    this.wire = new Transport({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName })
     this.client = new ApiClient(this.wire)
     const notify = (_: string, text: string) => this.notices.push(text)
     this.api = new ClusterWriter(this.client, () => undefined, this.#stopped.signal, undefined, notify)

@@ -62,7 +62,7 @@ export class Doubles implements World {
       yes,
       check,
       pruneData,
-      unread: cut.signal,
+      stdoutClosed: cut.signal,
       known: { [systemsFact]: systems, [writesFact]: !check },
       ...(inventory.file !== 'namesake' && { provider: async context => this.#provider(context) }),
       onEvent: () => --left < 0 && queueMicrotask(() => cut.abort()),

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { vi } from 'vitest'
 import { listen } from '../../../../engine/connection/testing/http.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
-import type { Reading } from '../reading.ts'
+import type { ParsedManifests } from '../reading.ts'
 
 export function useEmptyCache(): string {
   const cache = writeFolder()
@@ -15,7 +15,7 @@ export function useEmptyCache(): string {
 export const configMap = (name: string): string => `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n`
 
 /** The names of the objects, followed by any mistakes. */
-export const summarize = ({ objects, mistakes }: Reading): readonly string[] => [
+export const summarize = ({ objects, mistakes }: ParsedManifests): readonly string[] => [
   ...objects.map(({ object }) => object.metadata.name),
   ...mistakes.map(({ message, stderr = [] }) => [message, ...stderr].join(' ')),
 ]

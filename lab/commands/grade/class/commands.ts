@@ -17,7 +17,7 @@ export interface Call {
   readonly onEvent?: (event: Event) => void
 }
 
-export interface Ending {
+export interface CommandOutcome {
   readonly exit: number | null
   readonly stderr: string
   /** With `--json`. */
@@ -26,7 +26,7 @@ export interface Ending {
   readonly failures: readonly Failure[]
 }
 
-export type RunCommand = (args: readonly string[], call: Call) => Promise<Ending>
+export type RunCommand = (args: readonly string[], call: Call) => Promise<CommandOutcome>
 
 const cli = fileURLToPath(new URL('../../../../playbooks/lib/cli.mjs', import.meta.url))
 

@@ -14,7 +14,7 @@ import { type Mark, NotGraded } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
 import { blameFailure, describeFailure, findLabTrouble, hasStartingPod, isLabFailure } from './blame.ts'
-import { createEnvironments, type Ending, type RunCommand } from './commands.ts'
+import { type CommandOutcome, createEnvironments, type RunCommand } from './commands.ts'
 import { confineApps, confineSources } from './confinement.ts'
 import type { FileTree } from './files.ts'
 import type { LabInventory } from './inventory.ts'
@@ -148,7 +148,7 @@ export class Grader {
   }
 
   /** Throws `NotGraded` unless all failures are the submission's. */
-  async #markFailure({ failures }: Ending, root: string, apps: readonly string[]): Promise<readonly Mark[]> {
+  async #markFailure({ failures }: CommandOutcome, root: string, apps: readonly string[]): Promise<readonly Mark[]> {
     const blames = failures.map(failure => blameFailure(failure, root, apps))
     const failure = (failures[blames.indexOf('unknown')] ?? failures[0]) as Failure
     const note = describeFailure(failure).replaceAll(`${this.#cwd}/`, '')
@@ -162,7 +162,7 @@ export class Grader {
     return this.#mark()
   }
 
-  async #runWithTimeout(args: readonly string[]): Promise<Ending> {
+  async #runWithTimeout(args: readonly string[]): Promise<CommandOutcome> {
     const { signal, limitSeconds } = this.#setup
     const ending = await this.#run(args, AbortSignal.any([signal, this.#deadline]))
     if (signal.aborted) throw new NotGraded('interrupted')
@@ -170,7 +170,7 @@ export class Grader {
     return ending
   }
 
-  async #run(args: readonly string[], signal?: AbortSignal): Promise<Ending> {
+  async #run(args: readonly string[], signal?: AbortSignal): Promise<CommandOutcome> {
     const { run, progress } = this.#setup
     const [command = ''] = args
     const began = performance.now()

@@ -144,7 +144,8 @@ export const availability: readonly Requirement[] = [
     id: 'S4-30-volumes',
     title: 'Volumes are replicated',
     evaluate({ volumes }) {
-      if (volumes.length === 0) return { isMet: false, isMoot: true, saw: 'the cluster has no PersistentVolume' }
+      if (volumes.length === 0)
+        return { isMet: false, isNotApplicable: true, saw: 'the cluster has no PersistentVolume' }
       const onOneHost = volumes.filter(
         volume => stringsAt(volume, 'spec.local.path', 'spec.hostPath.path', 'spec.nfs.path').length > 0,
       )

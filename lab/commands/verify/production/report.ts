@@ -30,14 +30,14 @@ export function lineOf(
   state: ClusterState,
   inventory: Inventory,
 ): ReportLine {
-  const { isMet, saw, next: advice, isMoot } = evaluate(state)
+  const { isMet, saw, next: advice, isNotApplicable } = evaluate(state)
   const values = isMet || advice ? undefined : fix?.(inventory, state)
   const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
   return {
     id,
     title,
     ...(values && { fix: values, caution }),
-    ...(!isMet && !next && { skip: isMoot ? saw : `NOT MET, and no inventory value changes that: ${saw}` }),
+    ...(!isMet && !next && { skip: isNotApplicable ? saw : `NOT MET, and no inventory value changes that: ${saw}` }),
     async look() {
       expect(isMet, saw, next)
       return saw

@@ -12,7 +12,7 @@ export interface Verdict {
   readonly isMet: boolean
   readonly saw: string
   /** There is nothing to evaluate, so the line is skipped. */
-  readonly isMoot?: boolean
+  readonly isNotApplicable?: boolean
   /** What to do if the inventory's values are not the cause. */
   readonly next?: string
 }

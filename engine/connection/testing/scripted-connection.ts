@@ -14,7 +14,7 @@ export interface Entry {
  * A host that expects exact commands in exact order and gives prepared answers. Anything else fails, at once and again
  * in `close`, so that the tested code cannot swallow it; so do missing commands.
  */
-export class Ledger implements Connection {
+export class ScriptedConnection implements Connection {
   readonly host: string
   readonly #expected: Entry[]
   readonly #mismatches: string[] = []

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { bindPort } from './port.ts'
 
-export interface FaultyWire {
+export interface FaultyProxy {
   readonly port: number
   /** Number of connections that it has cut. */
   readonly cuts: number
@@ -16,7 +16,7 @@ export interface FaultyWire {
 }
 
 /** A TCP relay on loopback that can be made to fail. */
-export async function startFaultyWire(target: number, port = 0): Promise<FaultyWire> {
+export async function startFaultyProxy(target: number, port = 0): Promise<FaultyProxy> {
   const sockets = new Set<Socket>()
   let bytesLeft = Number.POSITIVE_INFINITY
   let silent = false

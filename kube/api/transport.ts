@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import type { Duplex, Readable } from 'node:stream'
 import { connect as secure } from 'node:tls'
-import { within } from '../../engine/connection/failures.ts'
+import { openWithTimeout } from '../../engine/connection/failures.ts'
 import { megabytes } from '../../engine/report/text.ts'
 
 /** Address of the API, and the certificates for both sides. */
@@ -21,7 +21,7 @@ export interface Endpoint {
   readonly hasPeers?: boolean
 }
 
-export interface WireRequest {
+export interface TransportRequest {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** Including the query. */
   readonly path: string
@@ -30,7 +30,7 @@ export interface WireRequest {
   readonly timeoutSeconds: number
 }
 
-export interface WireResponse {
+export interface TransportResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: string
@@ -52,7 +52,7 @@ export type Tunnel = () => Promise<Duplex>
  * One HTTP/2 connection to the API, opened on first use and again after a failure. Requests are multiplexed: reads that
  * start together count as one round trip.
  */
-export class Wire {
+export class Transport {
   readonly endpoint: Endpoint
   roundTrips = 0
   #session: ClientHttp2Session | undefined
@@ -67,7 +67,7 @@ export class Wire {
   }
 
   /** Rejects if there is no complete response before the timeout; accepts any status. */
-  send(request: WireRequest): Promise<WireResponse> {
+  send(request: TransportRequest): Promise<TransportResponse> {
     if (this.#inFlight++ === 0) this.roundTrips++
     return this.#exchange(request).finally(() => this.#inFlight--)
   }
@@ -85,21 +85,21 @@ export class Wire {
     return token === undefined ? {} : { authorization: `Bearer ${token}` }
   }
 
-  async #exchange(request: WireRequest): Promise<WireResponse> {
+  async #exchange(request: TransportRequest): Promise<TransportResponse> {
     const session = await this.#connect(request)
     const response = await this.#exchangeOn(session, request)
     if (response.status >= 500 && this.endpoint.hasPeers) this.#drop(session, false)
     return response
   }
 
-  #connect(request: WireRequest): ClientHttp2Session | Promise<ClientHttp2Session> {
+  #connect(request: TransportRequest): ClientHttp2Session | Promise<ClientHttp2Session> {
     return this.#activeSession() ?? (this.#tunnel ? this.#openTunnel(this.#tunnel, request) : this.#open())
   }
 
   #exchangeOn(
     session: ClientHttp2Session,
-    { method, path, headers, body, timeoutSeconds }: WireRequest,
-  ): Promise<WireResponse> {
+    { method, path, headers, body, timeoutSeconds }: TransportRequest,
+  ): Promise<TransportResponse> {
     return new Promise((resolve, reject) => {
       const stream = session.request(
         { ...headers, ...this.#authorization(), ':method': method, ':path': path },
@@ -150,8 +150,8 @@ export class Wire {
   }
 
   /** Requests that wait for the tunnel share the same one. */
-  #openTunnel(tunnel: Tunnel, { timeoutSeconds }: WireRequest): Promise<ClientHttp2Session> {
-    this.#opening ??= within(timeoutSeconds, tunnel())
+  #openTunnel(tunnel: Tunnel, { timeoutSeconds }: TransportRequest): Promise<ClientHttp2Session> {
+    this.#opening ??= openWithTimeout(timeoutSeconds, tunnel())
       .then(stream => {
         if (!this.#closed) return this.#open(stream)
         stream.destroy()

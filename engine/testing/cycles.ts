@@ -1,5 +1,5 @@
 /** Returns the import cycles, as groups of files that import each other, by Tarjan's algorithm. */
-export function circles(imports: ReadonlyMap<string, readonly string[]>): readonly (readonly string[])[] {
+export function findCycles(imports: ReadonlyMap<string, readonly string[]>): readonly (readonly string[])[] {
   const order = new Map<string, number>()
   const stack: string[] = []
   const found: string[][] = []

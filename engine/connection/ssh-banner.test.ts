@@ -1,6 +1,6 @@
 import { createServer, type Socket } from 'node:net'
 import { expect, it, vi } from 'vitest'
-import { sendsSshBanner, waitForSsh } from './first-answer.ts'
+import { sendsSshBanner, waitForSsh } from './ssh-banner.ts'
 import { listen } from './testing/http.ts'
 import { findFreePort } from './testing/port.ts'
 

@@ -1,7 +1,7 @@
 import type { Run } from '../engine/play/run.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
-import type { ClusterWriter, Met } from '../kube/api/writer.ts'
+import type { ClusterWriter, ConditionResult } from '../kube/api/writer.ts'
 import { until, untilGone, writerOf } from '../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../kube/checks/namespace.ts'
 import { kubectlOf } from '../kube/checks/scene.ts'
@@ -17,33 +17,33 @@ type Fields = { readonly [field: string]: Json }
  * Calls `work` with a namespace of its own for one check, and deletes the namespace afterwards with all that is in it.
  * The system of the check must have `toolbox` among its images.
  */
-export async function inTrial<T>(run: Run, name: string, work: (trial: Trial) => Promise<T>): Promise<T> {
-  const trial = new Trial(run, await writerOf(run), trialNamespace(name))
+export async function inSandbox<T>(run: Run, name: string, work: (sandbox: Sandbox) => Promise<T>): Promise<T> {
+  const sandbox = new Sandbox(run, await writerOf(run), trialNamespace(name))
   // An interrupted check may have left the namespace behind.
-  await trial.end()
+  await sandbox.end()
   try {
-    await trial.begin()
-    return await work(trial)
+    await sandbox.begin()
+    return await work(sandbox)
   } finally {
-    await trial.end()
+    await sandbox.end()
   }
 }
 
 /** A namespace for several checks or scenes: the first call creates it, and the end of the run deletes it. */
-export function trialUntilEnd({ run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>, name: string): () => Promise<Trial> {
-  async function begin(): Promise<Trial> {
-    const trial = new Trial(run, await writerOf(run), trialNamespace(name))
-    atEnd(() => trial.end())
-    await trial.end()
-    await trial.begin()
-    return trial
+export function trialUntilEnd({ run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>, name: string): () => Promise<Sandbox> {
+  async function begin(): Promise<Sandbox> {
+    const sandbox = new Sandbox(run, await writerOf(run), trialNamespace(name))
+    atEnd(() => sandbox.end())
+    await sandbox.end()
+    await sandbox.begin()
+    return sandbox
   }
-  let begun: Promise<Trial> | undefined
+  let begun: Promise<Sandbox> | undefined
   return () => (begun ??= begin())
 }
 
 /** A namespace for a check, with pods whose commands are those of images/toolbox. */
-export class Trial {
+export class Sandbox {
   readonly run: Run
   readonly writer: ClusterWriter
   readonly namespace: string
@@ -70,7 +70,7 @@ export class Trial {
   }
 
   /** Waits until `condition` returns true, and returns the seconds it took. */
-  until(what: string, condition: () => Promise<Met>): Promise<number> {
+  until(what: string, condition: () => Promise<ConditionResult>): Promise<number> {
     return until(this.run, what, limitSeconds, condition)
   }
 
