@@ -68,3 +68,10 @@ test('without logins, the sources stay and every credential goes', async () => {
   expect(files.npmrc).toContain('@lab:registry=https://npm.example.org/\n')
   expect(files.npmrc).not.toContain('_password')
 })
+
+test('reads the file that PIP_CONFIG_FILE names', async () => {
+  const file = join(home, 'other.conf')
+  await writeFile(file, '[global]\nindex-url = https://other.example.org/simple\n')
+  const { files } = await packageSources({ PIP_CONFIG_FILE: file }, home)
+  expect(files['pip.conf']).toContain('index-url = https://other.example.org/simple\n')
+})

@@ -123,7 +123,7 @@ const pipKeys = /^(?:index-url|extra-index-url|find-links|trusted-host|proxy|(?:
 /** In the order in which pip reads them: system, user, the file that is named, the environment. */
 async function pipSettings(environment: Environment, home: string): Promise<string> {
   const paths = ['/etc/pip.conf', join(home, '.pip/pip.conf'), join(home, '.config/pip/pip.conf')]
-  const texts = await readExisting([...paths, ...(environment.PIP_CONFIG_FILE || [])].flat())
+  const texts = await readExisting([...paths, environment.PIP_CONFIG_FILE || []].flat())
   const settings = new Map<string, string>()
   for (const text of texts)
     for (const [, name = '', value = ''] of text.matchAll(/^([a-z-]+)[ \t]*[=:][ \t]*(.*(?:\n[ \t]+\S.*)*)/gm))
