@@ -93,7 +93,12 @@ export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promi
   const identity = (await readRecord(daemon))?.identity
   for (const kill of ['SIGTERM', 'SIGKILL'] as const) {
     if (!identity || !(await isAlive(identity))) break
-    process.kill(identity.pid, kill)
+    try {
+      process.kill(identity.pid, kill)
+    } catch (error) {
+      // It may have exited since the check.
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+    }
     await pollUntil(
       { limitSeconds: stopSeconds, everySeconds: 0.02 },
       async () => (await isAlive(identity)) && notYet(),
