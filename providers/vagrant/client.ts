@@ -312,7 +312,7 @@ export function statusOf({ state }: Pick<Machine, 'state'>): Status['is'] {
 export const vagrant: Tool = {
   name: 'vagrant',
   elsewhere: ['/usr/local/bin', '/opt/vagrant/bin', '/opt/homebrew/bin'],
-  oldest: { version: '2.2', for: 'which current plugins and boxes need' },
+  oldest: { version: '2.2', for: 'support for current plugins and boxes' },
   install:
     'Install a current one (on Debian: apt-get install vagrant; else from vagrantup.com), and VirtualBox or libvirt; or ' +
     'take hosts from elsewhere (--inventory local, multipass, static).',
