@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path'
 import { stringify } from 'yaml'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { quote } from '../../engine/shell/quote.ts'
+import { apiPort } from '../../kube/api/cluster.ts'
 import { manifestsRoot, readFolder } from '../../kube/manifest/folders.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import type { RegistryIdentity } from '../../kube/registry/identity.ts'
@@ -50,7 +51,7 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
       .map(([name, value]) => `${name}=${quote(value)}\n`)
       .join(''),
     'init.yaml': initYaml(),
-    'flannel.yaml': manifests('flannel', { images, podSubnet, apiAddress: address('cp') }),
+    'flannel.yaml': manifests('flannel', { images, podSubnet, apiAddress: address('cp'), apiPort }),
     'probe.yaml': manifests('probe', {
       image: () => image,
       probe: { files: true },
