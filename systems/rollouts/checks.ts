@@ -109,9 +109,12 @@ const strategies = (isDemo: boolean): readonly Check[] => {
       title: 'Blue-green: the switch and the rollback lose no request',
       async look(run) {
         const { load, summary } = await watchVersions(run, 'blue-green', async versions => {
-          await kubectl(run, 'set selector service blue-green app=green')
-          await untilVersion(run, versions, 'version 2')
-          await kubectl(run, 'set selector service blue-green app=blue')
+          try {
+            await kubectl(run, 'set selector service blue-green app=green')
+            await untilVersion(run, versions, 'version 2')
+          } finally {
+            await kubectl(run, 'set selector service blue-green app=blue')
+          }
           await untilVersion(run, versions, 'version 1')
         })
         expect(load.failed === 0, summary)
@@ -136,10 +139,12 @@ const strategies = (isDemo: boolean): readonly Check[] => {
           return `${percent(share)} of the answers for ${percent(expected)} of the pods`
         }
         const first = await measure(1 / 4)
-        await update(run, 'canary', 'scale deployment/canary --replicas=3')
-        const second = await measure(1 / 2)
-        await update(run, 'canary', 'scale deployment/canary --replicas=1')
-        return `${first}, ${second}`
+        try {
+          await update(run, 'canary', 'scale deployment/canary --replicas=3')
+          return `${first}, ${await measure(1 / 2)}`
+        } finally {
+          await update(run, 'canary', 'scale deployment/canary --replicas=1')
+        }
       },
     },
     {
