@@ -307,3 +307,9 @@ function namesOfGroup({ metadata, versions }: DiscoveredGroup): readonly (readon
     }),
   )
 }
+
+/** Lists the Deployments, StatefulSets and DaemonSets of all namespaces. */
+export async function listWorkloads(reader: ClusterReader): Promise<readonly AnyObject[]> {
+  const lists = ['Deployment', 'StatefulSet', 'DaemonSet'].map(kind => reader.list({ apiVersion: 'apps/v1', kind }))
+  return (await Promise.all(lists)).flat()
+}

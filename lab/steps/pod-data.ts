@@ -4,19 +4,14 @@ import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import type { HostLoss } from '../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { type AnyObject, type Pod, refOf, showRef } from '../../kube/api/objects.ts'
-import type { ClusterReader } from '../../kube/api/reader.ts'
+import { type Pod, refOf, showRef } from '../../kube/api/objects.ts'
+import { listWorkloads } from '../../kube/api/reader.ts'
 import { isMovable } from '../../kube/kubeadm/only-nodes.ts'
 import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import { findTerminatingClaimLosses, podDataLosses } from '../../kube/manifest/losses.ts'
 import { labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { controllerOf } from '../../kube/nodes/data.ts'
 import { expectPresent } from '../../kube/nodes/target.ts'
-
-async function listWorkloads(reader: ClusterReader): Promise<readonly AnyObject[]> {
-  const lists = ['Deployment', 'StatefulSet', 'DaemonSet'].map(kind => reader.list({ apiVersion: 'apps/v1', kind }))
-  return (await Promise.all(lists)).flat()
-}
 
 /** Lists the data at risk if pods are replaced: all pods, or only those of these manifest folders. */
 export async function findPodData(

@@ -5,7 +5,7 @@ import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
-import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'
 import { isOurs } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/reading.ts'
@@ -64,13 +64,6 @@ export async function serviceCauses(
   })
   return (await Promise.all(causes)).flat()
 }
-
-const listWorkloads = async (reader: ClusterReader): Promise<readonly AnyObject[]> =>
-  (
-    await Promise.all(
-      ['Deployment', 'StatefulSet', 'DaemonSet'].map(kind => reader.list({ apiVersion: 'apps/v1', kind })),
-    )
-  ).flat()
 
 /** The selector is right if it matches a workload that has no pods at present. */
 function findSelectorProblem(service: Service, workloads: readonly AnyObject[]): string | undefined {
