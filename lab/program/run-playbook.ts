@@ -267,11 +267,10 @@ export interface ConnectorParts {
 export function connector({ emit }: ProviderContext, parts: ConnectorParts): RunParts['connect'] {
   const { options, logged, signal, round } = parts
   const loading = lazily(async () => {
-    const [{ connectSsh }, { reconnecting }, { KeyRing }, { ReadOnlyConnection }] = await Promise.all([
+    const [{ connectSsh }, { reconnecting, ReadOnlyConnection }, { KeyRing }] = await Promise.all([
       import('../../engine/connection/ssh.ts'),
       import('../../engine/connection/reconnect.ts'),
       import('../../engine/connection/ssh-keys.ts'),
-      import('../../engine/connection/reconnect.ts'),
     ])
     const gated = (connection: Connection) => (options.check ? new ReadOnlyConnection(connection) : connection)
     return {
