@@ -252,14 +252,12 @@ class Reader {
   }
 
   #escape(): string {
-    const [whole = '', hex, octal] =
-      /^(?:(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8}))|([0-7]{1,3})|[\s\S])/.exec(
-        this.#text.slice(this.#at),
-      ) ?? []
+    const [whole = ''] =
+      /^(?:x[\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|[0-7]{1,3}|[\s\S])/.exec(this.#text.slice(this.#at)) ?? []
     if (whole === '' || /^[xuUN]$/.test(whole)) throw new NoLiteral()
     this.#at += whole.length
     if (/^[xuU]./.test(whole)) return String.fromCodePoint(Number.parseInt(whole.slice(1), 16))
     if (/^[0-7]/.test(whole)) return String.fromCharCode(Number.parseInt(whole, 8))
-    return escapes[whole] ?? `\\${whole}${hex ?? ''}${octal ?? ''}`
+    return escapes[whole] ?? `\\${whole}`
   }
 }
