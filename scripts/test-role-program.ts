@@ -40,7 +40,7 @@ export function testRoleProgram(args: readonly string[]): Promise<number> {
   )
     .argument('<role>', 'a file, a folder, a name under roles/, or an npm package')
     .addOption(
-      new Option('--provider <name>', 'default: docker; local for root on Linux without Docker or Podman').choices([
+      new Option('--provider <name>', 'default: docker; local on Linux without Docker or Podman').choices([
         'docker',
         'local',
       ]),
