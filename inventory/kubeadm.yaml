@@ -4,7 +4,7 @@
 lab: kubeadm
 provider: local
 source: mirror
-manualCluster: true # `up` prepares the hosts, and never founds, joins or resets a cluster
+manualCluster: true # `up` prepares the hosts, and never creates, joins or resets a cluster
 hosts:
   cp: { groups: [control-plane], memory: 3G, cpus: 2 } # kubeadm refuses a control plane with one CPU
   worker1: { groups: [workers], memory: 2G, cpus: 1 }

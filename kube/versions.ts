@@ -31,7 +31,7 @@ export const versions = {
   debian: { version: '12', supportEnds: '2028-06-30', dateFrom: 'debian.org/releases (LTS)' },
 } as const satisfies Record<string, Product>
 
-/** Combinations that upstream tests; a role refuses any other. */
+/** Combinations that upstream tests. Roles read only `containerdConfig`; a unit test checks the default versions. */
 export const supports = {
   /** Kubernetes minor -> containerd minors. */
   containerd: { '1.36': ['2.3', '2.2'], '1.35': ['2.2', '2.1', '1.7'] },

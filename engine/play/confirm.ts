@@ -92,7 +92,7 @@ export function askToSpend(): Step {
   })
 }
 
-/** Offers to run what the provider needs of an administrator. Without a terminal, or after a no, the run prints it. */
+/** Offers to run the provider's setup with sudo. Without a terminal, or if declined, the run prints the script. */
 export function offerSetup(): Step {
   return defineStep({
     title: 'Offer to set up this machine',

@@ -16,7 +16,7 @@ export interface Options {
   readonly limit?: string
   /** Role names, separated by commas. */
   readonly only?: string
-  /** The same, of roles to leave out. */
+  /** Names of roles to skip, separated by commas. */
   readonly skip?: string
   /** Each as `ROLE.NAME=VALUE`. */
   readonly var?: readonly string[]
@@ -46,7 +46,7 @@ export interface Options {
   readonly rest: readonly string[]
   /** The playbook's own flags, in camel case. */
   readonly extra: Readonly<Record<string, string | boolean>>
-  /** The values of those own flags that take one. */
+  /** Those flags of `extra` that take a value. */
   readonly values: Readonly<Record<string, string>>
 }
 

@@ -203,8 +203,8 @@ export const inOrder = (...steps: readonly StepOrList[]): Step =>
   })
 
 /**
- * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
- * one play after the other. The titles of the plays must differ.
+ * Prepends a step that prefetches the state for all these plays, so that a run without changes does not wait for one
+ * play after the other. The titles of the plays must differ.
  */
 export const readingAhead = (...steps: readonly StepOrList[]): readonly Step[] => [
   defineStep({

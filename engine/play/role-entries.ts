@@ -16,7 +16,7 @@ export interface Assignment extends Omit<RoleEntry, 'role'> {
   readonly role: AnyRole
   /** Its position in `roles:`. */
   readonly index: number
-  /** By `--skip`. */
+  /** Excluded by `--skip`. */
   readonly isSkipped?: boolean
 }
 

@@ -51,7 +51,7 @@ export interface ProviderPlan {
  */
 export interface Provider {
   readonly name: string
-  /** Set if hosts existed before the lab and must stay: `down` can do nothing for them yet. */
+  /** Set if hosts existed before the lab and must stay: `down` refuses them without `--uninstall`. */
   readonly hostsStay?: true
   /** Throws one error that names everything missing and how to get it. Not called by `--check`. */
   preflight(): Promise<void>

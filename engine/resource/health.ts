@@ -1,13 +1,13 @@
 import type { Json } from '../report/events.ts'
 import type { Absent, Present, Probe } from './probe.ts'
 
-/** Why a resource does not do its job now. */
+/** Why a resource is not working. */
 export interface Outage {
   /** `nfs-server on nfs`, `Deployment default/web`. */
   readonly part: string
   /** The rest of a sentence about the part: `is stopped`. */
   readonly state: string
-  /** The hosts work in spite of it. */
+  /** The hosts still work despite this outage. */
   readonly isHarmless?: true
   /** The part that contains it. If that has an outage too, this one is its consequence. */
   readonly within?: string

@@ -58,7 +58,7 @@ interface Declaration {
   readonly joinsAcrossPlays?: true
 }
 
-/** What it can say about a change before that is made. */
+/** What a resource can predict about a change before it is applied. */
 interface Predictions<S> {
   /**
    * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
@@ -72,9 +72,9 @@ interface Predictions<S> {
   unsure?(current: Present<S> | Absent, will: WillChange): string | undefined
 }
 
-/** What it tells the user besides its changes. */
+/** What a resource reports to the user besides its changes. */
 interface Explanations<S> {
-  /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
+  /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
   warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[]
   /** Pure. The next step if these changes are left after it or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined
@@ -85,14 +85,14 @@ interface Explanations<S> {
   readonly health?: Health<any>
 }
 
-/** When and with what else `converge` writes it. */
+/** When `converge` applies a resource, and which others it groups it with. */
 interface Scheduling<S, W> {
   /**
    * Applying it ends with a wait for a condition that may become false again, like a pod that misses one probe on a busy
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true
-  /** Its losses need consent before anything in its list is applied, so that a no leaves nothing half changed. */
+  /** Asks for consent to data loss before anything in the list is applied, so declining changes nothing. */
   readonly asksEarly?: true
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string
@@ -125,8 +125,8 @@ export interface Resource<S extends Json = Json, W = HostWriter>
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[]
   /**
-   * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
-   * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
+   * Brings the resource to its desired state. `current` is the state in which `diff` found differences, and `unseen`
+   * has watched changes that it does not show. A returned text is a command's output, which `--verbose` shows.
    */
   apply(on: W, current: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>
 }

@@ -143,7 +143,7 @@ test.each<[string, Partial<Evidence>, string | undefined]>([
   ['a manual kubeadm reset', { cluster: 'demo' }, undefined],
   ['an unfinished join', { sharedFiles, isUnfinished: true }, 'etcd-data-lost'],
   ['data alone', { hasData: true }, 'cluster-keys-lost'],
-])('a founder with %s', (_, evidence, code) => {
+])('the first control plane with %s', (_, evidence, code) => {
   const { blocker, repairBlocker } = decide(observe([present({ ...blank, ...evidence })]))
   expect((blocker ?? repairBlocker)?.code).toBe(code)
 })

@@ -74,7 +74,7 @@ test.each([
   expect(findForeignMember('demo', findingsOf({ etcd1 }))?.code).toBe(code)
 })
 
-test("etcd's CA comes from its founder, or from a control plane if the members have lost it", () => {
+test("etcd's CA comes from its first member, or from a control plane if the members have lost it", () => {
   const holdersOf = (cp: Answer<Evidence>, etcd1: Answer<Evidence>) =>
     Object.values(withExternalEtcd(ofControlPlanes({ cp }), ofEtcd({ etcd1 })).etcd?.holders ?? {})
   expect(holdersOf(absent, absent)).toEqual(['etcd1', 'etcd1'])

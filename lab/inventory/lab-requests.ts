@@ -98,7 +98,10 @@ type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 /** A kubelet in a container reports the memory and the CPUs of the whole machine. */
 const hasSizedWorkers = ({ provider, hosts }: Lab): boolean => provider !== 'docker' && hosts.some(isWorker)
 
-/** A failure if the pods cannot be scheduled. Unless `certainly`, also if that depends on order or on an update. */
+/**
+ * Returns a failure if the pods cannot all be scheduled. With `certainly` false, also if that only happens in some
+ * scheduling orders or during a rolling update.
+ */
 export function findShortage(
   lab: Lab & Pick<LabHosts, 'file'>,
   objects: readonly AnyObject[],

@@ -26,7 +26,7 @@ export const builtInNames: readonly string[] = [
   ...[...Object.values(labRoles), ...Object.values(systems)].map(({ name }) => name),
 ]
 
-/** Of an inventory without the key `roles`. */
+/** The default, for an inventory without the key `roles`. */
 export const ownRoles: OwnRoles = { hasCluster: true, roles: [], plays: () => [] }
 
 /** False for an inventory that has `roles:`, no control plane, and nothing that would need one. */

@@ -12,9 +12,7 @@ export interface About extends OptionsFor {
    * `findings` reports checks and failures only.
    */
   readonly tells?: 'drift' | 'findings'
-  /**
-   * Seconds to retry a host that refuses or does not answer; 30 by default. One attempt at a silent host takes 10 s.
-   */
+  /** Seconds to retry an unreachable host; 30 by default. One attempt times out after 10 s. */
   readonly patienceSeconds?: number
   /** Its own flags `--app` and `--watch` mean what they do for `up`. */
   readonly editLoop?: boolean

@@ -3,7 +3,7 @@ import { defineStep } from '../../engine/play/step.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { type Phases, upPhases } from './phases.ts'
 
-/** Words for `status`, in which a user's role that cannot be loaded fails by itself, and hides no other role. */
+/** For `status`: a user's role that cannot be loaded fails only its own step, so the other roles are still checked. */
 export function deferLoadErrors(given: OwnRoles): { readonly ownRoles: OwnRoles; readonly phases: Phases } {
   const plays: OwnRoles['plays'] = (title, ...stages) => {
     try {

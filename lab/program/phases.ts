@@ -51,7 +51,10 @@ export interface Phases {
   preflight(): readonly Step[]
   /** Creates or starts the hosts. */
   createHosts(): readonly Step[]
-  /** Serves packages to the hosts, and reads what the cluster has, to decide who founds, joins or upgrades it. */
+  /**
+   * Serves packages to the hosts, and reads the cluster's state to decide which hosts run kubeadm init, join or
+   * upgrade.
+   */
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step

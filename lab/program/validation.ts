@@ -6,7 +6,7 @@ import { calledFrom } from '../../engine/play/playbook-error.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 
-/** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
+/** Wraps a playbook's steps or roles so that an unknown name throws, suggesting the closest one. */
 export function strictWords<T extends object>(playbook: string, what: string, words: T): T {
   return new Proxy(words, {
     get(target, name) {

@@ -6,7 +6,7 @@ import type { commands } from './commands.mjs'
 import type * as Legacy from './legacy.ts'
 import type * as Vocabulary from './vocabulary.ts'
 
-/** `ownRoles` is no legacy: each run replaces it with the roles of its inventory. */
+/** The playbook API without legacy.ts. `ownRoles` stays: each run replaces it with the roles of its inventory. */
 export type Words = Omit<typeof Vocabulary, Exclude<keyof typeof Legacy, 'ownRoles'>>
 
 /** Returns steps or lists of steps, such as phases. */

@@ -46,10 +46,10 @@ const overlapIf =
 /** `kubeadm init` needs only its own host. A later change may need the workers' API proxy, or the hosts of etcd. */
 export const overlapIfNew = overlapIf(() => true)
 
-/** With a single control plane: one that joins interrupts the API. */
+/** Overlaps only with a single control plane, because joining another one interrupts the API. */
 export const overlapIfNewAndSingle = overlapIf(run => !isHighlyAvailable(run.view(sharedTarget).lab))
 
-/** Before any setting changes: without leader election, only one control plane may be left. */
+/** Runs before settings change, because leader election may be turned off only when one control plane is left. */
 export const removeControlPlanes = (): Step =>
   ifFound(
     (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.isPartial,
@@ -118,7 +118,7 @@ export const encryptSecrets = (): Step =>
     play('Encrypt the Secrets', { on: nodes, roles: [secretsEncryption] }),
   )
 
-/** After every client has the address of the one control plane. That host is last, because the survey asks it. */
+/** Runs once all clients use the remaining control plane. That host comes last: the survey detects the proxy there. */
 export const removeApiProxy = (): Step =>
   ifFound(
     ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.isPartial,

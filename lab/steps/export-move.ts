@@ -27,7 +27,7 @@ const fillsExport = (run: Run): boolean | undefined => run.view(cluster.name).la
 
 export const isRestore = (run: Run): boolean => fillsExport(run) !== undefined
 
-/** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
+/** Fails before the storage host is changed. If the API does not respond yet, `retire` repeats the check. */
 export const needExportedData = (): Step =>
   defineStep({
     title: 'Compare the export with the volumes on it',

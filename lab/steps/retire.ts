@@ -18,9 +18,8 @@ import { refuseLostControlPlane } from './survey.ts'
 const title = 'Remove what has left the inventory'
 
 /**
- * Asks, before anything is done, whether to remove what the inventory no longer lists: the user need not wait for the
- * question, and a run that cannot ask has changed nothing. Tells roles that nodes will leave; they are served until
- * then.
+ * Confirms the removal of hosts that have left the inventory. It prompts before any change, so the user need not wait,
+ * and a run that cannot prompt changes nothing. Roles keep serving the leaving nodes until their removal.
  */
 export function askToRetire(): Step {
   return defineStep({

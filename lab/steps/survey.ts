@@ -44,9 +44,8 @@ import { publishServiceSubnet } from './service-subnet.ts'
 const title = 'Survey the control plane'
 
 /**
- * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
- * and whether a cluster is to be initialized. Refuses what would lose the quorum, abandon data or initialize a second cluster.
- * Changes nothing.
+ * Reads the state of every control plane host, and publishes which are members, which must join or leave, and whether
+ * to run kubeadm init. Throws if the run would lose quorum, abandon data or create a second cluster. Changes nothing.
  */
 export const surveyControlPlane = (): Step =>
   defineStep({

@@ -26,7 +26,7 @@ interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
   readonly failures?: readonly Failure[]
 }
 
-/** Ends the run before a host is created, and costs money, if upstream lacks something that the lab needs. */
+/** Fails if upstream lacks something that the lab needs, before any host is created and costs money. */
 export function needUpstream(): Step {
   return defineStep({
     title: 'Check upstream',

@@ -133,7 +133,7 @@ interface Options {
   readonly limit?: string;
   /** Role names, separated by commas. */
   readonly only?: string;
-  /** The same, of roles to leave out. */
+  /** Names of roles to skip, separated by commas. */
   readonly skip?: string;
   /** Each as `ROLE.NAME=VALUE`. */
   readonly var?: readonly string[];
@@ -163,7 +163,7 @@ interface Options {
   readonly rest: readonly string[];
   /** The playbook's own flags, in camel case. */
   readonly extra: Readonly<Record<string, string | boolean>>;
-  /** The values of those own flags that take one. */
+  /** Those flags of `extra` that take a value. */
   readonly values: Readonly<Record<string, string>>;
 }
 /** Describes a playbook: its arguments are parsed by this, and its `--help` is made from it. */
@@ -524,13 +524,13 @@ declare class Secret {
   [Symbol.toPrimitive](): string;
   [inspect.custom](): string;
 }
-/** Why a resource does not do its job now. */
+/** Why a resource is not working. */
 interface Outage {
   /** `nfs-server on nfs`, `Deployment default/web`. */
   readonly part: string;
   /** The rest of a sentence about the part: `is stopped`. */
   readonly state: string;
-  /** The hosts work in spite of it. */
+  /** The hosts still work despite this outage. */
   readonly isHarmless?: true;
   /** The part that contains it. If that has an outage too, this one is its consequence. */
   readonly within?: string;
@@ -585,7 +585,7 @@ interface Declaration {
   /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
   readonly joinsAcrossPlays?: true;
 }
-/** What it can say about a change before that is made. */
+/** What a resource can predict about a change before it is applied. */
 interface Predictions<S> {
   /**
    * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
@@ -598,9 +598,9 @@ interface Predictions<S> {
   /** Returns why an earlier change may make this answer wrong. Check mode then says unknown, and the run probes again. */
   unsure?(current: Present<S> | Absent, will: WillChange): string | undefined;
 }
-/** What it tells the user besides its changes. */
+/** What a resource reports to the user besides its changes. */
 interface Explanations<S> {
-  /** Pure. What the user should know about `changes`, which may be none, such as what they cannot keep. */
+  /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
   warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[];
   /** Pure. The next step if these changes are left after it or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined;
@@ -609,14 +609,14 @@ interface Explanations<S> {
   /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
   readonly health?: Health<any>;
 }
-/** When and with what else `converge` writes it. */
+/** When `converge` applies a resource, and which others it groups it with. */
 interface Scheduling<S, W> {
   /**
    * Applying it ends with a wait for a condition that may become false again, like a pod that misses one probe on a busy
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true;
-  /** Its losses need consent before anything in its list is applied, so that a no leaves nothing half changed. */
+  /** Asks for consent to data loss before anything in the list is applied, so declining changes nothing. */
   readonly asksEarly?: true;
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string;
@@ -642,8 +642,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref, Dependenc
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[];
   /**
-   * The only method that changes the resource. Called with the answer in which `diff` found differences. A returned text
-   * is the output of a user's command: `--verbose` shows it. `unseen` has changes that it watches and `is` does not show.
+   * Brings the resource to its desired state. `current` is the state in which `diff` found differences, and `unseen`
+   * has watched changes that it does not show. A returned text is a command's output, which `--verbose` shows.
    */
   apply(on: W, current: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>;
 }
@@ -804,9 +804,7 @@ interface About extends OptionsFor {
    * `findings` reports checks and failures only.
    */
   readonly tells?: 'drift' | 'findings';
-  /**
-   * Seconds to retry a host that refuses or does not answer; 30 by default. One attempt at a silent host takes 10 s.
-   */
+  /** Seconds to retry an unreachable host; 30 by default. One attempt times out after 10 s. */
   readonly patienceSeconds?: number;
   /** Its own flags `--app` and `--watch` mean what they do for `up`. */
   readonly editLoop?: boolean;
@@ -824,7 +822,7 @@ interface RestoreOptions {
   readonly snapshot?: string | undefined;
 }
 interface RestoreSteps {
-  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  /** Runs first: verifies the backup, prompts, and restores the CA and tokens that host preparation needs. */
   readonly begin: Step;
   readonly beforeControlPlane: Step;
   readonly afterControlPlane: Step;
@@ -835,7 +833,7 @@ interface Assignment extends Omit<RoleEntry, 'role'> {
   readonly role: AnyRole;
   /** Its position in `roles:`. */
   readonly index: number;
-  /** By `--skip`. */
+  /** Excluded by `--skip`. */
   readonly isSkipped?: boolean;
 }
 interface OwnRoles {
@@ -847,7 +845,7 @@ interface OwnRoles {
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[];
 }
-/** Of an inventory without the key `roles`. */
+/** The default, for an inventory without the key `roles`. */
 declare const ownRoles: OwnRoles;
 interface ClusterPlays {
   /** Installs containerd and kubeadm. */
@@ -864,7 +862,10 @@ interface Phases {
   preflight(): readonly Step[];
   /** Creates or starts the hosts. */
   createHosts(): readonly Step[];
-  /** Serves packages to the hosts, and reads what the cluster has, to decide who founds, joins or upgrades it. */
+  /**
+   * Serves packages to the hosts, and reads the cluster's state to decide which hosts run kubeadm init, join or
+   * upgrade.
+   */
   surveyLab(): readonly Step[];
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step;
@@ -957,8 +958,8 @@ declare function parallel(...steps: readonly StepOrList[]): Step;
 /** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
 declare const inOrder: (...steps: readonly StepOrList[]) => Step;
 /**
- * Returns the steps after one that starts the reads of all their plays, so that a run without changes does not wait for
- * one play after the other. The titles of the plays must differ.
+ * Prepends a step that prefetches the state for all these plays, so that a run without changes does not wait for one
+ * play after the other. The titles of the plays must differ.
  */
 declare const readingAhead: (...steps: readonly StepOrList[]) => readonly Step[];
 /** Trusted shell text that is inserted unquoted. */
@@ -2149,7 +2150,7 @@ declare function confirmName(consequence: string): Step;
  * of a script has already decided. Throws `not-confirmed`.
  */
 declare function askToSpend(): Step;
-/** Offers to run what the provider needs of an administrator. Without a terminal, or after a no, the run prints it. */
+/** Offers to run the provider's setup with sudo. Without a terminal, or if declined, the run prints the script. */
 declare function offerSetup(): Step;
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
@@ -2160,7 +2161,7 @@ declare function forgetLab({
 }?: {
   hostsStay?: boolean | undefined;
 }): Step;
-/** Comes before the pushes, which a full disk would refuse. */
+/** Runs before the pushes, which would fail on a full disk. */
 declare const prepareRegistry: () => Step;
 /** Comes between the pushes and the manifests, where the cluster is still as check mode sees it. */
 declare const removeOldBuilds: () => Step;
@@ -2209,9 +2210,8 @@ declare const askToStopNodes: () => Step;
 declare const storeProtection: () => Step;
 declare const needNoRestore: () => Step;
 /**
- * Asks, before anything is done, whether to remove what the inventory no longer lists: the user need not wait for the
- * question, and a run that cannot ask has changed nothing. Tells roles that nodes will leave; they are served until
- * then.
+ * Confirms the removal of hosts that have left the inventory. It prompts before any change, so the user need not wait,
+ * and a run that cannot prompt changes nothing. Roles keep serving the leaving nodes until their removal.
  */
 declare function askToRetire(): Step;
 /**
@@ -2227,7 +2227,7 @@ declare function noSupply(): Step;
 declare function uninstall(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
-/** Words for `status`, in which a user's role that cannot be loaded fails by itself, and hides no other role. */
+/** For `status`: a user's role that cannot be loaded fails only its own step, so the other roles are still checked. */
 declare function deferLoadErrors(given: OwnRoles): {
   readonly ownRoles: OwnRoles;
   readonly phases: Phases;
@@ -2242,9 +2242,9 @@ interface BackupOptions {
   readonly key?: string | undefined;
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean;
-  /** For a backup before a change of the hosts: also those that have vanished are left out. */
+  /** Also skips hosts that have disappeared; for a backup before hosts are changed. */
   readonly skipsAbsentHosts?: boolean;
-  /** Stands in the output for the file's name and size, which a plan cannot predict. */
+  /** Printed instead of the file's name and size, which a plan cannot predict. */
   readonly occasion?: string;
 }
 /** Writes etcd, the cluster's keys, the lab's state and the volumes into one encrypted file on this machine. */
@@ -2283,8 +2283,8 @@ declare function demo({
  */
 declare function diagnose(file: string | undefined): Step;
 /**
- * Looks for what would stop an `up`: on this machine, in the plays' own refusals in check mode, on the hosts and
- * between them. Reports everything that it finds; exits with 70 if there is anything.
+ * Finds problems that would stop `up`: checks this machine, runs the plays in check mode, and tests the hosts and their
+ * network. Reports every problem, and exits with 70 if there is any.
  */
 declare function doctor(plays: readonly Step[]): Step;
 /** Lists what `down` destroys, and asks for the lab's name. */
@@ -2312,7 +2312,7 @@ interface LogOptions {
 }
 /** Prints the logs of a system's pods on stdout, each line after the name of its pod and container. */
 declare function logs(name: string, options: LogOptions): Step;
-/** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
+/** Deletes all pods of a system. Controllers recreate theirs; a bare pod needs its manifest applied again. */
 declare const deletePods: (name: string) => Step;
 type PlaysOfUp = () => readonly Step[] | Promise<readonly Step[]>;
 /**
@@ -2349,9 +2349,9 @@ declare const confirmDisturbing: ({
 }?: Pick<Choice, 'system'>) => Step;
 /** `kubeadm init` needs only its own host. A later change may need the workers' API proxy, or the hosts of etcd. */
 declare const overlapIfNew: (first: Step, ...steps: readonly Step[]) => Step;
-/** With a single control plane: one that joins interrupts the API. */
+/** Overlaps only with a single control plane, because joining another one interrupts the API. */
 declare const overlapIfNewAndSingle: (first: Step, ...steps: readonly Step[]) => Step;
-/** Before any setting changes: without leader election, only one control plane may be left. */
+/** Runs before settings change, because leader election may be turned off only when one control plane is left. */
 declare const removeControlPlanes: () => Step;
 /** Before a restore there is no survey, and the inventory alone says where etcd runs. */
 declare const prepareEtcdHosts: ({
@@ -2362,14 +2362,14 @@ declare const prepareEtcdHosts: ({
 declare const startExternalEtcd: () => Step;
 declare const joinControlPlanes: () => Step;
 declare const encryptSecrets: () => Step;
-/** After every client has the address of the one control plane. That host is last, because the survey asks it. */
+/** Runs once all clients use the remaining control plane. That host comes last: the survey detects the proxy there. */
 declare const removeApiProxy: () => Step;
 /**
  * Lets a run succeed only if etcd accepts writes, and the kubelets report the control plane's pods as Ready. It comes last,
  * because those reports lag behind a restart. Changes nothing.
  */
 declare const checkControlPlane: () => Step;
-/** Stops before the storage host is changed. If the API does not answer yet, `retire` makes up for it. */
+/** Fails before the storage host is changed. If the API does not respond yet, `retire` repeats the check. */
 declare const needExportedData: () => Step;
 /**
  * Points the lab's kubeconfig at a running control plane, whose public address or published port changes on restart.
@@ -2377,14 +2377,13 @@ declare const needExportedData: () => Step;
  */
 declare const updateKubeconfig: () => Step;
 /**
- * Asks every host of the control plane what it has, and tells the roles which are members, which must join or leave,
- * and whether a cluster is to be initialized. Refuses what would lose the quorum, abandon data or initialize a second cluster.
- * Changes nothing.
+ * Reads the state of every control plane host, and publishes which are members, which must join or leave, and whether
+ * to run kubeadm init. Throws if the run would lose quorum, abandon data or create a second cluster. Changes nothing.
  */
 declare const surveyControlPlane: () => Step;
-/** Ends the run before a host is created, and costs money, if upstream lacks something that the lab needs. */
+/** Fails if upstream lacks something that the lab needs, before any host is created and costs money. */
 declare function needUpstream(): Step;
-/** Wraps the words or roles of a playbook: an unknown name is refused with the closest one as a suggestion. */
+/** Wraps a playbook's steps or roles so that an unknown name throws, suggesting the closest one. */
 declare function strictWords<T extends object>(playbook: string, what: string, words: T): T;
 /**
  * Refuses a play for an unknown group or host, which would run on no host and succeed. Groups that the lab's own roles
@@ -2421,7 +2420,7 @@ type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly 
 /** What `playbook` accepts: its lists may be nested, and `condition && step` may be false. */
 type StepsAsWritten = (...args: Parameters<Steps>) => StepList | Promise<StepList>;
 type StepList = readonly (Step | StepList | false | undefined)[];
-/** `ownRoles` is no legacy: each run replaces it with the roles of its inventory. */
+/** The playbook API without legacy.ts. `ownRoles` stays: each run replaces it with the roles of its inventory. */
 type Words = Omit<typeof vocabulary_d_exports, Exclude<keyof typeof legacy_d_exports, 'ownRoles'>>;
 /**
  * The plays that build the lab, in order: `up` applies them, `drift` checks them. A promise only if this module was

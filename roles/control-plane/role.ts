@@ -25,7 +25,7 @@ import { keyOf, name, settingsOf, type Vars, vars } from './vars.ts'
 
 export const controlPlane = defineRole({
   name,
-  summary: 'Founds a Kubernetes cluster with kubeadm, and keeps each control plane as the inventory says.',
+  summary: 'Creates a Kubernetes cluster with kubeadm, and keeps each control plane as the inventory says.',
   vars,
   resources: (given, view) => {
     const resources = listResources(given, view)

@@ -49,9 +49,9 @@ export interface BackupOptions {
   readonly key?: string | undefined
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean
-  /** For a backup before a change of the hosts: also those that have vanished are left out. */
+  /** Also skips hosts that have disappeared; for a backup before hosts are changed. */
   readonly skipsAbsentHosts?: boolean
-  /** Stands in the output for the file's name and size, which a plan cannot predict. */
+  /** Printed instead of the file's name and size, which a plan cannot predict. */
   readonly occasion?: string
 }
 

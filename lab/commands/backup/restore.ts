@@ -48,7 +48,7 @@ const titles = {
 const notInPlan = 'Not in this plan: the restore also starts the cluster and applies the inventory, as up does.'
 
 export interface RestoreSteps {
-  /** Before all others: verifies, asks, and restores the CA and tokens with which the hosts are prepared. */
+  /** Runs first: verifies the backup, prompts, and restores the CA and tokens that host preparation needs. */
   readonly begin: Step
   readonly beforeControlPlane: Step
   readonly afterControlPlane: Step

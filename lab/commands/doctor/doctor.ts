@@ -11,8 +11,8 @@ import { machineChecks, reachableHosts } from './machine.ts'
 import { networkChecks, portsCheck } from './network.ts'
 
 /**
- * Looks for what would stop an `up`: on this machine, in the plays' own refusals in check mode, on the hosts and
- * between them. Reports everything that it finds; exits with 70 if there is anything.
+ * Finds problems that would stop `up`: checks this machine, runs the plays in check mode, and tests the hosts and their
+ * network. Reports every problem, and exits with 70 if there is any.
  */
 export function doctor(plays: readonly Step[]): Step {
   return {

@@ -12,7 +12,7 @@ import { chosenSystems } from '../../inventory/lab-systems.ts'
 
 const title = 'Delete the pods'
 
-/** Deletes all pods of a system. Its workloads make new ones; a pod that no workload made needs its manifest again. */
+/** Deletes all pods of a system. Controllers recreate theirs; a bare pod needs its manifest applied again. */
 export const deletePods = (name: string): Step =>
   defineStep({
     title,

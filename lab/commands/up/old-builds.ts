@@ -42,7 +42,7 @@ const limitSeconds = 1800
 
 const collection = { kind: 'old-builds', id: labRegistry.name }
 
-/** Comes before the pushes, which a full disk would refuse. */
+/** Runs before the pushes, which would fail on a full disk. */
 export const prepareRegistry = (): Step =>
   defineStep({
     title: 'Make room in the registry',
