@@ -53,7 +53,7 @@ describe('a subnet that this machine routes to', () => {
   it('is reported by --check with its plan', async () => {
     const ended = await look('up', '--check')
     const warnings = events(ended).flatMap(event => (event.type === 'notice' ? [event.text] : []))
-    expect(warnings.join('\n')).toMatch(/Without --check this would end at once\..* 127\.0\.0\.0\/24 is in use/)
+    expect(warnings.join('\n')).toMatch(/Without --check the run would fail immediately\..* 127\.0\.0\.0\/24 is in use/)
     expect(ended.exit).toBe(2)
   })
 

@@ -41,7 +41,7 @@ it('a check reports insufficient memory on this machine, and missing user data',
     return bare('up', '--check', '--inventory', inventory)
   }
   const [large, unread] = [await up('memory: 9999G'), await up('memory: 1G, image: cloud, userData: gone.yaml')]
-  const message = /would end at once\. This machine has no room for the lab's hosts: memory: [^.]*\./
+  const message = /would fail immediately\. This machine has no room for the lab's hosts: memory: [^.]*\./
   expect([large.exit, large.stdout.replaceAll(/\s+/g, ' ')]).toEqual([2, expect.stringMatching(message)])
   expect(large.stdout).toContain('kubeadm-init cp')
   expect([unread.exit, unread.stdout]).toEqual([64, expect.stringContaining('user-data-unreadable')])

@@ -241,15 +241,15 @@ describe('an inventory', () => {
     // Machines behind one gateway, each with its own port.
     expect(hosts('{ address: 192.0.2.1 }', '{ address: 192.0.2.1, port: 2223 }')).toEqual([])
     expect(hosts('{ address: 10.0.0.1 }', '{ address: 192.0.2.1, internal: 10.0.0.1 }')).toEqual([
-      'lab.yaml:6:39 hosts.h1.internal: is also the address of h0 among the hosts (h1 needs one of its own)',
+      'lab.yaml:6:39 hosts.h1.internal: is also the internal address of h0 (h1 needs one of its own)',
     ])
   })
 
   it('refuses hosts with the same internal address', () => {
     const text = readFileSync(new URL('fixtures/same-internal/lab.yaml', import.meta.url), 'utf8')
     expect(reportOf(text)).toEqual([
-      'lab.yaml:6:59 hosts.w1.internal: is also the address of cp among the hosts (w1 needs one of its own)',
-      'lab.yaml:7:70 hosts.nfs.internal: is also the address of cp among the hosts (nfs needs one of its own)',
+      'lab.yaml:6:59 hosts.w1.internal: is also the internal address of cp (w1 needs one of its own)',
+      'lab.yaml:7:70 hosts.nfs.internal: is also the internal address of cp (nfs needs one of its own)',
     ])
   })
 

@@ -269,7 +269,7 @@ function refuseSharedAddresses(
     if (internalAddress !== undefined && other === undefined)
       byInternalAddress.set(internalAddress, { name, isInternal: internal !== undefined })
     else if (other && (internal !== undefined || other.isInternal))
-      refuse(internal === undefined ? 'address' : 'internal', `is also the address of ${other.name} among the hosts`)
+      refuse(internal === undefined ? 'address' : 'internal', `is also the internal address of ${other.name}`)
   }
 }
 

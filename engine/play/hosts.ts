@@ -206,7 +206,7 @@ export async function removeRetired(run: Run, title: string): Promise<void> {
 
 /** The warning in check mode for a failure that would stop the real run at its start. */
 export const describeBlocker = ({ message, cause, next }: Failure): string =>
-  `Without --check this would end at once. ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
+  `Without --check the run would fail immediately. ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
   `${next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`}`
 
 type HostPlans = ProviderPlan['hosts']

@@ -28,7 +28,7 @@ interface Line {
 }
 
 /** Explains the arrow, which could mean either the change that someone made or its correction. */
-const legend = 'is -> should be, + missing, - too much'
+const legend = 'actual -> desired, + missing, - extra'
 
 /** Returns one line for each difference, and one line for all unknown resources of a host with the same cause. */
 function linesOf(found: readonly ResourceEnd[]): readonly Line[] {

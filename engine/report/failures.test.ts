@@ -27,17 +27,17 @@ function verdict(...events: readonly Event[]): string | undefined {
 }
 
 it('reports success only if everything was checked', () => {
-  expect(verdict(checked(true), ended(0))).toBe('Nothing would stop an up; 1 check passed, 5.4 s.')
+  expect(verdict(checked(true), ended(0))).toBe('Nothing would block `up`; 1 check passed, 5.4 s.')
   expect(verdict(checked(true), ended(130))).toBe(
-    'Interrupted: not everything was checked; nothing so far would stop an up; 1 check passed, 5.4 s.',
+    'Interrupted: not everything was checked; nothing so far would block `up`; 1 check passed, 5.4 s.',
   )
   expect(verdict(ended(130))).toBe('Interrupted: nothing was checked, 5.4 s.')
 })
 
 it('counts the problems found before an interrupt', () => {
-  expect(verdict(checked(false), ended(70))).toBe('1 thing would stop an up; 0 checks passed, 5.4 s.')
+  expect(verdict(checked(false), ended(70))).toBe('1 problem would block `up`; 0 checks passed, 5.4 s.')
   expect(verdict(checked(false), ended(130))).toBe(
-    'Interrupted: not everything was checked; 1 thing would stop an up; 0 checks passed, 5.4 s.',
+    'Interrupted: not everything was checked; 1 problem would block `up`; 0 checks passed, 5.4 s.',
   )
 })
 

@@ -114,6 +114,6 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
 function summarize(interrupted: boolean, failed: number, passed: number): string {
   if (interrupted && failed + passed === 0) return 'Interrupted: nothing was checked'
   const none = interrupted ? 'nothing so far' : 'Nothing'
-  const all = `${failed === 0 ? none : counted(failed, 'thing')} would stop an up; ${counted(passed, 'check')} passed`
+  const all = `${failed === 0 ? none : counted(failed, 'problem')} would block \`up\`; ${counted(passed, 'check')} passed`
   return interrupted ? `Interrupted: not everything was checked; ${all}` : all
 }

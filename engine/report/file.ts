@@ -24,7 +24,8 @@ export async function refuseUnwritable(path: string, header?: RegExp): Promise<v
   try {
     const existing = await lstat(target).catch(() => undefined)
     if (existing && !existing.isFile()) throw new Error('the existing path is not a file')
-    if (existing && header && !(await beginsLike(target, header))) throw new Error('what stands there is another file')
+    if (existing && header && !(await beginsLike(target, header)))
+      throw new Error('it would overwrite an unrelated file')
     await writeFile(temporaryPathOf(target), '', { mode: 0o600, flag: 'wx' })
     await rm(temporaryPathOf(target))
   } catch (error) {

@@ -51,7 +51,7 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
         await on.run(pullScript(name), { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds }).catch(explainPull)
       }
       // As containerd does for the kubelet: see its configuration.
-      await on.run('sync -f /var/lib/containerd', { what: 'bring the images to the disk', timeoutSeconds: 300 })
+      await on.run('sync -f /var/lib/containerd', { what: 'flush the images to disk', timeoutSeconds: 300 })
     },
   }
 }

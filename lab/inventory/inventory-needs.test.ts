@@ -39,7 +39,7 @@ it('refuses nodes without an IPv4 address if a cluster is built, and only then',
 it('refuses nodes with one address and different ports, because they would contact each other at that address', () => {
   const hosts = (more: string) =>
     `cp: { groups: [cluster], address: 192.0.2.1 }\n  w1: { groups: [cluster], address: 192.0.2.1, port: 2222${more} }`
-  expect(problemsOf(hosts(''))).toEqual(['6:37 hosts.w1.address: is also the address of cp among the hosts'])
+  expect(problemsOf(hosts(''))).toEqual(['6:37 hosts.w1.address: is also the internal address of cp'])
   expect(problemsOf(hosts(', internal: 10.0.0.2'))).toEqual([])
   expect(problemsOf(hosts(''), [])).toEqual([])
 })

@@ -121,7 +121,7 @@ function refuseAddresses(lab: LabHosts, refuse: RefuseHost): void {
     const next = 'give the IPv4 address at which the other hosts reach it as `internal`'
     const other = known.get(address)
     if (isIPv6(address)) refuse(host.name, 'has only an IPv6 address, and the cluster needs IPv4', next, 'address')
-    else if (other !== undefined) refuse(host.name, `is also the address of ${other} among the hosts`, next, 'address')
+    else if (other !== undefined) refuse(host.name, `is also the internal address of ${other}`, next, 'address')
     known.set(address, host.name)
   }
 }

@@ -62,7 +62,7 @@ export const commands = {
   }),
   ...group('Diagnostic', {
     verify: playbook('run the acceptance checks', () => import('../commands/verify/verify.ts')),
-    doctor: playbook('look for problems that would stop an up', () => import('../commands/doctor/doctor.ts'), {
+    doctor: playbook('look for problems that would block `up`', () => import('../commands/doctor/doctor.ts'), {
       checksAll: true,
     }),
     drift: { summary: 'list what differs from the inventory, for cron and CI' },

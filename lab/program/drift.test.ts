@@ -55,7 +55,7 @@ it('exits with 2 and one line per difference, and changes nothing', async () => 
   const { exit, stdout } = await drift(['--quiet'], [unknownResource])
   expect(exit).toBe(2)
   expect(stdout).toContain(`
-  host  what: is -> should be, + missing, - too much
+  host  what: actual -> desired, + missing, - extra
   lab   files: operator-file /a  content changed, mode 0644 -> 0600
   lab   files: late x  not known: until it is started
 1 resource differs on lab, 1 resource not known: 2 resources checked in N s.
@@ -98,7 +98,7 @@ it('is a failure for JUnit, an annotation and a table for GitHub, and events for
   )
   expect(stderr).toMatch(/^::error title=drift::operator-file \S+ differs: content changed%0Alab, files$/m)
   expect(await readFile(path('summary.md'), 'utf8')).toMatch(
-    /^### drift {2}lab drifting.*\n\n\| Host \| What \| Differs: is -> should be, [^|]*\|\n\|---\|---\|---\|\n\| lab \| operator-file \S+ \| content changed \|\n/,
+    /^### drift {2}lab drifting.*\n\n\| Host \| What \| Differs: actual -> desired, [^|]*\|\n\|---\|---\|---\|\n\| lab \| operator-file \S+ \| content changed \|\n/,
   )
   const events = eventsOf(stdout)
   expect(events.at(-1)).toMatchObject({ type: 'run.end', exit: 2 })

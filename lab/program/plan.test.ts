@@ -181,7 +181,7 @@ it('writes no plan of a check that failed', async () => {
 it.each(['--out', '--junit', '--html'])('%s replaces only a file that an earlier run has written', async flag => {
   const text = await readFile(path('lab.yaml'), 'utf8')
   const refused = await run(['--inventory', path('lab.yaml'), '--check', flag, path('lab.yaml')], files('a'))
-  expect(refused).toMatchObject({ exit: 64, stderr: expect.stringContaining('what stands there is another file') })
+  expect(refused).toMatchObject({ exit: 64, stderr: expect.stringContaining('it would overwrite an unrelated file') })
   expect(await readFile(path('lab.yaml'), 'utf8')).toBe(text)
   for (const _ of [1, 2])
     expect(await run(['--inventory', path('lab.yaml'), '--check', flag, path('again')], files('a'))).toMatchObject({

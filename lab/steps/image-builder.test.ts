@@ -82,7 +82,7 @@ it('check mode reports it at the end, unless up would install what is missing', 
   const run = runOf({ check: true })
   await imageBuilder().perform(run)
   expect(run.reminders).toEqual([
-    expect.stringMatching(/^Without --check this would end at once\. .*buildah: .*ENOENT/),
+    expect.stringMatching(/^Without --check the run would fail immediately\. .*buildah: .*ENOENT/),
   ])
   const local = runOf({ check: true, provider: 'local' })
   await imageBuilder().perform(local)

@@ -50,10 +50,10 @@ async function look(hosts: string, plays: readonly Step[] = [passing], args: rea
   return { ...ended, stdout: ended.stdout.replaceAll(folder, '') }
 }
 
-it('exits with 0 if nothing would stop an up, and prints what each check saw', async () => {
+it('exits with 0 if nothing would block `up`, and prints what each check saw', async () => {
   const { exit, stdout } = await look(one())
   expect(stdout).toContain("ok       The lab's own certificates are valid: there are none yet\n")
-  expect(stdout).toMatch(/\nNothing would stop an up; \d+ checks passed, \d+\.\d s\.\n$/)
+  expect(stdout).toMatch(/\nNothing would block `up`; \d+ checks passed, \d+\.\d s\.\n$/)
   expect(exit).toBe(0)
 })
 
@@ -66,7 +66,7 @@ it('reports what ends a play, with its fix, and continues', async () => {
   }
   const { exit, stdout } = await look(one(), [refusing, passing, refusing])
   expect(stdout.match(/ {2}stops up Refuse it\n {11}It cannot be: too small\n {2}fix {6}Grow\.\n/g)).toHaveLength(2)
-  expect(stdout).toMatch(/\n2 things would stop an up; \d+ checks passed/)
+  expect(stdout).toMatch(/\n2 problems would block `up`; \d+ checks passed/)
   expect(exit).toBe(70)
 })
 

@@ -16,7 +16,7 @@ import { networkChecks, portsCheck } from './network.ts'
  */
 export function doctor(plays: readonly Step[]): Step {
   return {
-    title: 'Look for what would stop an up',
+    title: 'Look for what would block `up`',
     roles: plays.flatMap(({ roles }) => roles),
     groups: plays.flatMap(({ groups }) => groups),
     async perform(run: Run): Promise<void> {

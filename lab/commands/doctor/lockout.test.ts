@@ -70,7 +70,7 @@ test('a connection fails with the reason, and is not tried again', async () => {
 
 test('doctor gives the reason, and does not say that it would stop up', async () => {
   const { exit, stdout } = await runLockedOut('doctor', doctor([]))
-  expect(stdout).toMatch(/not checked: it admits 198.51.100.1, not 198.51.100.2.\s+Run up.\s+Nothing would stop an up/)
+  expect(stdout).toMatch(/not checked: it admits 198.51.100.1, not 198.51.100.2.\s+Run up.\s+Nothing would block `up`/)
   expect(exit).toBe(0)
 })
 
