@@ -1,5 +1,5 @@
 /**
- * The default lab of this checkout beside that of another commit, on this machine: `up` from a built mirror, the idle lab,
+ * The default lab of this checkout beside that of another commit, on this machine: `up` from a built mirror,
  * and a converged `up` and `up --check` on it. One after the other, so nothing else may run. Needs root and both mirrors, which are built first
  * if necessary; then about 25 minutes.
  *
@@ -8,20 +8,15 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { parse, stringify } from 'yaml'
 import type { PlayEnd } from '../engine/report/events.ts'
 import { nameOfThisRun } from '../test/support/lab-name.ts'
 import { checkOut, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project } from '../test/support/run-playbook.ts'
-import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { commitNow, keep, type LabFigures, median } from './results.ts'
 
 const [commit = 'f7dc5fe'] = process.argv.slice(2)
-/** Lets new pods finish starting before the idle load is measured. */
-const settleSeconds = 60
-const idleSeconds = 60
 /** The time of a converged run varies by about 20 %. */
 const rounds = 7
 
@@ -49,13 +44,6 @@ async function measure(release: string, name: string, scratch: string): Promise<
     // The mirror may have been built first; the bench is about the lab.
     const mirror = ends.find(({ play }) => play === 'Build the mirror')?.seconds ?? 0
 
-    await pause(settleSeconds * 1000)
-    const state = join(env.XDG_STATE_HOME, 'andamio', lab)
-    const hosts = Object.keys(builtin.hosts)
-    const before = await guestCpuSeconds(state, hosts)
-    await pause(idleSeconds * 1000)
-    const idle = ((await guestCpuSeconds(state, hosts)) - before) / idleSeconds
-
     const [converged, check]: [number[], number[]] = [[], []]
     for (let round = 0; round < rounds; round++) {
       converged.push(expect(await playbook('up', '--yes'), 'a converged up').seconds)
@@ -65,7 +53,6 @@ async function measure(release: string, name: string, scratch: string): Promise<
     return {
       release: name,
       up: up.seconds - mirror,
-      idle,
       converged: median(converged),
       check: median(check),
       memory: (up.end?.memoryBytes ?? 0) / 2 ** 20,
@@ -96,7 +83,7 @@ async function measureReleases(): Promise<void> {
   console.table(labs)
   const [before, now] = labs
   if (!before || !now) return
-  for (const name of ['up', 'converged', 'idle', 'check'] as const)
+  for (const name of ['up', 'converged', 'check'] as const)
     say(`${name}: ${(Number(now[name]) / Number(before[name])).toFixed(2)} times that of ${commit}`)
   say(`kept in ${await keep({ labs })}`)
 }

@@ -1,25 +1,26 @@
 /**
- * The CPU time of a new small lab on two mirrors, in three pairs. Both labs are made by this checkout, so only the
- * kernel and the programs differ. Measures the whole machine, so nothing else may run. Needs root; 20 minutes.
+ * The CPU time of a new lab on a substitute kernel and on the pinned one, in three pairs. Measures the whole machine, so
+ * nothing else may run. Needs root; 10 minutes.
  *
- *   npx tsx bench/new-lab.ts FOLDER FOLDER_OF_RELEASE     those of bench:first-up
+ *   npx tsx bench/new-lab.ts CACHE CACHE_WITH_PINNED_KERNEL     values of XDG_CACHE_HOME, each with a built mirror
  */
 import assert from 'node:assert'
 import { resolve } from 'node:path'
-import { TestLab } from '../test/support/lab.ts'
+import { sourceInputs } from '../mirror/kernel-source.ts'
+import { oneHost, TestLab } from '../test/support/lab.ts'
 import { changedIds } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { machineSeconds } from './processor.ts'
 import { commitNow, keep, medianCpuSeconds, type Sample } from './results.ts'
 
 const pairs = 3
-const [andamio, release] = process.argv.slice(2)
-assert(andamio && release, 'Give the two folders of bench:first-up.')
-const folders = { andamio, release }
+const [other, pinned] = process.argv.slice(2)
+assert(other && pinned, 'Give two cache folders.')
+const folders = { other, pinned }
 
 async function measureLab(folder: string): Promise<Sample> {
-  process.env.XDG_CACHE_HOME = resolve(folder, 'cache')
-  const lab = new TestLab({ name: 'bench' })
+  process.env.XDG_CACHE_HOME = resolve(folder)
+  const lab = new TestLab({ name: 'bench', inventory: { hosts: oneHost } })
   try {
     const before = machineSeconds()
     const up = await lab.succeed('up')
@@ -31,13 +32,14 @@ async function measureLab(folder: string): Promise<Sample> {
   }
 }
 
-const samples = { andamio: [] as Sample[], release: [] as Sample[] }
+const samples = { other: [] as Sample[], pinned: [] as Sample[] }
 for (let pair = 0; pair < pairs; pair++) {
-  const order = pair % 2 === 0 ? (['andamio', 'release'] as const) : (['release', 'andamio'] as const)
+  const order = pair % 2 === 0 ? (['other', 'pinned'] as const) : (['pinned', 'other'] as const)
   for (const name of order) samples[name].push(await measureLab(folders[name]))
 }
-console.table([...samples.andamio, ...samples.release])
-const ratio = medianCpuSeconds(samples.andamio) / medianCpuSeconds(samples.release)
-console.log(`CPU time of a new lab: ${ratio.toFixed(2)} times that on the release's mirror`)
-await keep({ cells: [{ cell: 'new-lab', title: 'A new lab of three hosts', commit: commitNow(), samples }] })
+console.table([...samples.other, ...samples.pinned])
+const title = `A new lab of one host on Linux ${(await sourceInputs(resolve(other, 'andamio'))).version}`
+const ratio = medianCpuSeconds(samples.other) / medianCpuSeconds(samples.pinned)
+console.log(`${title}: ${ratio.toFixed(2)} times the CPU time on the pinned kernel`)
+await keep({ cells: [{ cell: 'other-kernel', title, commit: commitNow(), samples }] })
 await writePerformancePage()

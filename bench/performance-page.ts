@@ -29,9 +29,9 @@ export function performancePage(all: readonly Results[]): string {
     firstUpSection(all),
     newLabSection(all),
     labSection(all),
+    daySection(all),
     rootlessSection(all),
     everydaySection(all),
-    statusSection(all),
     manifestsSection(all),
     scaleSection(all),
     rows[0] && methodSection(rows[0].results),
@@ -156,7 +156,7 @@ function firstUpSection(all: readonly Results[]): string | undefined {
   const ratios = first.timeLeft?.flatMap(({ shown, minutes }) => (minutes >= 2 ? shown / minutes : [])) ?? []
   if (ratios.length > 0)
     lines.push([
-      'time left as shown, relative to the real one, from 20 % until the last 2 minutes',
+      'accuracy of the time estimate: shown / actual, from 20 % until the last 2 minutes',
       `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`,
     ])
   return `## The first lab
@@ -171,20 +171,11 @@ function findCell(all: readonly Results[], name: string) {
 }
 
 function newLabSection(all: readonly Results[]): string | undefined {
-  const found = findCell(all, 'new-lab')
+  const found = findCell(all, 'other-kernel')
   if (!found) return undefined
   const { title, samples } = found.cell
-  const [ours, theirs] = [samples.andamio, samples.release].map(runs => Math.round(medianCpuSeconds(runs)))
-  return `${title} takes ${ours} CPU seconds on that mirror, and ${theirs} on that of release 0.4.0. Medians of ${samples.andamio?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${found.results.date}.`
-}
-
-function statusSection(all: readonly Results[]): string | undefined {
-  const found = findCell(all, 'status')
-  if (!found) return undefined
-  const { date, machine } = found.results
-  const { title, samples, processors = machine.processors } = found.cell
-  const { andamio = [], release = [] } = samples
-  return `${title} takes ${timeOf(andamio, andamio)}, and ${timeOf(release, andamio)} with release 0.4.0. Medians of ${andamio.length} alternating runs: \`npx tsx bench/status.ts\`, ${date}, on ${processors}.`
+  const [other, pinned] = [samples.other, samples.pinned].map(runs => Math.round(medianCpuSeconds(runs)))
+  return `${title} takes ${other} CPU seconds, and ${pinned} on the pinned kernel. Medians of ${samples.other?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${found.results.date}.`
 }
 
 function labSection(all: readonly Results[]): string | undefined {
@@ -195,7 +186,6 @@ function labSection(all: readonly Results[]): string | undefined {
     ['`up` with a finished mirror', `${(lab.up / 60).toFixed(1)} min`],
     ['peak memory of `up`', `${Math.round(lab.memory)} MiB`],
     ['`up --check`, median', `${lab.check.toFixed(1)} s`],
-    ['the idle lab, in the second minute after `up`', `${lab.idle.toFixed(2)} CPUs`],
   ]
   return `## A local lab
 Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on ${machine?.processors}.
@@ -203,18 +193,36 @@ Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on $
 ${table(['', ''], lines)}`
 }
 
-function rootlessSection(all: readonly Results[]): string | undefined {
-  const found = ['rootless-new', 'rootless-up'].flatMap(name => findCell(all, name) ?? [])
+/** A table of these cells beside a release, and when and where they were measured. */
+function compareWithRelease(all: readonly Results[], names: readonly string[], head: readonly string[]) {
+  const found = names.flatMap(name => findCell(all, name) ?? [])
   if (!found[0]) return undefined
-  const { date, machine } = found[0].results
+  const { results, cell } = found[0]
   const lines = found.map(({ cell: { title, samples } }) => {
     const { andamio = [], release = [] } = samples
     return [title, timeOf(andamio, andamio), timeOf(release, andamio)]
   })
-  return `## Without root
-${table(['', "an ordinary user's lab", "root's lab of release 0.5.0"], lines)}
+  const conditions = `${results.date}, on ${cell.processors ?? results.machine.processors}`
+  return { table: table(['', ...head], lines), conditions }
+}
 
-Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${date}, on ${machine.processors}.`
+function daySection(all: readonly Results[]): string | undefined {
+  const day = compareWithRelease(all, ['day-start', 'day-status', 'day-up', 'day-idle'], ['andamio', 'release 0.5.0'])
+  if (!day) return undefined
+  return `## A day of the default lab
+${day.table}
+
+Medians of 3 runs, and one idle period; each version has its own lab: \`npx tsx bench/day.ts\`, ${day.conditions}.`
+}
+
+function rootlessSection(all: readonly Results[]): string | undefined {
+  const head = ["an ordinary user's lab", "root's lab of release 0.5.0"]
+  const labs = compareWithRelease(all, ['rootless-new', 'rootless-up'], head)
+  if (!labs) return undefined
+  return `## Without root
+${labs.table}
+
+Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${labs.conditions}.`
 }
 
 function everydaySection(all: readonly Results[]): string | undefined {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 /** One run of one contender. */
 export interface Sample {
   readonly seconds: number
-  /** CPU time on the operator's machine; without the hosts, except in the cell `new-lab`. */
+  /** CPU time on the operator's machine; without the hosts, except where a whole lab is measured. */
   readonly cpuSeconds?: number
   /** CPU time of all hosts. */
   readonly hostCpuSeconds?: number
@@ -53,8 +53,6 @@ export interface LabFigures {
   readonly release: string
   /** Seconds of `up`, without building the mirror. */
   readonly up: number
-  /** CPUs that the hosts of the idle lab use. */
-  readonly idle: number
   /** Seconds of an `up` that changes nothing. */
   readonly converged?: number
   /** Seconds of `up --check` on the finished lab. */

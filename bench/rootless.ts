@@ -12,7 +12,7 @@ import { withBuiltImage } from '../kube/images/build.ts'
 import { imageContext } from '../kube/images/context.ts'
 import { buildEnvironmentOf } from '../lab/steps/mirror.ts'
 import { mirrorSteps } from '../mirror/steps.ts'
-import { TestLab } from '../test/support/lab.ts'
+import { oneHost, TestLab } from '../test/support/lab.ts'
 import { defineOrdinaryUser, runScript } from '../test/support/ordinary-user.ts'
 import { changedIds, runPlaybook } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
@@ -21,9 +21,7 @@ import { commitNow, enoughRounds, keep, medianSeconds, type Sample } from './res
 
 const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
 const user = defineOrdinaryUser(mirrorSteps)
-const inventory = {
-  hosts: { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 1 } },
-}
+const inventory = { hosts: oneHost }
 
 const defineRow = (cell: string, title: string) => ({
   cell,

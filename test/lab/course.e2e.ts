@@ -3,10 +3,12 @@
  * judge: it is asked at once, through every node, and without a retry. Each case leaves a working lab.
  */
 
+import { readFile, writeFile } from 'node:fs/promises'
 import { expect } from 'vitest'
+import { labLayout } from '../../engine/state/layout.ts'
 import { images } from '../../kube/versions.ts'
-import { expectServed, keepPodTrafficInLab } from '../support/course/clients.ts'
-import { causesIn } from '../support/day/student.ts'
+import { expectNoFalseAlarm, expectServed, keepPodTrafficInLab } from '../support/course/clients.ts'
+import { addressOf, causesIn, FileUser, followNext } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { changedIds } from '../support/run-playbook.ts'
@@ -48,6 +50,8 @@ step(
   },
   firstUp,
 )
+
+step('50 runs of status on busy CPUs raise no alarm', () => expectNoFalseAlarm(lab, 50), minutes(20))
 
 step("the student's own objects stay, and only warn", async () => {
   await lab.kubectl('expose deployment server-deployment --name mine')
@@ -172,3 +176,26 @@ step('after stop, up ends when clients are served', async () => {
   await lab.succeed('stop', '--yes')
   expect(await up(), 'changes').not.toContain(`cluster node-network ${lab.name}`)
 })
+
+step(
+  'the storage host gets a new address while pods have mounted the old one',
+  async () => {
+    const user = new FileUser(lab)
+    await user.upload()
+    // As by DHCP: the host returns with another address, and the provider reports that.
+    const from = await addressOf(lab, 'nfs')
+    const to = from.replace(/\d+$/, number => String(Number(number) + 1))
+    await lab.on('nfs', `sed -i s/=${from}/=${to}/ /etc/systemd/network/10-vec0.network`)
+    await lab.succeed('stop', '--yes', '--limit', 'nfs')
+    const { network } = labLayout(lab.stateFolder)
+    await writeFile(network, (await readFile(network, 'utf8')).replace(from, to))
+
+    const refused = await lab.up()
+    expect(refused.end?.failure?.message).toContain('NFS mounts of the old address')
+    expect(await status(70)).toContain(`from ${from} to ${to}`)
+    await followNext(lab, refused)
+    await user.upload()
+    expect(await user.findLost()).toEqual([])
+  },
+  minutes(20),
+)

@@ -31,6 +31,8 @@ export const smallHosts = {
   nfs: { groups: ['storage', 'registry'], memory: '1G', cpus: 1 },
 }
 
+export const oneHost = { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 1 } }
+
 interface Inventory {
   readonly hosts?: object
   readonly vars?: Readonly<Record<string, object>>

@@ -1,6 +1,9 @@
+import { spawn } from 'node:child_process'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { expect } from 'vitest'
 import { runTool } from '../../../kube/images/tool.ts'
-import { addressOf } from '../day/student.ts'
+import { addressOf, causesIn } from '../day/student.ts'
 import type { TestLab } from '../lab.ts'
 import { project } from '../run-playbook.ts'
 
@@ -21,4 +24,19 @@ export async function expectServed(lab: TestLab): Promise<void> {
 export async function keepPodTrafficInLab(lab: TestLab): Promise<void> {
   const storage = await addressOf(lab, 'nfs')
   await Promise.all(nodes.map(node => lab.on(node, `ip route replace 10.244.0.0/16 via ${storage}`)))
+}
+
+/** Runs `status` on a healthy lab, while each CPU of this machine has a busy process in a session of its own. */
+export async function expectNoFalseAlarm(lab: TestLab, runs: number): Promise<void> {
+  const busy = Array.from({ length: availableParallelism() }, () =>
+    spawn('setpriv', ['--pdeathsig', 'KILL', 'yes'], { stdio: 'ignore', detached: true }),
+  )
+  try {
+    for (let run = 0; run < runs; run++) {
+      const status = await lab.run('status')
+      expect({ exit: status.exit, causes: causesIn(status) }).toEqual({ exit: 0, causes: [] })
+    }
+  } finally {
+    for (const child of busy) child.kill()
+  }
 }
