@@ -223,7 +223,3 @@ export function notOffered(
 }
 
 export const offerFact = defineFact<Offer>('upstream offer')
-
-/** A lab with its own copies of both package repositories counts as air-gapped, and contacts no public server. */
-export const isAirGapped = (origins: Origins): boolean =>
-  vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)

@@ -27,7 +27,7 @@ import { RegistryError } from '../../kube/registry/client.ts'
 import { inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
 import { repositoryOf, systemImages } from '../../kube/systems/images.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
-import { isAirGapped, originsFrom } from '../../kube/upstream.ts'
+import { originsFrom, upstreamOrigins, vendors } from '../../kube/upstream.ts'
 import { readAccess, type UpstreamAccess } from '../../kube/upstream-access.ts'
 import { platformOf } from '../../roles/images/role.ts'
 import { type AppImageUse, namesOf } from './lab-images.ts'
@@ -37,7 +37,7 @@ import { findPlatform } from './platform.ts'
 const limitSeconds = 5
 
 /** Names that may mean another server on this machine than on a node. */
-export const isLocalRegistry = (registry: string): boolean =>
+const isLabName = (registry: string): boolean =>
   isIP(registry.replace(/:\d+$/, '')) !== 0 ||
   /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
 
@@ -50,7 +50,7 @@ type Availability =
 export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
   if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
   return uses
-    .filter(({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isLocalRegistry(registryOf(reference)))
+    .filter(({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isLabName(registryOf(reference)))
     .filter(({ dockerfile }) => !dockerfile || lab.source === 'mirror')
 }
 
@@ -65,8 +65,7 @@ export async function findUnavailableImages(
   if (run.lab.source === 'upstream') await findPlatform(run)
   const access = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
   const lacking = await selectLacking(run, outside, reader)
-  const isOffline = run.lab.source === 'upstream' && isAirGapped(originsFrom(run.lab.vars.upstream))
-  const queried = isOffline ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
+  const queried = isAirGapped(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
   const results = await queryRegistries(run, queried, access)
   const checked = queried.map(use => ({
     use,
@@ -80,6 +79,12 @@ export async function findUnavailableImages(
     const some = group.map(({ use }) => use)
     return group[0] ? describe(group[0].result, group[0].use, some, run.lab) : []
   })
+}
+
+/** A lab with its own copies of both package repositories counts as air-gapped, and contacts no public server. */
+function isAirGapped({ source, vars }: LabHosts): boolean {
+  const origins = originsFrom(vars.upstream)
+  return source === 'upstream' && vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
 }
 
 /** Leaves out the images that a node has pulled, and the bases of those that are built already. */

@@ -25,12 +25,12 @@ import { containersIn, keyFor, systemImages } from '../../kube/systems/images.ts
 import { systemsOf } from '../../kube/systems/system.ts'
 import {
   architectureOf,
-  isAirGapped,
   notOffered,
   type Offer,
   originsFrom,
   type Platform,
   upstreamOffer,
+  upstreamOrigins,
   type Vendor,
   vendors,
   versionsFrom,
@@ -47,7 +47,6 @@ import {
 } from '../../kube/versions.ts'
 import { boxAdvice, boxOf, checkBox, defaultBox } from '../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../roles/images/role.ts'
-import { isLocalRegistry } from '../inventory/lab-registries.ts'
 import { buildEnvironmentOf } from './mirror.ts'
 
 export interface UpstreamCheck {
@@ -71,6 +70,8 @@ export async function listUpstreamChecks(
   const creates = (group: string): boolean => run.hostsIn(group).some(host => run.found.get(host)?.is === 'absent')
   const createsNode = creates('cluster') && run.options.onlyRoles === undefined
   const isNew = !hasHosts(run) && !run.isPartial
+  // A lab with its own copies of both repositories counts as air-gapped, so public servers are not checked.
+  const isAirGapped = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
   const architecture = platformOf(view).split('/')[1] ?? 'amd64'
   const arch = architecture === 'arm64' ? 'aarch64' : 'x86_64'
   const nodes = lab.hosts.filter(({ groups }) => groups.includes('cluster'))
@@ -80,9 +81,9 @@ export async function listUpstreamChecks(
   const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
   const pulled = [...listImages(view, version, !run.options.traits?.buildsLab)].filter(
-    ([name]) => !isAirGapped(origins) || registryOf(name) in registries,
+    ([name]) => !isAirGapped || registryOf(name) in registries,
   )
-  const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isAirGapped(origins) || lab.settings.boxSha256)
+  const hasBox = lab.provider === 'vagrant' && !lab.settings.folder && (!isAirGapped || lab.settings.boxSha256)
   return [
     ...vendors.map(vendor => ({
       id: `upstream-key-${vendor}`,
@@ -218,11 +219,12 @@ function listImages(view: RoleView, version: string, withApps: boolean): Readonl
       .flatMap(({ image }) => completeName(image) ?? []),
   )
   const certain = [...Object.values(cluster), ...official, ...(onHost ? bases : [])]
-  const names = [...certain, ...bases, ...(withApps ? appImages : [])].filter(
-    name => !isLocalRegistry(registryOf(name)),
-  )
+  const names = [...certain, ...bases, ...(withApps ? appImages : [])].filter(name => !onlyInLab.test(registryOf(name)))
   return new Map(names.map(name => [name, certain.includes(name)]))
 }
+
+/** Registry names that mean another server on this machine than on a node. */
+const onlyInLab = /^([^.]+|127\..*|.*\.(internal|local|localhost|svc))(:\d+)?$/
 
 /** Warn if the rate limit leaves fewer pulls than a small lab needs. */
 const minPullsLeft = 10
