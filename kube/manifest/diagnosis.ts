@@ -1,8 +1,10 @@
 /** Why a workload's pods do not start, and whether waiting can help. */
+import { commandFor } from '../../engine/inventory/command-for.ts'
 import { kindOf } from '../api/kinds.ts'
 import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podState } from '../api/readiness.ts'
+import { isSetByKubectl } from './ownership.ts'
 import { fieldAt } from './read/reading.ts'
 import { podTemplatePath, referencesOf, stringsAt } from './references.ts'
 import { isObserved } from './status.ts'
@@ -130,6 +132,15 @@ const faults: readonly Fault[] = [
   },
   { pattern: /^Unschedulable:/, quietSeconds: 10, next: 'Provide what the scheduler names.' },
 ]
+
+/** A further line of advice, or none. An apply keeps the fields that its manifest lacks, so `up` cannot undo every edit. */
+export function adviseUndo(lab: Parameters<typeof commandFor>[0], workload: AnyObject | undefined): string {
+  if (!workload || !['Deployment', 'StatefulSet', 'DaemonSet'].includes(workload.kind)) return ''
+  if (!isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
+  const { namespace = '', name } = workload.metadata
+  const undo = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'undo', `${workload.kind.toLowerCase()}/${name}`)
+  return `\nIf your last edit with kubectl is the cause: ${undo}`
+}
 
 export function faultOf(pod: Pod): Fault | undefined {
   const { ready, reason, message = '' } = podState(pod)

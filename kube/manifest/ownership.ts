@@ -86,6 +86,10 @@ export function appliedKeys({ metadata }: KubeObject, field: string): readonly s
 export const isSetByUs = (object: KubeObject, ...path: readonly string[]): boolean =>
   managersOf(object, setPath(...path)).some(({ manager }) => manager === fieldManager)
 
+/** Whether a user has set this field, or one below it, with kubectl. */
+export const isSetByKubectl = (object: KubeObject, ...path: readonly string[]): boolean =>
+  managersOf(object, setPath(...path)).some(({ manager }) => manager.startsWith('kubectl'))
+
 /**
  * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML pass it on to others,
  * and the API server then records them as its manager, even if the copy includes our `managedFields`.

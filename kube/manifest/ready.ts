@@ -11,6 +11,7 @@ import { isOfCondition, isSchedulable } from '../nodes/labels.ts'
 import { podTroubles } from '../nodes/pods-ready.ts'
 import type { Declared } from './catalog.ts'
 import {
+  adviseUndo,
   type Fault,
   faultOf,
   isOwnedBy,
@@ -129,6 +130,10 @@ class Rollout {
     this.#objects = objects
   }
 
+  get #lab() {
+    return { asked: { inventory: this.#wait.inventory } }
+  }
+
   async poll(): Promise<ConditionResult> {
     const unready = await findUnready(this.#on, this.#objects)
     if (unready.length === 0) return true
@@ -153,7 +158,7 @@ class Rollout {
     await this.#unblockStatefulSet(live, outdated)
     const faulty = current.find(faultOf)
     if (isPausedByHand(live)) this.#checkPaused(declared, status, [...current, ...outdated])
-    else if (faulty) await this.#checkFault(declared, faulty)
+    else if (faulty) await this.#checkFault(declared, live, faulty)
     else if (current.every(pod => podState(pod).restarts === 0)) this.#faults.delete(declared)
 
     const pods = [...current, ...outdated]
@@ -183,8 +188,7 @@ class Rollout {
     if (isStarting || !this.#stalled.has(declared)) this.#stalled.set(declared, performance.now())
     if (performance.now() - (this.#stalled.get(declared) ?? 0) < pausedSeconds * 1000) return
     const { namespace = '', name } = declared.ref
-    const lab = { asked: { inventory: this.#wait.inventory } }
-    const resume = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'resume', `deployment/${name}`)
+    const resume = commandFor(this.#lab, 'kubectl', '-n', namespace, 'rollout', 'resume', `deployment/${name}`)
     throw new AndamioError({
       code: 'workload-failed',
       message: `${declared.id} cannot become ready`,
@@ -193,14 +197,14 @@ class Rollout {
     })
   }
 
-  async #checkFault(declared: Declared, pod: Pod): Promise<void> {
+  async #checkFault(declared: Declared, live: AnyObject, pod: Pod): Promise<void> {
     const fault = faultOf(pod) as Fault
     const why = `pod ${pod.metadata.name}: ${podReadiness(pod).why}`
     const known = this.#faults.get(declared)
     const since = known?.fault === fault ? known.since : performance.now()
     this.#faults.set(declared, { fault, since })
     if (await this.#isFinal(declared, fault, since))
-      throw failure(declared, why, await readEvidence(this.#on, pod), fault.next)
+      throw failure(declared, why, await readEvidence(this.#on, pod), fault.next, adviseUndo(this.#lab, live))
     if (fault.needsRoom && !this.#hasMadeRoom) {
       this.#hasMadeRoom = true
       await this.#wait.makeRoom(this.#on)
@@ -238,12 +242,18 @@ class Rollout {
   }
 }
 
-const failure = ({ id, place }: Declared, cause: string, evidence: readonly string[], next: string): AndamioError =>
+const failure = (
+  { id, place }: Declared,
+  cause: string,
+  evidence: readonly string[],
+  next: string,
+  alternative = '',
+): AndamioError =>
   new AndamioError({
     code: 'workload-failed',
     message: `${id} cannot become ready`,
     place,
     cause,
     stderr: evidence,
-    next: `${next} Then run the command again.`,
+    next: `${next} Then run the command again.${alternative}`,
   })

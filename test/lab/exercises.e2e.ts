@@ -49,7 +49,7 @@ describe('harmful', () => {
       const status = await runJudged('status')
       expect(status.exit, 'exit status of status').toBe(70)
       if ((await runJudged('up')).exit === 0) {
-        if (/^Begin with [^:]+: npx andamio up /.test(status.end?.failure?.next ?? '')) return
+        if (/^Begin with [^:]+: npx zx playbooks\/up/.test(status.end?.failure?.next ?? '')) return
         // Other advice needs the fault once more.
         await run(exercise.script, exercise.host)
       }

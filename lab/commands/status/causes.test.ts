@@ -260,6 +260,19 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     'Deployment default/web > kubectl -n default describe pod web-1',
   ],
   [
+    'a pod without a node, after an edit of its Deployment',
+    lab => {
+      const fieldsV1 = { 'f:spec': { 'f:template': { 'f:spec': { 'f:nodeSelector': {} } } } }
+      const { managedFields } = labelledBy('test.web', 'andamio')
+      lab.edit('Deployment', 'web', {
+        metadata: { managedFields: [...managedFields, { manager: 'kubectl-patch', fieldsV1 }] },
+      })
+      lab.edit('Pod', 'web-1', unschedulable)
+    },
+    70,
+    expect.stringMatching(/describe pod web-1\nIf your last edit .* rollout undo deployment\/web$/),
+  ],
+  [
     'a failed pod that was started by hand',
     lab => lab.edit('Pod', 'web-1', { metadata: { ownerReferences: null }, status: { phase: 'Failed' } }),
     0,

@@ -4,7 +4,7 @@ import { isError, type Problem } from '../../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
-import { conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
+import { type AnyObject, conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { podReadiness, podState, readiness } from '../../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../../kube/checks/spread.ts'
 import { alarmFailures } from '../../../kube/control-plane/alarms.ts'
@@ -13,6 +13,7 @@ import { type AdvisedLab, adviseChoice, adviseRestoreOrRestart } from '../../../
 import { asidePath, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { type AddonName, type AddonState, addons, addonTrouble } from '../../../kube/kubeadm/addons.ts'
 import { type Component, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { adviseUndo } from '../../../kube/manifest/diagnosis.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import { controlPlaneTaint, stateOf } from '../../../kube/nodes/labels.ts'
 import { type Evidence, expiryFindings, type HostEvidence, type StoppedComponent } from './control-plane.ts'
@@ -214,8 +215,8 @@ export async function apiServerCauses(
 export interface ClusterObjects {
   readonly nodes: readonly Node[]
   readonly pods: readonly Pod[]
-  /** The pods that are not ready, and that the lab needs. */
-  readonly failing: readonly Pod[]
+  /** The pods that are not ready, and that the lab needs, each with its workload. */
+  readonly failing: ReadonlyMap<Pod, AnyObject | undefined>
   readonly addons: readonly (AddonState & { readonly name: AddonName })[]
 }
 
@@ -312,7 +313,7 @@ export const isTerminating = ({ metadata: { deletionTimestamp } }: Pod): boolean
 
 /** One cause per workload, required workloads first. Ignores pods that are only starting or terminating. */
 function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[] {
-  const causes = [...new Set([...failing, ...pods])].flatMap((pod): Cause[] => {
+  const causes = [...new Set([...failing.keys(), ...pods])].flatMap((pod): Cause[] => {
     const { ready, reason, container, restarts } = podState(pod)
     if (ready || isTerminating(pod) || isStarting(pod, reason)) return []
     const { namespace, name } = pod.metadata
@@ -323,9 +324,9 @@ function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[
     const cause = {
       part,
       message: `${part}: ${clip(podReadiness(pod).why, 300)}`,
-      next: kubectl(lab, `-n ${namespace} ${subcommand}`),
+      next: kubectl(lab, `-n ${namespace} ${subcommand}`) + adviseUndo(lab, failing.get(pod)),
     }
-    return [failing.includes(pod) ? cause : { ...cause, severity: 'warning' }]
+    return [failing.has(pod) ? cause : { ...cause, severity: 'warning' }]
   })
   return causes
     .filter((cause, index) => causes.findIndex(({ part }) => part === cause.part) === index)

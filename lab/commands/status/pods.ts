@@ -6,14 +6,16 @@ import { podState } from '../../../kube/api/readiness.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
 import { needsOnlyOpenNodes, statusOf } from '../../../kube/manifest/status.ts'
-import { isTerminating } from './causes.ts'
+import { type ClusterObjects, isTerminating } from './causes.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
-export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly Pod[]> {
+export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<ClusterObjects['failing']> {
   // A terminating pod is not a fault: its workload has a replacement, or was deleted too.
   const unready = pods.filter(pod => !podState(pod).ready && !isTerminating(pod))
   const owners = await Promise.all(unready.map(pod => readControllers(reader, pod)))
-  return unready.filter((pod, index) => isNeeded(pod, owners[index] ?? []))
+  return new Map(
+    unready.flatMap((pod, index) => (isNeeded(pod, owners[index] ?? []) ? [[pod, owners[index]?.at(-1)]] : [])),
+  )
 }
 
 function isNeeded(pod: Pod, controllers: readonly AnyObject[]): boolean {

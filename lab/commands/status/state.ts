@@ -90,7 +90,7 @@ async function clusterCauses(
     ...seen.serviceCauses,
   ]
   if (!sendsRequests || nodesUnready(run, seen).length > 0) return listObjectCauses(onHosts)
-  const isHealthy = seen.failing.length === 0 && !listObjectCauses(onHosts).some(isError)
+  const isHealthy = seen.failing.size === 0 && !listObjectCauses(onHosts).some(isError)
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   const [network, admission] = await Promise.all([requestNetwork(run, reader), requestAdmission(run, reader)])
   const causes = [...network.filter(({ part }) => isHealthy || part !== dnsPart), ...admission]
@@ -132,7 +132,7 @@ const nodesUnready = ({ lab }: Run, { nodes }: ObservedCluster): readonly string
   })
 
 const podsUnready = ({ pods, failing }: ObservedCluster): readonly string[] =>
-  failing.length === 0 ? [] : [`${failing.length} of ${counted(pods.length, 'pod')} not ready`]
+  failing.size === 0 ? [] : [`${failing.size} of ${counted(pods.length, 'pod')} not ready`]
 
 /** Problems with the nodes' firewalls that affect pods; nodes that do not answer are reported separately. */
 async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
