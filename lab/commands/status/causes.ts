@@ -300,7 +300,12 @@ const startSeconds = 60
 
 /** These reasons are usual at first. Later they may mean a volume that does not mount, or a probe that fails. */
 function isStarting(pod: Pod, reason: string): boolean {
-  const times = stringsAt(pod, 'metadata.creationTimestamp', 'status.containerStatuses.state.running.startedAt')
+  const times = stringsAt(
+    pod,
+    'metadata.creationTimestamp',
+    'status.startTime',
+    'status.containerStatuses.state.running.startedAt',
+  )
   return (
     ['Pending', 'ContainerCreating', 'PodInitializing', 'NotReady'].includes(reason) &&
     times.some(time => Date.now() - Date.parse(time) < startSeconds * 1000)
