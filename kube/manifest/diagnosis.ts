@@ -130,17 +130,22 @@ const faults: readonly Fault[] = [
     seconds: 20,
     next: 'Open a worker for pods with kubectl uncordon, or remove its taint.',
   },
-  { pattern: /^Unschedulable:/, quietSeconds: 10, next: 'Provide what the scheduler names.' },
+  { pattern: /^Unschedulable:/, quietSeconds: 10, next: "Fix the cause in the scheduler's message." },
 ]
 
 /** A further line of advice, or none. An apply keeps the fields that its manifest lacks, so `up` cannot undo every edit. */
 export function adviseUndo(lab: Parameters<typeof commandFor>[0], workload: AnyObject | undefined): string {
-  if (!workload || !['Deployment', 'StatefulSet', 'DaemonSet'].includes(workload.kind)) return ''
-  if (!isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
+  if (!workload || !isRollingOut(workload) || !isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
   const { namespace = '', name } = workload.metadata
   const undo = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'undo', `${workload.kind.toLowerCase()}/${name}`)
   return `\nIf your last edit with kubectl is the cause: ${undo}`
 }
+
+/** Once a rollout has completed, its template is not the cause, and the one before it may be broken. */
+const isRollingOut = (workload: AnyObject): boolean =>
+  workload.kind === 'Deployment'
+    ? !stringsAt(workload, 'status.conditions.reason').includes('NewReplicaSetAvailable')
+    : fieldAt(workload, ['status', 'currentRevision']) !== fieldAt(workload, ['status', 'updateRevision'])
 
 export function faultOf(pod: Pod): Fault | undefined {
   const { ready, reason, message = '' } = podState(pod)

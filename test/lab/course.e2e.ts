@@ -69,18 +69,6 @@ step("the student's own objects stay, and only warn", async () => {
   }
 })
 
-step('clocks that were set forward, as after a sleep, stop nothing', async () => {
-  await lab.extend({ vars: { base: { maxClockSkewSeconds: 36_000 } } })
-  await lab.on('worker1', 'date -s "+$(($(cut -d. -f1 /proc/uptime) + 600)) sec"')
-  try {
-    expect(await up(), 'changes').toEqual([])
-    await lab.succeed('verify', '--id', 'S1-A1')
-  } finally {
-    await lab.rewrite()
-    await up()
-  }
-})
-
 step("a node's routes and rules come back", async () => {
   await keepPodTrafficInLab(lab)
   await lab.on('worker2', 'ip link set flannel.1 down')
@@ -170,6 +158,19 @@ step('under --limit, a broken node outside it fails nothing', async () => {
   await lab.on('worker3', 'ip link set flannel.1 down')
   expect(changedIds(await lab.succeed('up', '--limit', 'cp,worker1,nfs')), 'changes').toEqual([])
   await up()
+})
+
+// Before the restart: a clock that was set back makes its node NotReady for a moment, a minute later.
+step('clocks that were set forward, as after a sleep, stop nothing', async () => {
+  await lab.extend({ vars: { base: { maxClockSkewSeconds: 36_000 } } })
+  await lab.on('worker1', 'date -s "+$(($(cut -d. -f1 /proc/uptime) + 600)) sec"')
+  try {
+    expect(await up(), 'changes').toEqual([])
+    await lab.succeed('verify', '--id', 'S1-A1')
+  } finally {
+    await lab.rewrite()
+    await up()
+  }
 })
 
 step('after stop, up ends when clients are served', async () => {
