@@ -29,8 +29,6 @@ chmod a+rx ${kernel} 2>/dev/null || :
 # Every machine has this folder, and it hides nothing that is needed below.
 root=/sys
 mount -t tmpfs -o ${`nosuid,mode=0755,size=${memoryBytes + spareBytes}`},uid=$uid guest $root
-# Huge pages save most page faults of the guest's memory. Not every kernel has them.
-mount -o remount,huge=within_size $root 2>/dev/null || :
 umask 022
 mkdir $root/dev $root/proc
 for folder in /usr /bin /lib /lib64; do
