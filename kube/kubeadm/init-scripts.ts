@@ -22,7 +22,8 @@ const leftoverChecks = [
  * Starts or completes an init. Checks the state of the host itself, because the
  * init of a killed run may have continued until the host's lock was free. A marker file exists while an init that
  * started on an empty host is unfinished; it lists the keys that were there before. A completed init skips the addons:
- * the role `addons` restores them, and init would overwrite the user's settings.
+ * the role `addons` restores them, and init would overwrite the user's settings. kubeadm then records them as disabled,
+ * so its configuration is uploaded once more.
  */
 export const initScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(configScript(paths, settings))}
@@ -36,6 +37,7 @@ ${raw(ignoreKernelCheckScript(paths))}
 skipped=show-join-command
 if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
 kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
+if [ ! -e ${paths.initBegun} ]; then kubeadm init phase upload-config kubeadm --config ${paths.initConfig} >&2; fi
 rm -f ${paths.initBegun}`
 
 /** A playbook without the survey does not know of the encryption, and its init would drop it. */

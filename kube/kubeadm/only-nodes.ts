@@ -118,7 +118,7 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
     )
     const unready = names.flatMap(name => {
       const node = nodes.get(name)
-      const { ready, why } = node ? readiness(node) : { ready: false, why: 'the cluster has no node of this name' }
+      const { ready, why } = node ? readiness(node) : { ready: false, why: unregistered }
       return ready ? [] : [[name, why] as const]
     })
     return Object.fromEntries(unready)
@@ -128,12 +128,15 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
     id: names.join(', '),
     waits: true,
     probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await findUnready(reader)) },
+    // The init that brings back a deleted Node waits for it too.
     diff: current =>
-      (current.is === 'present' ? Object.keys(current.state) : names).map(node => ({
-        attribute: node,
-        before: 'not ready',
-        after: 'ready',
-      })),
+      names
+        .filter(node => current.is === 'absent' || (current.state[node] ?? unregistered) !== unregistered)
+        .map(node => ({
+          attribute: node,
+          before: 'not ready',
+          after: 'ready',
+        })),
     async apply(on) {
       await on.until(`nodes to be ready`, limitSeconds, async () => {
         const unready = Object.entries(await findUnready(on))
@@ -142,3 +145,5 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
     },
   }
 }
+
+const unregistered = 'the cluster has no node of this name'
