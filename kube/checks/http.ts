@@ -67,6 +67,13 @@ export async function requestText(
   return { status: response.statusCode ?? 0, text: Buffer.concat(await response.toArray()).toString() }
 }
 
+/** Throws unless a NodePort responds, with any status. The path is none that an application behind it would act on. */
+export async function requestNodePort(run: Run, node: string, port: number): Promise<void> {
+  const url = `http://${run.view(node).lab.addressOf(node).now()}:${port}/.andamio`
+  const response = await sendRequest('GET', url, { limitMs: 10_000, run })
+  response.destroy()
+}
+
 /** The beginning of a response body. */
 export async function readBodyPrefix(response: IncomingMessage): Promise<string> {
   let text = ''

@@ -1,5 +1,6 @@
 import { usageError } from '../../engine/errors.ts'
 import type { RoleView } from '../../engine/play/role.ts'
+import { requestNodePort } from '../../kube/checks/http.ts'
 import { declareCrds, gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { defineSystem, type SystemView, systemsFact, systemsOf, type Use } from '../../kube/systems/system.ts'
@@ -47,6 +48,7 @@ export default defineSystem({
     }
   },
   access: browserAccess,
+  request: (run, node) => requestNodePort(run, node, nodePorts(run.view(node)).http),
   checks: ({ run }) => [...checks(), ...loadBalancerChecks.checks(run)],
   disruptiveChecks: ({ run }) => loadBalancerChecks.disruptiveChecks(run),
   demo: ({ run }) => loadBalancerChecks.checks(run),

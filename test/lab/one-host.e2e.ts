@@ -3,7 +3,7 @@
  * backup with a broken webhook is restored, also on the provider `static`. Needs root.
  */
 import assert from 'node:assert'
-import { copyFile, writeFile } from 'node:fs/promises'
+import { copyFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
@@ -90,17 +90,24 @@ step('after old builds are collected, rollout undo finds the oldest image of its
   await lab.kubectl('rollout status deployment/notes --timeout 60s')
 })
 
-step('the restore finishes, with the webhook and the first build', async () => {
-  await lab.succeed('restore', backup, '--yes')
-  expect(await readNote(await addressOf(lab, 'cp'))).toBe('kept')
-  await expect(lab.kubectl('-n kube-system create secret generic new')).rejects.toThrow('secrets.course.test')
-  await lab.kubectl('rollout status deployment/mine --timeout 60s')
-})
+step(
+  'a restore that is killed while the webhook is suspended finishes, with the webhook and the first build',
+  async () => {
+    lab.start('restore', backup, '--yes')
+    const readWebhook = () => lab.kubectl('get validatingwebhookconfiguration secrets -o yaml')
+    await expect.poll(readWebhook, { timeout: minutes(5), interval: 3000 }).toContain('andamio.dev/restoring')
+    await lab.killRuns()
+    await lab.succeed('restore', backup, '--yes')
+    expect(await readNote(await addressOf(lab, 'cp'))).toBe('kept')
+    await expect(lab.kubectl('-n kube-system create secret generic new')).rejects.toThrow('secrets.course.test')
+    await lab.kubectl('rollout status deployment/mine --timeout 60s')
+  },
+)
 
 step(
   'with a default-deny policy in force, status on busy CPUs raises no alarm',
   async () => {
-    await lab.extend({ vars: { policies: { installed: true } } })
+    await lab.extend({ vars: { policies: { installed: true }, ingress: { installed: true }, page: { replicas: 1 } } })
     await create(denyAll)
     await lab.succeed('up')
     await expectNoFalseAlarm(lab, 10)
@@ -108,9 +115,26 @@ step(
   minutes(20),
 )
 
-step('the host shuts down, although it mounts its own export', async () => {
-  expect((await lab.succeed('stop')).stderr).not.toContain('Cutting the power')
+step('status names an ingress controller that is Ready, and that no request reaches', async () => {
+  const rule = 'OUTPUT -t raw -p tcp --dport 30083 -j DROP'
+  await lab.on('cp', `iptables -I ${rule}; iptables -I ${rule.replace('OUTPUT', 'PREROUTING')}`)
+  expect((await lab.run('status')).end?.failure?.cause).toContain('ingress serves no request through cp')
 })
+
+step(
+  'the host shuts down although it mounts its own export, and a killed growth of its disk is completed',
+  async () => {
+    expect((await lab.succeed('stop')).stderr).not.toContain('Cutting the power')
+    await lab.extend({ hosts: { cp: { ...oneHost.cp, disk: '32G' } } })
+    lab.start('up', '--only', 'base')
+    const { disk } = labLayout(lab.stateFolder).host('cp')
+    await expect.poll(async () => (await stat(disk)).size, { timeout: minutes(1), interval: 5 }).toBe(32 * 2 ** 30)
+    await lab.killRuns()
+    await lab.succeed('up', '--only', 'base')
+    expect(await lab.on('cp', 'df -h --output=size /; find /mnt -name note')).toMatch(/3[12]G\n.*note/)
+    await lab.succeed('stop')
+  },
+)
 
 describe('on an existing host, with packages from upstream', () => {
   const machines = useHosts('existing', () => ({ server: { memory: '4G', cpus: 1 } }))
