@@ -46,7 +46,7 @@ export function startScript(name: Part['name'], paths: NodePaths = nodePaths()):
   return sh`if [ -e ${manifest} ]; then rm -f ${aside}; exit 0; fi
 if [ ! -e ${aside} ]; then echo ${`${aside} is gone; up writes the manifest again`} >&2; exit 1; fi
 if [ ${name} = etcd ] && [ ! -d ${paths.etcdMember} ]; then
-  echo ${`${paths.etcdMember} is gone: without it, etcd may found an empty cluster`} >&2; exit 1
+  echo ${`${paths.etcdMember} is gone: without it, etcd may create an empty cluster`} >&2; exit 1
 fi
 mv ${aside} ${manifest}`
 }

@@ -138,7 +138,7 @@ export function adviseUndo(lab: Parameters<typeof commandFor>[0], workload: AnyO
   if (!workload || !isRollingOut(workload) || !isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
   const { namespace = '', name } = workload.metadata
   const undo = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'undo', `${workload.kind.toLowerCase()}/${name}`)
-  return `\nIf your last edit with kubectl is the cause: ${undo}`
+  return `\nIf your last edit with kubectl is the cause: ${undo} && ${commandFor(lab, 'up')}`
 }
 
 /** Once a rollout has completed, its template is not the cause, and the one before it may be broken. */

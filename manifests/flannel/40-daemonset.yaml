@@ -76,6 +76,7 @@ spec:
               cpu: 50m
               memory: 50Mi
           # Flannel writes this file last, and pods get their addresses from it; the image has only cp to test for it.
+          # A local host keeps the file across a shutdown, so there the routes may come a moment after readiness.
           startupProbe:
             exec:
               command: [cp, /run/flannel/subnet.env, /dev/null]

@@ -49,7 +49,8 @@ describe('harmful', () => {
       const status = await runJudged('status')
       expect(status.exit, 'exit status of status').toBe(70)
       if ((await runJudged('up')).exit === 0) {
-        if (/^Begin with [^:]+: npx zx playbooks\/up/.test(status.end?.failure?.next ?? '')) return
+        if (/^Begin with [^:]+: npx zx playbooks\/up/.test(status.end?.failure?.next ?? ''))
+          return expect((await runJudged('status')).exit, 'exit status of status after up').toBe(0)
         // Other advice needs the fault once more.
         await run(exercise.script, exercise.host)
       }

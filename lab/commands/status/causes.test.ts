@@ -270,7 +270,16 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
       lab.edit('Pod', 'web-1', unschedulable)
     },
     70,
-    expect.stringMatching(/describe pod web-1\nIf your last edit .* rollout undo deployment\/web$/),
+    expect.stringMatching(/describe pod web-1\nIf your last edit .* rollout undo deployment\/web && .*up/),
+  ],
+  [
+    'a pod that has only just got a node',
+    lab =>
+      lab.edit('Pod', 'web-1', {
+        ...creating(90),
+        status: { ...creating(90).status, startTime: new Date().toISOString() },
+      }),
+    70,
   ],
   [
     'a failed pod that was started by hand',
