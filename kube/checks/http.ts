@@ -69,7 +69,7 @@ export async function requestText(
 
 /** Throws unless a NodePort responds, with any status. The path is none that an application behind it would act on. */
 export async function requestNodePort(run: Run, node: string, port: number): Promise<void> {
-  const url = `http://${run.view(node).lab.addressOf(node).now()}:${port}/.andamio`
+  const url = `http://${run.ports.addressOf(node)}:${port}/.andamio`
   const response = await sendRequest('GET', url, { limitMs: 10_000, run })
   response.destroy()
 }

@@ -42,7 +42,7 @@ test('starting keeps a manifest that was written meanwhile, and removes the copy
 
 test('an etcd without data is not started', async () => {
   write(asidePath('etcd', paths), 'old')
-  await expect(shell(startScript('etcd', paths))).rejects.toThrow('may found an empty cluster')
+  await expect(shell(startScript('etcd', paths))).rejects.toThrow('may create an empty cluster')
   expect(existsSync(manifest())).toBe(false)
 })
 
