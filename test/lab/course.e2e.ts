@@ -147,7 +147,10 @@ step('a paused rollout is named', async () => {
 
 step("the control plane's deleted Node comes back with a working network", async () => {
   await keepPodTrafficInLab(lab)
-  await lab.kubectl('delete node cp')
+  // Only a node that has had a pod has a bridge, which keeps the old range.
+  await lab.kubectl(`run bridged --image ${images.pause} --overrides '{"spec":{"nodeName":"cp"}}'`)
+  await lab.kubectl('wait pod/bridged --for condition=Ready --timeout 60s')
+  await lab.kubectl('delete pod/bridged node/cp')
   expect(await status(70)).toMatch(/^Node cp does not exist > .*up/m)
   await expectRepair()
   expect(await up(), 'changes of a second run').toEqual([])
