@@ -62,7 +62,7 @@ test.each([
   [['file-manager', '--submissions', '.', '-i', 'single', '--out', 'marks', '--time-limit', '5m'], 'number of minutes'],
   [['file-manager', '--context', 'k'], 'goes with --kubeconfig'],
   [['file-manager', '--out', 'a', '--html', 'a'], 'the same file'],
-  [['file-manager', '--out', 'package.json'], 'another file'],
+  [['file-manager', '--out', 'package.json'], 'an unrelated file'],
 ])('refuses %j', async (args, message) => {
   expect(await grade(...args)).toEqual({ exit: 64, stdout: '', stderr: expect.stringContaining(message) })
 })

@@ -216,7 +216,7 @@ export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): 
     // Timers fire only at the tick, every 10 ms. Go's runtime sleeps for 20 µs at a time, and each wake-up costs more.
     'highres=off',
     // There are no modules, but each iptables command would have the kernel start modprobe.
-    'sysctl.kernel.modprobe=/nonexistent',
+    'sysctl.kernel.modprobe=none',
     ...(mayGrow ? growFileSystem : []),
     'uml_dir=.',
     `umid=${lab}-${host}`,
