@@ -1,10 +1,14 @@
-// After a restore, webhooks exist before the nodes on which their servers run, and would refuse what a join needs.
+// After a restore, webhooks exist before the nodes on which their servers run, and would refuse what kubeadm writes.
 
+import { defineFact } from '../../engine/play/fact.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import { type KubeObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+
+/** Set once this run has replaced etcd's data. */
+export const etcdRestoredFact = defineFact<boolean>('etcd restored')
 
 interface MatchCondition {
   readonly name: string

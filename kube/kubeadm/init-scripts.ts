@@ -26,6 +26,21 @@ const leftoverChecks = [
  * so its configuration is uploaded once more.
  */
 export const initScript = (paths: NodePaths, settings: NodeSettings): string => sh`
+${raw(prepareScript(paths, settings))}
+skipped=show-join-command
+if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
+kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
+if [ ! -e ${paths.initBegun} ]; then kubeadm init phase upload-config kubeadm --config ${paths.initConfig} >&2; fi
+rm -f ${paths.initBegun}`
+
+/** The phases of an init that start the control plane and write nothing to its API. */
+export const startControlPlaneScript = (paths: NodePaths, settings: NodeSettings): string => sh`
+${raw(prepareScript(paths, settings))}
+skipped=upload-config,upload-certs,mark-control-plane,bootstrap-token,kubelet-finalize,addon,show-join-command
+kubeadm init --config ${paths.initConfig} --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2`
+
+/** Writes the configuration, and sets `$ignored` to the preflight checks that may fail. */
+const prepareScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(configScript(paths, settings))}
 ${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : exitIfEncryptedScript(paths))}
 ignored=none
@@ -33,12 +48,7 @@ for file in ${paths.initBegun} ${paths.adminConf} ${settings.etcdServers ? `${pa
   if [ -e "$file" ]; then ignored=${leftoverChecks}; fi
 done
 if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initBegun} 2>/dev/null || [ -e ${paths.initBegun} ]; fi
-${raw(ignoreKernelCheckScript(paths))}
-skipped=show-join-command
-if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
-kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
-if [ ! -e ${paths.initBegun} ]; then kubeadm init phase upload-config kubeadm --config ${paths.initConfig} >&2; fi
-rm -f ${paths.initBegun}`
+${raw(ignoreKernelCheckScript(paths))}`
 
 /** A playbook without the survey does not know of the encryption, and its init would drop it. */
 const exitIfEncryptedScript = ({ encryption, etcdMember, manifests }: NodePaths): string => sh`

@@ -17,7 +17,13 @@ import {
   nodePaths,
   resolveSettings,
 } from './config.ts'
-import { copyClusterScript, initScript, resetNode, restoreObjectsScript } from './init-scripts.ts'
+import {
+  copyClusterScript,
+  initScript,
+  resetNode,
+  restoreObjectsScript,
+  startControlPlaneScript,
+} from './init-scripts.ts'
 import { reportProgress } from './progress.ts'
 import { lostCluster } from './wipe.ts'
 
@@ -28,6 +34,8 @@ interface KubeadmInit extends DesiredSettings {
   readonly hasPeers?: boolean
   /** Runs before each `kubeadm init`. */
   readonly prepare?: ((on: HostWriter) => Promise<void>) | undefined
+  /** Called once the API server runs, and before kubeadm writes to it. */
+  readonly prepareApi?: ((api: ClusterWriter) => Promise<void>) | undefined
   /** Removes another cluster from this host, or ours if it does not start, after a copy of its data and keys. */
   readonly takeOver: boolean
 }
@@ -101,14 +109,17 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   async function bringUp(on: HostWriter, unfinished: boolean): Promise<void> {
     if (unfinished) {
       await desired.prepare?.(on)
+      if (desired.prepareApi) {
+        await runInit(on, paths, settings.now(), startControlPlaneScript)
+        await desired.prepareApi(await waitForApi(on))
+      }
       await runInit(on, paths, settings.now())
     } else await on.run('systemctl start containerd kubelet', { what: 'start the kubelet' })
     await untilComplete(await on.on(cluster))
   }
 
   async function restoreObjects(on: HostWriter): Promise<void> {
-    const api = await on.on(cluster)
-    await api.until('the API', apiLimitSeconds, async () => (await api.readiness()).failing.join(', ') || true)
+    const api = await waitForApi(on)
     if ((await readParts(api, host)).missing.length > 0)
       await on.run(restoreObjectsScript(paths, settings.now()), { what: 'kubeadm init phase', timeoutSeconds: 600 })
     await untilComplete(api)
@@ -132,6 +143,12 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     else if (!mayReset(evidence)) return
     await resetNode(on, paths)
   }
+}
+
+async function waitForApi(on: HostWriter): Promise<ClusterWriter> {
+  const api = await on.on(cluster)
+  await api.until('the API', apiLimitSeconds, async () => (await api.readiness()).failing.join(', ') || true)
+  return api
 }
 
 /** Whether the error means that the control plane does not start. A lost lease or an unreachable host does not. */
@@ -214,13 +231,18 @@ const maxAttempts = 4
  * Runs `kubeadm init`, and again if the API disappeared during it: on an overloaded host its server may be restarted after
  * its first answer, and the next run completes the one before.
  */
-export async function runInit(on: HostWriter, paths: NodePaths, settings: NodeSettings): Promise<void> {
+export async function runInit(
+  on: HostWriter,
+  paths: NodePaths,
+  settings: NodeSettings,
+  script = initScript,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const what = 'kubeadm init'
     const again = attempt > 1 ? 'again, because the API server did not answer' : undefined
     const { onStderrLine } = reportProgress(on, what, limitSeconds, again)
     try {
-      await on.run(initScript(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
+      await on.run(script(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
       return
     } catch (error) {
       if (attempt === maxAttempts || !(error instanceof AndamioError) || !hasLostApi(error.failure.stderr)) throw error

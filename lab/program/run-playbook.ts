@@ -19,6 +19,7 @@ import { failureReporter, type ReporterEnvironment, reportersFor } from '../../e
 import { quote } from '../../engine/shell/quote.ts'
 import { useDigestKey } from '../../engine/shell/secret.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { platformFact } from '../../kube/images/platform.ts'
@@ -60,6 +61,7 @@ const labFacts = [
   serviceSubnetFact,
   upgradeFact,
   fillsExportFact,
+  etcdRestoredFact,
   healthOnlyFact,
   gatewayCrdsFact,
 ]

@@ -1,6 +1,7 @@
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import { type AnyResource, absent, flatResources, type ResourceList } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { etcdRestoredFact, suspendWebhooks } from '../../kube/backup/webhooks.ts'
 import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { etcdClient, filesOf } from '../../kube/control-plane/certificates.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
@@ -55,6 +56,7 @@ function listResources(given: Vars, view: RoleView): ResourceList {
     own: ownAddressesOf(view),
     hasPeers: isMember && isHighlyAvailable(view.lab),
     takeOver: view.asked.takeOver,
+    prepareApi: view.lab.fact(etcdRestoredFact).value ? suspendWebhooks : undefined,
     prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
   })
   const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'first', holders })] : []

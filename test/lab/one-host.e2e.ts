@@ -48,7 +48,7 @@ const webhook = `{ apiVersion: admissionregistration.k8s.io/v1, kind: Validating
   webhooks: [{ name: secrets.course.test, admissionReviewVersions: [v1], sideEffects: None,
     clientConfig: { service: { namespace: default, name: nowhere } },
     rules: [{ apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [secrets] }] }] }`
-const create = (yaml: string) => lab.kubectl(`create -f - <<'end'\n${yaml}\nend`)
+const create = (yaml: string) => lab.kubectl(`apply -f - <<'end'\n${yaml}\nend`)
 
 /** The node's own copy would hide an image that the registry has lost. */
 const forgetImages = () => lab.on('cp', 'ctr -n k8s.io images ls -q | grep notes | xargs ctr -n k8s.io images rm')
@@ -101,6 +101,7 @@ step(
     expect(await readNote(await addressOf(lab, 'cp'))).toBe('kept')
     await expect(lab.kubectl('-n kube-system create secret generic new')).rejects.toThrow('secrets.course.test')
     await lab.kubectl('rollout status deployment/mine --timeout 60s')
+    await lab.kubectl('delete validatingwebhookconfiguration secrets')
   },
 )
 

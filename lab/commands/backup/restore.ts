@@ -24,7 +24,7 @@ import {
   installKeys,
   stageEtcd,
 } from '../../../kube/backup/restore-etcd.ts'
-import { suspendWebhooks } from '../../../kube/backup/webhooks.ts'
+import { etcdRestoredFact, suspendWebhooks } from '../../../kube/backup/webhooks.ts'
 import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/export-move.ts'
@@ -192,6 +192,7 @@ async function replaceCluster(run: Run, { backup, time }: Restore, initHost: str
     taskOn(initHost, 'keys', restored('keys'), on => installKeys(on, backup)),
   ]
   await playTasks(run, titles.etcd, initHost === member ? stacked : external)
+  run.setFact(etcdRestoredFact, true)
   await run.closeApi(cluster)
 }
 
