@@ -1,5 +1,5 @@
 import { nodeAddresses } from '../../kube/checks/cluster-reader.ts'
-import { requestNodePort, untilAllRespond } from '../../kube/checks/http.ts'
+import { untilAllRespond } from '../../kube/checks/http.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 
 const port = 30082
@@ -23,7 +23,6 @@ export default defineSystem({
           needs: { workers: 1 },
           next: node => `http://${node}:${port} for the web page`,
         },
-  request: (run, node) => requestNodePort(run, node, port),
   checks: () => [
     {
       title: 'The web page is served through every node',
