@@ -1,8 +1,8 @@
 /**
- * The CPU time of a new lab on a substitute kernel and on the pinned one, in three pairs. Measures the whole machine, so
- * nothing else may run. Needs root; 10 minutes.
+ * The CPU time of a new lab on a substitute kernel and on the pinned one, in pairs. Measures the whole machine, so
+ * nothing else may run. Needs root; 4 minutes a pair.
  *
- *   npx tsx bench/new-lab.ts CACHE CACHE_WITH_PINNED_KERNEL     values of XDG_CACHE_HOME, each with a built mirror
+ *   npx tsx bench/new-lab.ts CACHE CACHE_WITH_PINNED_KERNEL [PAIRS]     values of XDG_CACHE_HOME, each with a built mirror
  */
 import assert from 'node:assert'
 import { resolve } from 'node:path'
@@ -13,8 +13,7 @@ import { writePerformancePage } from './performance-page.ts'
 import { machineSeconds } from './processor.ts'
 import { commitNow, keep, medianCpuSeconds, type Sample } from './results.ts'
 
-const pairs = 3
-const [other, pinned] = process.argv.slice(2)
+const [other, pinned, pairs = '3'] = process.argv.slice(2)
 assert(other && pinned, 'Give two cache folders.')
 const folders = { other, pinned }
 
@@ -33,7 +32,7 @@ async function measureLab(folder: string): Promise<Sample> {
 }
 
 const samples = { other: [] as Sample[], pinned: [] as Sample[] }
-for (let pair = 0; pair < pairs; pair++) {
+for (let pair = 0; pair < Number(pairs); pair++) {
   const order = pair % 2 === 0 ? (['other', 'pinned'] as const) : (['pinned', 'other'] as const)
   for (const name of order) samples[name].push(await measureLab(folders[name]))
 }

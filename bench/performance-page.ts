@@ -175,7 +175,7 @@ function newLabSection(all: readonly Results[]): string | undefined {
   if (!found) return undefined
   const { title, samples } = found.cell
   const [other, pinned] = [samples.other, samples.pinned].map(runs => Math.round(medianCpuSeconds(runs)))
-  return `${title} takes ${other} CPU seconds, and ${pinned} on the pinned kernel. Medians of ${samples.other?.length} pairs: \`npx tsx bench/new-lab.ts\`, ${found.results.date}.`
+  return `${title} takes ${other} CPU seconds, and ${pinned} on the pinned kernel. ${samples.other?.length === 1 ? 'One pair' : `Medians of ${samples.other?.length} pairs`}: \`npx tsx bench/new-lab.ts\`, ${found.results.date}.`
 }
 
 function labSection(all: readonly Results[]): string | undefined {

@@ -1,6 +1,6 @@
 /**
  * An ordinary user's lab beside root's lab of a release, in three pairs: a new lab of one host, and a converged `up`.
- * Needs root and an idle machine; 10 minutes.
+ * Needs root and an idle machine; 15 minutes.
  *
  *   npx tsx bench/rootless.ts RELEASE_FOLDER     a checkout after `npm ci`
  */
