@@ -234,18 +234,19 @@ test('a gRPC call arrives with its message, and returns its trailers', async ({ 
   expect((await once(call('/shop.Cart/Remove'), 'response'))[0][':status']).not.toBe(200)
 })
 
-test('what the plan calls ignored has no effect', async () => {
+test('what the plan calls ignored has no effect, and the filter of an unshared backend works', async () => {
   const lab = await labWith([
     ...shop,
+    ...backend('unshared', 8080),
     gateway('fixed', [httpListener], { addresses: [{ value: '10.1.2.3' }] }),
     route('lax', {
       parentRefs: [{ name: 'fixed' }],
-      rules: [{ ...ruleTo('web', { filters: [setHeader] }), timeouts: { request: '1ms' } }],
+      rules: [{ ...ruleTo('unshared', { filters: [setHeader] }), timeouts: { request: '1ms' } }],
     }),
   ])
   expect(listFindings(lab).map(isError)).toEqual([false, false, false])
   await cluster.up(lab)
-  await expect.poll(() => fetchPage('http://lax.test/slow'), { timeout: 10_000 }).toBe('200 web /slow')
+  await expect.poll(() => fetchPage('http://lax.test/slow'), { timeout: 10_000 }).toBe('200 web /slow set')
 })
 
 test('what the plan calls unsupported fails', async () => {

@@ -155,10 +155,15 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
 }
 
 /** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether requests fail for it. */
-const unsupported: readonly { readonly at: string; readonly values?: RegExp; readonly isFatal: boolean }[] = [
+const unsupported: readonly {
+  readonly at: string
+  readonly values?: RegExp
+  readonly isFatal: boolean
+  readonly effect?: string
+}[] = [
   { at: 'kind', values: /^ListenerSet$/, isFatal: true },
   { at: 'spec.rules.filters.type', values: unsupportedFilter, isFatal: true },
-  { at: 'spec.rules.backendRefs.filters', isFatal: false },
+  { at: 'spec.rules.backendRefs.filters', isFatal: false, effect: 'mixes up between routes to the same Service' },
   { at: 'spec.rules.timeouts', isFatal: false },
   { at: 'spec.parentRefs.kind', values: /^Service$/, isFatal: false },
   { at: 'spec.addresses', isFatal: false },
@@ -166,13 +171,13 @@ const unsupported: readonly { readonly at: string; readonly values?: RegExp; rea
 ]
 
 const findUnsupported = (declared: Declared): readonly Finding[] =>
-  unsupported.flatMap(({ at, values, isFatal }) =>
+  unsupported.flatMap(({ at, values, isFatal, effect = isFatal ? 'does not support' : 'ignores' }) =>
     fieldsAt([rootOf(declared.object)], at)
       .filter(({ value }) => values?.test(String(value)) ?? true)
       .map(({ value, path }) => ({
         declared,
         path,
-        message: `${showRef(declared.ref)} has \`${at}${values ? `: ${value}` : ''}\`, which Traefik ${isFatal ? 'does not support' : 'ignores'}`,
+        message: `${showRef(declared.ref)} has \`${at}${values ? `: ${value}` : ''}\`, which Traefik ${effect}`,
         next: `${isFatal ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/guides/gateway-api.md`,
         severity: errorIf(isFatal),
       })),
