@@ -1,6 +1,7 @@
 import { usageError } from '../../engine/errors.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
 /** `maxReplicas` of the HorizontalPodAutoscaler. */
@@ -29,6 +30,7 @@ export default defineSystem({
       next: () => `https://fullstack.${domainOf(view)} for the lab notebook`,
     }
   },
+  request: (run, node) => requestSite(run, node, 'fullstack', '/readyz'),
   checks,
   disruptiveChecks,
   demo,

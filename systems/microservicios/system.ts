@@ -1,4 +1,5 @@
 import { defineSystem } from '../../kube/systems/system.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
 export default defineSystem({
@@ -23,6 +24,7 @@ export default defineSystem({
       shows: 'The demo orders from the bakery, and kills a worker and the broker meanwhile.',
     }
   },
+  request: (run, node) => requestSite(run, node, 'orders', '/readyz'),
   checks,
   disruptiveChecks,
   demo,

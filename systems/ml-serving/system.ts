@@ -1,4 +1,5 @@
 import { defineSystem } from '../../kube/systems/system.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, disruptiveChecks } from './checks.ts'
 
 export default defineSystem({
@@ -19,6 +20,7 @@ export default defineSystem({
           disturbs:
             'This deletes pods of ml-serving, gives it a model that does not exist, and sends it so many requests that it grows.',
         },
+  request: (run, node) => requestSite(run, node, 'ml', '/'),
   checks,
   disruptiveChecks,
 })

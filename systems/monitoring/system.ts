@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { sha256 } from '../../engine/resources/content.ts'
 import { hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
+import { requestSite } from '../site-address.ts'
 import { checks } from './checks.ts'
 
 const programs = ['prometheus', 'node-exporter', 'control-plane-exporter', 'kube-state-metrics', 'logs', 'page']
@@ -38,6 +39,7 @@ export default defineSystem({
       next: (_, commandFor) => `\`${commandFor('dashboard')}\` for the dashboard's address and token`,
     }
   },
+  request: (run, node) => requestSite(run, node, 'monitoring', '/'),
   checks,
 })
 

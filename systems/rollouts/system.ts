@@ -1,4 +1,5 @@
 import { defineSystem } from '../../kube/systems/system.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 
 export default defineSystem({
@@ -16,6 +17,7 @@ export default defineSystem({
           next: (_, commandFor) => `\`${commandFor('kubectl')} -n rollouts get pods\` for the examples of rollouts`,
         }
       : undefined,
+  request: (run, node) => requestSite(run, node, 'updates', '/'),
   checks,
   disruptiveChecks,
   demo,

@@ -1,6 +1,7 @@
 import { usageError } from '../../engine/errors.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 import { readManual } from './manual.ts'
 
@@ -28,6 +29,7 @@ export default defineSystem({
       shows: 'The demo deletes a master of the search cluster.',
     }
   },
+  request: (run, node) => requestSite(run, node, 'search', '/ready'),
   checks,
   disruptiveChecks,
   demo,

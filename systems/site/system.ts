@@ -1,6 +1,7 @@
 import { usageError } from '../../engine/errors.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
+import { requestSite } from '../site-address.ts'
 import { checks, demo, disruptiveChecks } from './checks.ts'
 import { chartChecks } from './second-site.ts'
 
@@ -28,6 +29,7 @@ export default defineSystem({
         `https://app1.${domainOf(view)} for the site; the password of its user \`admin\`:\n\`${commandFor('kubectl')} -n site get secret administrator -o go-template='{{.data.password | base64decode}}'\``,
     }
   },
+  request: (run, node) => requestSite(run, node, 'app1', '/wp-includes/images/blank.gif'),
   checks: lab => [...checks(lab), ...chartChecks(lab)],
   disruptiveChecks,
   demo: lab => [...demo(lab), ...chartChecks(lab)],
