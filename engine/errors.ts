@@ -16,7 +16,7 @@ export const exitCode = {
 export type ExitCode = (typeof exitCode)[keyof typeof exitCode]
 
 /**
- * An error for people: a stable code, a place, a cause and a next step. Any other error that is thrown is a bug and is
+ * A user-facing error: a stable code, a place, a cause and a next step. Any other error that is thrown is a bug and is
  * reported as one, with its stack.
  */
 export class AndamioError extends Error {
@@ -35,7 +35,7 @@ export class AndamioError extends Error {
 
 export type Severity = 'error' | 'warning'
 
-/** What a validation or a diagnosis finds. With a code, it is a `Failure` that can be thrown. */
+/** A finding of a validation or a diagnosis. With a code, it is a `Failure` that can be thrown. */
 export interface Problem extends Omit<Failure, 'code'> {
   readonly next: string
   /** Default `error`. */

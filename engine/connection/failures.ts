@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Lockout } from './connection.ts'
 
-/** A host gave no answer. It is unknown whether a command that was running has had its effect. */
+/** A host did not respond. It is unknown whether a command that was running has had its effect. */
 export function unreachable(host: string, cause: string, options?: { place?: string; next?: string }): AndamioError {
   return new AndamioError(
     {

@@ -114,7 +114,7 @@ const lookup: LookupFunction = (hostname, options, done) => {
 }
 
 /**
- * Sends a request through this machine's proxy, and follows redirects. Node 20's `fetch` knows no proxy, and compiling
+ * Sends a request through this machine's proxy, and follows redirects. Node 20's `fetch` ignores proxies, and compiling
  * its WebAssembly parser raises the peak memory of a run by about 40 MB.
  */
 async function send(

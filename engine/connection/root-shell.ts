@@ -8,7 +8,7 @@ import type { Running } from './running-command.ts'
  * ends its output with a marker that no command can know. `dd` reads exactly the given length, while other tools read
  * ahead. A command that arrives without its marker is incomplete and does not run. `dd` has read all input before it
  * passes any on, so unread input is never taken for the next command; its complaint about a closed pipe is discarded.
- * Every process costs milliseconds on a small host, so a short one-line command is sent in the line of the lengths,
+ * Every process costs milliseconds on a small host, so a short one-line command is sent in the header line,
  * with length 0.
  */
 const loop = `read -r mark || exit 0

@@ -83,7 +83,7 @@ function waitForExit(channel: ClientChannel, link: SshLink): Running['ended'] {
     channel.on('exit', (code: number | null, signal?: string) => {
       end = { code, ...(signal ? { signal: signal.replace(/^SIG/, '') } : {}) }
     })
-    // A session that closes without an exit status was cut off: its command gave no answer.
+    // A session that closes without an exit status was interrupted, so its result is unknown.
     channel.on('close', () => (end ? resolve(end) : reject(link.broken('its session ended without a status'))))
   })
 }

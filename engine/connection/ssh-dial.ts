@@ -212,7 +212,7 @@ class HandshakeTimeout {
   }
 }
 
-/** Connecting takes less than this, unless packets are dropped. */
+/** A connection that takes longer than this suggests that a firewall drops its packets. */
 const lockoutSeconds = 2
 
 /** Destroys a socket that is still connecting if the provider reports that a firewall blocks it. */

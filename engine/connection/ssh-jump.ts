@@ -8,7 +8,7 @@ export interface JumpHost {
 
 /**
  * Parses `user@bastion:22`, `[2001:db8::1]:22` or `ssh://user@bastion:22`; undefined for anything else. The last `@`
- * separates the user, because login names of a directory may contain one: `ann@corp.example@bastion`.
+ * separates the user, because LDAP or AD login names may contain one: `ann@corp.example@bastion`.
  */
 export function readJump(text: string): JumpHost | undefined {
   const plain = text.replace(/^ssh:\/\//i, '').replace(/\/$/, '')

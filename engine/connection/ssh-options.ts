@@ -46,7 +46,7 @@ export function sshArguments(endpoint: SshEndpoint): readonly string[] {
   return [...optionArguments(endpoint), '-p', String(endpoint.port), '--', `${endpoint.user}@${endpoint.address}`]
 }
 
-/** An ssh_config that knows each host as `HOST` and `HOST.domain`, and each jump host as `NUMBER.jump.domain`. */
+/** An ssh_config that lists each host as `HOST` and `HOST.domain`, and each jump host as `NUMBER.jump.domain`. */
 export function renderSshConfig(endpoints: ReadonlyMap<string, SshEndpoint>, domain: string): string {
   const jumpNames = new Map<string, string>()
   const nameJumpHost = (endpoint: SshEndpoint): string => {

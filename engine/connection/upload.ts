@@ -17,7 +17,7 @@ import {
 } from './connection.ts'
 import { lastLines } from './failures.ts'
 
-/** Lowest speed; slower transfers time out. */
+/** Minimum transfer rate; slower uploads time out. */
 const bytesPerSecond = 256 * 1024
 
 /**

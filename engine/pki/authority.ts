@@ -6,7 +6,7 @@ import { Secret } from '../shell/secret.ts'
 import { daysLeft, renewalReason, renewBeforeDays } from './renewal.ts'
 
 const authorityDays = 3650
-/** Browsers and Go accept longer ones, but a lab without an `up` for more than a year is probably forgotten. */
+/** Browsers and Go accept a longer validity, but a lab without an `up` for over a year is probably forgotten. */
 const serverDays = 397
 
 export interface ServerCertificate {

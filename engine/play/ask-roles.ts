@@ -133,7 +133,7 @@ async function awaitFacts(run: Run, host: string, target: string): Promise<void>
   }
 }
 
-/** Stands for the resources of a role that cannot be known yet. */
+/** A placeholder for the resources of a role that cannot be known yet. */
 function placeholderFor(role: string, why: string): Wanted {
   const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => unknown(why) }
   const noop = async () => undefined

@@ -16,7 +16,7 @@ export interface Check {
   look(run: Run): Promise<string>
 }
 
-/** The check, to be reported as skipped if its prerequisite is missing. */
+/** Marks the check as skipped if its prerequisite is missing. */
 export const skipUnless = (prerequisite: boolean, reason: string, check: Check): Check =>
   prerequisite ? check : { ...check, skip: reason }
 

@@ -42,7 +42,7 @@ export function hosts(): Step {
   })
 }
 
-/** The host is missing, although it was not removed by `down`, which removes its key with it. */
+/** The host was deleted outside andamio: its known_hosts file remains, which `down` would have removed. */
 export const hasVanished = (run: Run, host: string): boolean =>
   run.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
 

@@ -9,7 +9,7 @@ import { removeUnusedRecord } from '../state/layout.ts'
 import { labsFolder } from './folders.ts'
 
 export interface LabLock {
-  /** Identifies this folder among all machines and containers, until the machine reboots. */
+  /** Identifies the state folder among all machines and containers, until the machine reboots. */
   readonly seat: string
   release(): Promise<void>
 }

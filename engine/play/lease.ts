@@ -15,7 +15,7 @@ interface LeaseParts {
   without(cause: string): void
   /** Aborted when the run is interrupted, which stops the wait for optional responses. */
   readonly signal: AbortSignal
-  /** Seconds, including the time in which this machine or process sleeps. */
+  /** A clock in seconds that keeps counting while this machine or process is suspended. */
   readonly clock?: () => number
 }
 
@@ -31,7 +31,7 @@ const giveUpSeconds = 90
 /** Interval for retrying an unreachable host, instead of retrying at every write. */
 const retrySeconds = 60
 
-/** What a run needs of its lease, on one host or on several. */
+/** A run's lease on a lab, held on one host or on several. */
 export interface LabLease extends Permission {
   readonly refused: LeaseRefused | undefined
   readonly taken: number
@@ -51,7 +51,7 @@ export class Lease implements LabLease {
   #unreachable: { readonly since: number } | undefined
   /** A refusal is final: what this run knows about its hosts may be outdated. */
   refused: LeaseRefused | undefined
-  /** A `performance.now` time. Anything read earlier may show another run's half-finished changes. */
+  /** When the lease was acquired, by `performance.now`. Earlier reads may show another run's partial changes. */
   taken = Number.NEGATIVE_INFINITY
 
   constructor(parts: LeaseParts) {

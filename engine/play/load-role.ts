@@ -13,7 +13,7 @@ import { type AnyRole, isDefinedRole } from './role.ts'
 const mainFiles = ['role.mjs', 'role.js', 'role.mts', 'role.ts']
 
 /**
- * Loads a file, a folder with a main file, or an npm package, as seen from `folder`. The role runs as strict code
+ * Loads a file, a folder with a main file, or an npm package, as seen from `folder`. The role runs in strict mode
  * (shell/placeholder.ts). Throws `role-invalid` (exit 64) at `place`, or at the faulty line of the role.
  */
 export async function loadRole(

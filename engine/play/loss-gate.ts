@@ -19,9 +19,9 @@ export interface Backups {
 export interface Question {
   /** Comes before the list: `The inventory no longer lists worker3.` */
   readonly reason?: string
-  /** The answer is the lab's name instead of yes. */
+  /** The user must type the lab's name instead of yes. */
   readonly byName?: boolean
-  /** How to keep the data. */
+  /** Advice on how to keep the data. */
   readonly next?: string
   /** For actions that must always be possible: a protected lab prompts or warns instead of refusing. */
   readonly ignoresProtection?: boolean
@@ -55,7 +55,7 @@ export class LossGate {
     this.#backups = backups
   }
 
-  /** Throws `lab-protected`, `cannot-ask` or `not-confirmed`. Check mode only reports. No loss is asked for twice. */
+  /** Throws `lab-protected`, `cannot-ask` or `not-confirmed`. Check mode only reports. Prompts once for each loss. */
   async consent(losses: readonly HostLoss[], question: Question = {}): Promise<void> {
     const relevant = losses.filter(({ risk }) => risk !== 'fallback' || this.#run.options.check)
     if (relevant.length === 0) return

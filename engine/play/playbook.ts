@@ -54,7 +54,7 @@ export interface LabSearch extends Pick<RunParts, 'lab' | 'emit' | 'signal'> {
   /** Some step concerns this lab's hosts, as opposed to the inventory alone or to all labs. */
   readonly needsLab: boolean
   providerAt(stateFolder: string): Promise<Provider>
-  /** The same for another inventory's provider. */
+  /** Like `providerAt`, for another inventory's provider. */
   providerOf(lab: LabHosts, stateFolder: string): Promise<Provider>
 }
 
@@ -100,7 +100,7 @@ export async function perform(playbook: Playbook, context: PlaybookContext): Pro
   return execution.finish(exit, failure)
 }
 
-/** The phases of `perform`, in order, and what they leave to clean up. */
+/** The phases of `perform`, in order, and the state that `finish` cleans up. */
 class Execution {
   readonly #playbook: Playbook
   readonly #context: PlaybookContext
@@ -210,7 +210,7 @@ class Execution {
     return exit
   }
 
-  /** Releases what the other phases have taken, and reports the end. */
+  /** Releases the lease, the connections and the lock, and emits `run.end`. */
   async finish(result: ExitCode, failure: Failure | undefined): Promise<ExitCode> {
     this.#watchdog.stop()
     const exit = this.#hasLostHost ? exitCode.unreachable : result

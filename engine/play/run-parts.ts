@@ -49,7 +49,7 @@ export interface RunParts extends Pick<RunCore, 'options' | 'lab' | 'stateFolder
   readonly facts?: readonly string[] | undefined
   /** Facts that are known from the start. */
   readonly known?: Readonly<Record<string, unknown>> | undefined
-  /** Receives every answer of a probe, to record the answers of a pristine host. */
+  /** Receives every probe result, to record the state of a freshly created host. */
   readonly onAnswers?: OnAnswers
 }
 

@@ -250,7 +250,7 @@ export class Run implements RunCore {
     return this.gate.consent(losses, question)
   }
 
-  /** For a warning that every host would repeat. */
+  /** Prints a warning once per run, even if every host raises it. */
   warnOnce(text: string): void {
     if (!this.#warnings.has(text)) this.emit({ type: 'notice', level: 'warning', text })
     this.#warnings.add(text)

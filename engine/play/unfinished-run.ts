@@ -9,7 +9,7 @@ export interface Build {
   readonly advice: string
   /** The command line, which identifies the run. */
   readonly command: string
-  /** False if it is for one app, or skips roles. */
+  /** False for a partial build, which deploys one app or skips roles. */
   readonly isWhole: boolean
 }
 

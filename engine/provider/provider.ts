@@ -68,7 +68,7 @@ export interface Provider {
   spends?(): Promise<string | undefined>
   /** Where the hosts are, if not on this machine: `account 123456789012 at AWS, eu-west-1`. Reads only. */
   place?(): Promise<string>
-  /** Whether anything that was created from this state folder exists in that place. Reads only. */
+  /** Whether anything that was created from this state folder exists in the current account and region. Reads only. */
   isHere?(): Promise<boolean>
   /**
    * Fills an empty state folder with the records that `destroy` needs to remove the existing lab of this name, even
@@ -118,7 +118,7 @@ export interface Provider {
   estimate?(): string
   /** Everything that costs money by the hour, for all labs in the same place as this one. */
   bill?(): Promise<Bill>
-  /** Predicted answer of a resource on the first boot of this provider's image; undefined if it is not known. */
+  /** Predicted probe result on a host freshly created from this provider's image; undefined if it is not known. */
   pristine(host: string, kind: string, id: string): Answer<Json> | undefined
   /** Receives the results each time a host is probed. */
   onProbed?(host: string, answers: ReadonlyMap<Ref, Answer<Json>>): void
@@ -127,7 +127,7 @@ export interface Provider {
 export interface Namespace {
   /** Prefix of a command that runs in it. */
   readonly enter: readonly string[]
-  /** Differs from that of any other namespace that still exists. */
+  /** Unique among the existing namespaces. */
   readonly id: string
 }
 

@@ -10,9 +10,9 @@ export interface Asked extends Ref {
   readonly probe: Probe<any>
 }
 
-/** Sources of answers: a host's shell, APIs, or both. */
+/** Where probes run: a host's shell, APIs, or both. */
 export interface Sources {
-  /** The host's connection, or the expected answers of a host that does not exist yet. */
+  /** The host's connection, or the predicted probe results of a host that does not exist yet. */
   readonly host?: Connection | { readonly expected: (resource: Ref) => Answer<Json> }
   session(target: ApiTarget<unknown, unknown>): Promise<Answer<ApiSession<unknown, unknown>>>
 }

@@ -38,9 +38,9 @@ interface ListContext {
   readonly check: boolean
   /** Whether the answer is predicted from the disk image, because the host does not exist yet. */
   assumed?(resource: AnyResource): boolean
-  /** The answer at the play's start. */
+  /** The probe result at the play's start. */
   start(resource: AnyResource): Answer<Json>
-  /** Current answer: from the play's start if nothing was applied since, else a new probe. */
+  /** Current probe result: from the play's start if nothing was applied since, else a new probe. */
   now(resource: AnyResource): Promise<Answer<Json>>
   /** Probes `resource` again after it was applied, and the resources that depend on it in the same round trip. */
   again(resource: AnyResource): Promise<Answer<Json>>

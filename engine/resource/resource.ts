@@ -138,11 +138,11 @@ export interface Surround {
   readonly afterwards: readonly AnyResource[]
 }
 
-/** Follows a list of resources, and applies the `before` and `afterwards` of their `around`. */
+/** Tracks progress through a list of resources, and applies the `before` and `afterwards` of their `around`. */
 export interface Surroundings {
-  /** The list has succeeded up to this resource, or to its end. */
+  /** Called when the list has succeeded up to this resource, or to its end. */
   reach(resource: AnyResource | undefined): Promise<void>
-  /** The resource is about to be applied. Returns whether anything was done first. */
+  /** Called before the resource is applied. Returns whether a `before` list was applied. */
   prepareChange(resource: AnyResource): Promise<boolean>
   /** In check mode, in place of `prepareChange`. */
   predict(resource: AnyResource, outcome: Outcome): Promise<void>

@@ -347,7 +347,7 @@ export interface UserAbsentOptions {
   readonly removeHome?: boolean
 }
 
-// The first signature lets it be given to `map`.
+// The first overload lets it be passed to `map`.
 /** Removes a user who has no processes. By default its files stay, including its home. */
 export function userAbsent(name: string): Resource<UserState>
 export function userAbsent(name: string, options?: UserAbsentOptions): Resource<UserState>

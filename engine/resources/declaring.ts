@@ -58,7 +58,7 @@ export function textsWithUndefined<T>(declare: () => T): { readonly result: T; r
 
 const isResource = (value: unknown): value is AnyResource => typeof (value as AnyResource | null)?.diff === 'function'
 
-/** Options that are only shown to people. */
+/** Options that appear only in messages, and never reach a host. */
 const labels = new Set(['id', 'next', 'reason'])
 
 function textsIn(value: unknown): readonly string[] {

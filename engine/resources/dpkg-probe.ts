@@ -82,7 +82,7 @@ export const purgeProbe = (names: readonly string[]): HostProbe<PackagesState> =
   parse: output => resultOf(readStates(output, names, { ...statuses, c: 'config-files' })),
 })
 
-/** Even a query would write apt's caches. */
+/** Disables apt's cache files, which even a query would write. */
 export const uncached: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
 
 /** apt-cache is slow, so it runs only for a provided name, to check that no real package has that name. */

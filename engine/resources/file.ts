@@ -116,7 +116,7 @@ export function file(declared: FileOptions): Resource<PathState> {
 const sudoWarnings = (path: string): readonly string[] =>
   /^\/etc\/sudoers\.d\/[^/.]+\.[^/]*$/.test(path) ? [`sudo ignores ${path}: its name must have no dot.`] : []
 
-/** `file` for a part whose attributes have been checked. `options.mode` is undefined if the part has a default mode. */
+/** Like `file`, for a part that is already validated. `options.mode` is undefined if the part has a default mode. */
 export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<PathState> {
   const { validate, once = false, backup = false, inPlace = false, follow, after } = options
   const { path } = part

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { Secret, secretDigest } from '../shell/secret.ts'
 
-/** The password of an account, in the terms of /etc/shadow. */
+/** The password of an account, which is compared with and stored as a hash in /etc/shadow. */
 export interface Password {
   /** For reports. */
   digest(): string

@@ -114,7 +114,7 @@ interface Index {
   readonly errors: { missing: number; other?: string }
 }
 
-/** Thousands of resources read the same output, one after the other. */
+/** Cached, because thousands of resources parse the same output in a row. */
 let latest: Index | undefined
 
 function indexOf(output: string): Index {

@@ -25,7 +25,7 @@ export interface PermissionsOptions {
 /** By attribute: the value of the first entry that differs, and how many do. */
 export type PermissionsState = { readonly [attribute: string]: { readonly value: string; readonly entries: number } }
 
-/** One attribute in the terms of find(1). */
+/** How find(1) tests, prints and corrects one attribute. */
 interface Rule {
   readonly attribute: string
   readonly desired: string

@@ -24,7 +24,7 @@ export type UnitState = {
 }
 
 interface UnitProbeOptions {
-  /** With its suffix. */
+  /** The unit's name with its suffix: `nginx.service`. */
   readonly unit: string
   /** Files whose changes make the running unit stale. */
   readonly inputs: readonly string[]

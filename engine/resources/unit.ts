@@ -28,7 +28,7 @@ import {
 } from './systemd-probe.ts'
 
 export interface UnitSpec {
-  /** With its suffix. */
+  /** The unit's name with its suffix: `nginx.service`. */
   readonly unit: string
   readonly enabled?: boolean
   readonly running?: boolean

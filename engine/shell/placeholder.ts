@@ -1,6 +1,6 @@
 /**
  * A secret or a late value that is joined to a string leaves a placeholder in it, such as `***`. This keeps such text
- * from reaching a host. In strict code the conversion itself throws. A playbook may print a masked secret, so there the
+ * from reaching a host. In strict mode the conversion itself throws. A playbook may print a masked secret, so there the
  * conversion is only noted, and text with its placeholder is refused when it is given to a resource.
  */
 const produced = new Map<string, string>()
@@ -8,7 +8,7 @@ let strict = false
 
 export const isStrict = (): boolean => strict
 
-/** Runs synchronous `work` as strict code. */
+/** Runs synchronous `work` in strict mode: converting a secret or a late value to a string throws. */
 export function strictly<T>(work: () => T): T {
   const before = strict
   strict = true
@@ -19,7 +19,7 @@ export function strictly<T>(work: () => T): T {
   }
 }
 
-/** Returns `text`, which stands for `what` in a string. Throws in strict code. */
+/** Returns `text`, which stands for `what` in a string. Throws in strict mode. */
 export function placeholder(text: string, what: string): string {
   if (strict) throw conversionError(text, what)
   produced.set(text, what)

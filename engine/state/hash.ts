@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 
-/** The hash includes lengths, so that different lists never give the same text. */
+/** Hashes a list of strings. Each is prefixed with its length, so that `['ab']` and `['a', 'b']` differ. */
 export function hashOf(parts: readonly string[]): string {
   const hash = createHash('sha256')
   for (const part of parts) hash.update(`${Buffer.byteLength(part)}:${part}`)

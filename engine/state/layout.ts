@@ -61,7 +61,7 @@ export function foldersIn(path: string): string[] {
   }
 }
 
-/** Hosts of the inventory, then those that have left it: `down` removes everything that the lab has begun. */
+/** Hosts of the inventory, then those that have left it: `down` also removes partly created hosts. */
 export const everyHost = ({ hosts }: LabLayout, names: readonly string[]): readonly string[] => [
   ...new Set([...names, ...foldersIn(hosts)]),
 ]

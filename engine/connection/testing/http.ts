@@ -1,4 +1,4 @@
-// Servers on loopback that end with their test.
+// Servers on loopback that are closed when their test ends.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ export function listen(server: Server, port?: number, address?: string): Promise
 
 type KeyPair = { readonly certificate: string; readonly key: string }
 
-/** Returns its URL. */
+/** Starts an HTTP or HTTPS server and returns its URL. */
 export async function serve(respond: RequestListener, tls?: KeyPair): Promise<string> {
   const server = tls ? createTlsServer({ cert: tls.certificate, key: tls.key }, respond) : createServer(respond)
   return `${tls ? 'https' : 'http'}://127.0.0.1:${await listen(server)}`

@@ -15,5 +15,5 @@ type Subset<T, Path extends unknown[] = []> = Path['length'] extends 3
             ? T | { readonly [Name in keyof T]?: Subset<T[Name], [...Path, Name]> | undefined }
             : T
 
-/** A double with only the members that the code under test uses. `createRun` makes a real run. */
+/** A test double with only the members that the code under test uses. `createRun` makes a real run. */
 export const partialRun = (members: Subset<Run>): Run => members as Run

@@ -9,13 +9,13 @@ const run = promisify(execFile)
 const limit = { timeout: 600_000 }
 
 export interface PythonSpec {
-  /** For users, and a part of the folder's name. */
+  /** Used in messages and in the folder's name. */
   readonly name: string
   /** With versions: `moto==5.2.1`. Another list makes another environment. */
   readonly packages: readonly string[]
   /** Names what `finish` installs. Part of the cache key, like `packages`. */
   readonly besides?: readonly string[]
-  /** Installs more into it; `bin` has its programs. */
+  /** Runs after `pip install`; `bin` is the environment's folder of executables. */
   finish?(folder: string, bin: string): Promise<void>
 }
 

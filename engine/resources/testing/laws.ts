@@ -24,7 +24,7 @@ export interface LawCase {
 const noEarlierChanges = { change: () => false }
 
 /**
- * Checks on a real host that a resource obeys the laws of all resources: probing changes nothing, check mode never
+ * Checks on a real host that a resource meets the resource contract: probing changes nothing, check mode never
  * applies, after apply nothing differs, applying twice equals once, and absent reverts present. Throws on the first
  * violation.
  */

@@ -49,7 +49,7 @@ export async function runAsPredicted(host: LawHost, ...list: readonly AnyResourc
 }
 
 /**
- * The laws for a `read` or an `attempt`, which have no state of their own: check mode writes nothing and predicts the
+ * Checks the contract of a `read` or an `attempt`, which are stateless: check mode writes nothing and predicts the
  * run, and a second run writes nothing.
  */
 export async function listObeysLaws(host: LawHost, list: readonly AnyResource[]): Promise<void> {
