@@ -1,4 +1,4 @@
-/** Fits Gateways that were written for another controller to the lab's Traefik. */
+/** Adapts Gateways that were written for another controller to the lab's Traefik. */
 import { gatewayKindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import {

@@ -1,4 +1,4 @@
-/** Fits objects that were written for minikube or a cloud to the lab's platform systems. */
+/** Adapts objects that were written for minikube or a cloud to the lab's platform systems. */
 
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import { gatewayKindOf } from '../../kube/api/kinds.ts'

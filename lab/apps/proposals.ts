@@ -72,7 +72,7 @@ export const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): numb
 
 const forDevelopment = /(?<![a-z])(dev|develop|development|debug|tests?|override)(?![a-z])/i
 
-/** If the declared builds that fit best disagree, what they have in common comes first, and then each of them. */
+/** If the best-matching declared builds differ, proposes their common options first, then each build. */
 function propose(root: string, file: FoundDockerfile, use: Container, isShared: boolean): readonly Proposal[] {
   const { stages, args: known, folderArg } = readOutline(file.path)
   const part = basename(repositoryOf(use.image))

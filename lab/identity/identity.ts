@@ -148,7 +148,7 @@ export function recordInventory({ key }: Identity, lab: LabHosts): void {
 const pathOf = ({ file }: LabHosts): string =>
   statSync(file, { throwIfNoEntry: false })?.isFile() ? realpathSync(file) : resolve(file)
 
-/** Signs that the user means another lab or inventory, each with how to select it. */
+/** Warns if the user may have meant another lab or inventory, and says how to select it. */
 export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly string[] {
   const path = pathOf(lab)
   const show = (file: string): string => shownPath(file, process.cwd())

@@ -1,4 +1,4 @@
-// What a state folder says about the lab that it belongs to.
+// Reads and writes the record that identifies the lab of a state folder.
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'

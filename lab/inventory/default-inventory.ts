@@ -21,7 +21,7 @@ export interface Machine {
   readonly platform: string
   /** Undefined if local hosts can run here. */
   readonly whyNotLocal: string | undefined
-  /** An ordinary user gets Docker's hosts if it can run them, and local ones otherwise. */
+  /** A non-root user gets Docker hosts if Docker works, and local hosts otherwise. */
   readonly isRoot: boolean
   /** Whether this user has the local lab, or root runs it. */
   hasLocalLab(): Promise<boolean>
@@ -35,7 +35,7 @@ export const projectInventory = 'andamio.yaml'
 /** The lab of local.yaml. Those of the Docker inventories have the names of their files. */
 const localLab = 'lab'
 const dockerInventories = ['docker', 'small']
-/** Below this, the lab of docker.yaml has too little room for its builds. */
+/** Below this, the lab of docker.yaml has too little memory for its builds. */
 const comfortableMemory = 5 * 2 ** 30
 
 /** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. Deleted with the state folder. */

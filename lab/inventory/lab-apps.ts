@@ -124,7 +124,7 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   return [describeApps(selected, images, warnings), first, ...steps.toSpliced(applying, 0, beforeApply)]
 }
 
-/** The shipped systems are linted by their tests, which saves every run the time. */
+/** The shipped systems are skipped to save time: their tests lint them. */
 function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): readonly Finding[] {
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))

@@ -36,7 +36,7 @@ import { findPlatform } from './platform.ts'
 /** Timeout for all requests together. */
 const limitSeconds = 5
 
-/** Names that may mean another server on this machine than on a node. */
+/** Registry names that may resolve to another server on this machine than on a node. */
 const isLabName = (registry: string): boolean =>
   isIP(registry.replace(/:\d+$/, '')) !== 0 ||
   /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)

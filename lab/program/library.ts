@@ -1,4 +1,4 @@
-/** What files with roles of their own import from the package, through `index.mjs`. */
+/** What users' role files import from the package, through `index.mjs`. */
 export { ageSecrets } from '../../engine/play/age-secrets.ts'
 export { askSecret, secretFile } from '../../engine/play/operator-secrets.ts'
 export { defineRole } from '../../engine/play/role.ts'

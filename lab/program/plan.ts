@@ -144,7 +144,7 @@ export async function performPlan(
 
 const keyOf = (host: string, { kind, id }: Ref): string => JSON.stringify([host, kind, id])
 
-/** Allows unknowns: the check could not know whether they change. */
+/** Also permits resources whose state was unknown when the plan was made. */
 function permitsOf(file: string, plan: PlanFile): (host: string, resource: Ref) => void {
   const named = new Set([...plan.changes, ...plan.unknown].map(each => keyOf(each.host, each)))
   return (host, resource) => {

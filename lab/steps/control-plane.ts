@@ -16,7 +16,7 @@ import { etcdSnapshots } from '../../roles/etcd-snapshots/role.ts'
 import { kubernetes } from '../../roles/kubernetes/role.ts'
 import { nfsClient } from '../../roles/nfs-client/role.ts'
 
-/** Performs a step only if the survey has found work for it, so that other runs pay no round trip. */
+/** Performs a step only if the survey has found work for it, which saves other runs a round trip. */
 export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => boolean, step: Step): Step => ({
   ...step,
   plays: [],
@@ -79,7 +79,7 @@ export const remindOfKeys = (): Step =>
     },
   })
 
-/** Names no group, so that an inventory need not have it. */
+/** Declares no group, so that an inventory without the etcd group stays valid. */
 const onEtcdHosts = (title: string, roles: PlayOptions['roles']): Step => ({
   ...play(title, { on: etcdGroup, roles }),
   groups: [],

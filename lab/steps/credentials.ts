@@ -16,7 +16,7 @@ import { balancerOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { mergedContexts } from './kubeconfig.ts'
 
-/** This machine as a target of plays, under the name that summaries use for what hosts share. */
+/** This machine as a target of plays, reported under the name of the shared target. */
 export const thisMachine = { ...operator, name: sharedTarget }
 
 /** Facts that the step below provides to roles. */

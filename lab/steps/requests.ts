@@ -28,7 +28,7 @@ export async function requestNetwork(run: Run, reader: ClusterReader): Promise<r
 
 /** andamio never deletes a webhook: it may guard something. */
 export async function requestAdmission(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
-  // A single dropped connection is no outage.
+  // A single dropped connection is not an outage.
   const webhook = await findFailingWebhook(reader).catch(() => findFailingWebhook(reader))
   if (!webhook) return []
   const { name, configuration, why } = webhook
@@ -42,7 +42,7 @@ export async function requestAdmission(run: Run, reader: ClusterReader): Promise
   ]
 }
 
-/** Each system's own request, through every node. A failure counts if it repeats: a pod may just be ending. */
+/** Sends each system's test request through every node. Retries once, because a pod may be terminating. */
 export async function requestSystems(run: Run): Promise<readonly FailedRequest[]> {
   const failures = systemsIn(run).map(async ({ system: { name, request } }) => {
     if (!request) return []

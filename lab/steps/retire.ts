@@ -107,7 +107,7 @@ async function findUnlistedNodes(run: Run): Promise<readonly string[]> {
   return strayNodes(session.state.reader, run.lab.name, keptNodes(run))
 }
 
-/** A control plane that leaves has lost its node in an earlier play, also in the plan of check mode. */
+/** An earlier play deletes the Node of a leaving control plane, so check mode must not list it again. */
 const keptNodes = (run: Run): readonly string[] => [
   ...(run.lab.groups.get('cluster') ?? []),
   ...(run.options.check ? surveyOf(run.view(cluster.name)).leavers.map(({ name }) => name) : []),

@@ -53,7 +53,7 @@ export async function replaceStaleMounts(run: Run, play: string): Promise<void> 
     await playList(run, play, host, true, async () => folders.map(resource => ({ resource, role: nfsServer.name })))
   stopIfFailed(run)
   const server = run.view(host).lab.addressOf(host).value
-  // Only pods that come back: by their controller, or by their manifest.
+  // Deletes only pods that a controller or a manifest will recreate.
   const pods = podsDeleted('with a mount of the old export', async reader =>
     (await listMountingPods(reader, volumes, server)).filter(pod => controllerOf(pod) || isLabelledByUs(pod)),
   )

@@ -1,4 +1,4 @@
-// Volumes name the storage host by its address, which DHCP or a new subnet may change while the files stay.
+// Updates NFS PersistentVolumes after DHCP or a new subnet has changed the storage host's IP address.
 import { AndamioError, isError, type Problem } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { retiredHosts } from '../../engine/play/hosts.ts'

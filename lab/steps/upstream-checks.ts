@@ -223,7 +223,7 @@ function listImages(view: RoleView, version: string, withApps: boolean): Readonl
   return new Map(names.map(name => [name, certain.includes(name)]))
 }
 
-/** Registry names that mean another server on this machine than on a node. */
+/** Registry names that resolve to another server on this machine than on a node. */
 const onlyInLab = /^([^.]+|127\..*|.*\.(internal|local|localhost|svc))(:\d+)?$/
 
 /** Warn if the rate limit leaves fewer pulls than a small lab needs. */

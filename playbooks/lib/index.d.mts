@@ -2127,7 +2127,7 @@ declare namespace roles_d_exports {
 declare const fileManager: Role<{
   readonly variant: "none";
 }>;
-/** This machine as a target of plays, under the name that summaries use for what hosts share. */
+/** This machine as a target of plays, reported under the name of the shared target. */
 declare const thisMachine: {
   group?: string;
   open(lab: Reach): Promise<Answer<ApiSession<undefined, undefined>>>;
@@ -2163,7 +2163,7 @@ declare function forgetLab({
 }): Step;
 /** Runs before the pushes, which would fail on a full disk. */
 declare const prepareRegistry: () => Step;
-/** Comes between the pushes and the manifests, where the cluster is still as check mode sees it. */
+/** Runs after the pushes and before manifests are applied, so that it finds the same builds as check mode. */
 declare const removeOldBuilds: () => Step;
 /** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
 declare const needPlatform: () => Step;

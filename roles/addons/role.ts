@@ -22,7 +22,7 @@ type Addon = ReturnType<typeof kubeadmAddon>
 
 const objectsRef = { kind: 'addon-objects', id: 'kube-proxy' }
 
-/** Precedes the repair of the network: a kube-proxy without its binding looks ready, but writes no rules when it restarts. */
+/** Runs before the network repair: without its RBAC binding, kube-proxy is Ready but writes no rules on restart. */
 export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettings): Addon {
   const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
   return {

@@ -16,14 +16,14 @@ import { type AnySystem, type CredentialsSpec, systemsFact, systemsOf } from '..
 /** Fact with every node address that a client may use, provided by the lab's credentials step. */
 export const nodesFact = defineFact<readonly string[]>('addresses of nodes')
 
-/** Folder on this machine with the credentials for a lab's systems. */
+/** Path of a system's client credentials on this machine. */
 export const clientFile = (lab: string, system: string): string => join(configFolder(lab), `${system}.json`)
 
 /** Removes client credentials from this machine, and their folder. */
 export const noClientFile = (lab: string, system: string) =>
   operatorFileAbsent(clientFile(lab, system), [configsFolder()])
 
-/** Removes all that a system's clients on this machine have. */
+/** Removes a system's client credentials and settings from this machine. */
 export const noAccess = (lab: string, { name, access }: AnySystem): readonly AnyResource[] => [
   noClientFile(lab, name),
   ...(access?.revoke(lab) ?? []),

@@ -60,7 +60,7 @@ export const nodeSettingsOf = (view: RoleView, version: string | undefined): Des
   kubelet: view.varsOf(kubelet).config,
 })
 
-/** Follows the init or join of the node. A control plane that is also a worker loses kubeadm's taint. */
+/** Applied after kubeadm init or join. A control plane that is also a worker loses kubeadm's taint. */
 export function labelsOf(view: RoleView, join: Ref): AnyResource {
   const { labels, taints } = view.varsOf(kubelet)
   const takesPods = view.groups.includes(controlPlaneGroup) && view.groups.includes('workers')

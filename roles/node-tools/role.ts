@@ -17,7 +17,7 @@ import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { kubernetesImage, sourceOf } from '../../kube/source.ts'
 import { images } from '../../kube/versions.ts'
 
-/** Its files are written once: from then on, they are the user's. */
+/** Its files are written once: later edits by the user are kept. */
 export const nodeTools = defineRole({
   name: 'node-tools',
   summary: "Installs what work by hand needs: crictl, etcdctl, etcdutl, kubeadm's images and Flannel's manifest.",

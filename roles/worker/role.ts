@@ -26,7 +26,7 @@ export const joinOf = (view: RoleView): KubeadmJoin => ({
   kubelet: view.varsOf(kubelet).config,
 })
 
-/** A join, and what follows it on every node. */
+/** The kubeadm join, followed by the readiness checks, labels and taints of the node. */
 export function joined(view: RoleView, join: AnyResource, others: readonly AnyResource[] = []): readonly AnyResource[] {
   const { host } = view
   const pods = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })

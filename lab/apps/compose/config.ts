@@ -227,7 +227,7 @@ export function mentionExample(envFile: string): string {
 const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(labels|logging|x-)/
 
 /**
- * A name without a value passes that variable on. Compose's output has lost such names under `args` and in included
+ * A name without a value inherits it from the shell. Compose's output omits such names under `args` and in included
  * files, so the project's files are searched too.
  */
 function listPassedOn(written: Model, files: readonly string[]): readonly string[] {
@@ -254,7 +254,7 @@ interface Variables {
   readonly revealed: readonly string[]
 }
 
-/** A variable is deferred to the cluster if only containers read it, unless a default takes its place. */
+/** A variable that only containers read is deferred: the pod reads it from a Secret, unless its default applies. */
 function classifyVariables(model: object, passedOn: readonly string[], values: ByName<string | undefined>): Variables {
   const deferred = new Set(passedOn.filter(name => values[name]))
   const withheld = new Set(passedOn.filter(name => values[name] === undefined))

@@ -48,7 +48,7 @@ export function convertContainer(scope: Scope, image: string): Container {
 const listEnvFiles = ({ env_file = [] }: Service): readonly string[] =>
   env_file.filter(({ path, required = true }) => required || existsSync(path)).map(({ path }) => path)
 
-/** Takes each variable that has a placeholder from the Secret of `.env`. `holderOf` is its name in the container. */
+/** Reads each variable with a placeholder from the `.env` Secret. `holderOf` gives its name in the container. */
 function convertVariables(scope: Scope): { env: readonly EnvVar[]; holderOf(key: string): string } {
   const { environment = {}, command, entrypoint, healthcheck } = scope.service
   const uses = [...JSON.stringify([environment, command, entrypoint, healthcheck]).matchAll(placeholders)]

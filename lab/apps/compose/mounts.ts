@@ -13,7 +13,7 @@ import { inspectDockerfile, isSourceMount, sqliteFile } from './image.ts'
 import { isJob } from './network.ts'
 import { Names, type Scope } from './scope.ts'
 
-/** A volume, or why there is none. */
+/** A volume, or the reason why the mount is skipped. */
 type Outcome = (Omit<Volume, 'name'> & { readonly subPath?: string | undefined }) | string | undefined
 
 /** Marks files to copy into the image because a ConfigMap, which is flat, small and read-only, cannot hold them. */

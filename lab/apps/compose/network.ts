@@ -30,7 +30,7 @@ export function isJob(project: ComposeProject, key: string): boolean {
 }
 
 /**
- * Under Compose every port of a container can be reached, and only a headless Service does the same. An own image with
+ * Under Compose every port of a container can be reached, and only a headless Service does the same. A built image with
  * declared ports gets a stable address instead: its pod is replaced at each edit, and nginx resolves a name only once.
  */
 export const isHeadless = (service: Service): boolean => !service.build || listPorts(service).length === 0

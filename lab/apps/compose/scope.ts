@@ -2,7 +2,7 @@
 import type { DataEntry } from '../../../engine/inventory/app-entry.ts'
 import type { ComposeProject, Service } from './config.ts'
 
-/** Assigns valid, unique names; the same thing always gets the same name. */
+/** Assigns valid, unique names; the same id always gets the same name. */
 export class Names {
   readonly #names = new Map<string, string>()
 

@@ -47,7 +47,7 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     const chart = 'chart' in choice ? choice.chart : undefined
     if (chart && subcharts.includes(chart)) continue
     const candidate = await read(project, choice, chart ? project.nameApp(basename(chart)) : project.name)
-    // Nothing can be better, and the others may need downloads.
+    // No other candidate can score higher, and reading them may need downloads.
     if (!chart && isValid(candidate) && candidate.builds.length === ownImages && hasPods(candidate))
       return { parts: [candidate], unread: listUnread(candidates, [candidate]) }
     candidates.push(candidate)

@@ -11,7 +11,7 @@ import { isInside, listProject } from '../project.ts'
 type Supplies = Pick<AppEntry, 'secrets' | 'configMaps'>
 
 /**
- * The Secrets and ConfigMaps that one of the app's `parts` needs first, with absolute paths. The source is a
+ * The Secrets and ConfigMaps that `parts[index]` is the first to refer to, with absolute paths. The source is a
  * `kubectl create` command in the project, or else the only env file with all keys.
  */
 export function findSupplies(root: string, parts: readonly (readonly AnyObject[])[], index: number): Supplies {

@@ -40,7 +40,7 @@ export interface RestoreOptions {
   readonly snapshot?: string | undefined
 }
 
-/** What is going to be restored. */
+/** The verified backup, and the hosts that receive its volumes. */
 export interface Restore {
   readonly backup: Backup
   /** The moment to which the cluster returns. */

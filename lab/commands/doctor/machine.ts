@@ -162,7 +162,7 @@ async function certificatesIn(folder: string): Promise<readonly { path: string; 
   return (await Promise.all(found)).flat().sort((one, other) => one.days - other.days)
 }
 
-/** Hosts that we can log in to, whatever a play has found there. */
+/** Hosts that accept an SSH login, even if a play has failed on them. */
 export const reachableHosts = (run: Pick<Run, 'lab' | 'found' | 'failures'>): readonly string[] =>
   run.lab.hosts
     .map(({ name }) => name)

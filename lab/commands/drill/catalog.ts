@@ -21,7 +21,7 @@ export interface Drill {
   readonly symptom: string
   /** From the first step of the runbook to the repair. */
   readonly hints: readonly string[]
-  /** What the lab lacks for it: `3 members of etcd`. */
+  /** Returns a requirement that the lab does not meet: `3 members of etcd`. */
   lacks?(run: Run): string | undefined
   /** Read-only and deterministic, so `--check` shows the faults that a real run would inject. */
   plan(run: Run, seen: ObservedCluster): Promise<readonly Fault[]> | readonly Fault[]

@@ -154,7 +154,7 @@ function evaluateAnyOf(found: Found, anyOf: readonly Expected[]): Verdict {
   return verdicts.find(hasPassed) ?? fail([...new Set(verdicts.map(showMismatches))].join('; or '), fields)
 }
 
-/** An item that lacks the field has no fields to compare, but it fails a condition on the value. */
+/** Skips missing items if `wanted` names nested fields. For a condition on the value, they are kept and fail. */
 const itemsOf = ({ fields }: Found, wanted: Expected): readonly Field[] =>
   listPaths(wanted).length > 0 ? fields.filter(isPresent) : fields
 

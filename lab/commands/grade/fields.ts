@@ -97,7 +97,7 @@ const emptyByDefault = /(\.spec\.securityContext|[cC]ontainers\.resources|\.stat
 export const isSet = (field: Field): boolean =>
   isPresent(field) && !(emptyByDefault.test(field.key) && Object.keys(Object(field.value)).length === 0)
 
-/** Omitted zeros count only if no item has the field: a sidecar must not make up for a privileged container. */
+/** Zero values apply only if no item sets the field, or a sidecar's default would hide a privileged container. */
 export function valuesOf(fields: readonly Field[]): readonly Field[] {
   if (fields.some(isPresent)) return fields.filter(isPresent)
   return fields.map(field => ({ ...field, value: field.omitted })).filter(isPresent)

@@ -133,7 +133,7 @@ type Query = Pick<CheckOf<'get'>, 'get' | 'namespace' | 'selector'>
 export interface Selection {
   readonly kind: string
   readonly objects: readonly AnyObject[]
-  /** `Deployment default/web`, `pods in default with app=web`. */
+  /** Describes the query: `Deployment default/web`, `pods in default with app=web`. */
   readonly asked: string
   /** For `mounts`: the names of the namespace's claims. */
   readonly claims?: readonly string[] | undefined

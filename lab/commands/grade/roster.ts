@@ -25,7 +25,7 @@ export interface Student {
   readonly label: string
   /** The words of the name, if the roster has one. */
   readonly words: readonly string[]
-  /** The `keyOf` each text that names this student. */
+  /** The student's names and ids, normalized by `keyOf`. */
   readonly keys: ReadonlySet<string>
   readonly ids: Readonly<Record<Sender['platform'], string | undefined>>
 }
@@ -42,7 +42,7 @@ const splitWords = (text: string): readonly string[] =>
 /** Equal for `Muñoz, Ana` and `ana munoz`. Word order matters only in an email address or an id. */
 const keyOf = (text: string): string => (/[@\d]/.test(text) ? splitWords(text) : splitWords(text).toSorted()).join(' ')
 
-/** By words of a column's heading, in English, Spanish, Portuguese, French and German; the first match counts. */
+/** Column types by heading, in English, Spanish, Portuguese, French and German; the first match counts. */
 const headings = {
   other: /\b(group|team|section|course|file|grupo|curso|groupe|gruppe|list|roster|real|percentage|letter)\b| \d+$/,
   id: /\b(id|identifier|e ?mail|login|user ?name|student (number|no)|identificador|correo|usuario|dni|ni[aup]|matricula|identifiant|courriel|matrikelnummer)\b/,

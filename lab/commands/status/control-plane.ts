@@ -23,7 +23,7 @@ import { systemsIn } from '../../inventory/lab-systems.ts'
 export interface Finding {
   readonly text: string
   readonly data: Readonly<Record<string, Json>>
-  /** Set if it makes the lab unhealthy. */
+  /** Describes the problem, if this finding makes the lab unhealthy. */
   readonly trouble?: string | undefined
 }
 

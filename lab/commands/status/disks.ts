@@ -15,7 +15,7 @@ import type { Cause } from './causes.ts'
 const fullKibibytes = 64 * 1024
 const gibibyte = 1024 * 1024
 
-/** The kubelet evicts pods from 85 % on. A large disk has room even then. */
+/** The kubelet evicts pods from 85 % on. A large disk still has enough free space then. */
 const isFilling = (percent: number, freeKibibytes: number): boolean => percent >= 80 && freeKibibytes < 8 * gibibyte
 
 /** The file systems of the operating system, etcd, containers, the registry, local volumes and NFS exports. */

@@ -76,7 +76,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
   }
 }
 
-/** A broken network or webhook explains pods that fail. A failed request is itself explained by any other fault. */
+/** Network and webhook faults hide pod failures. DNS and system requests count only if nothing else has failed. */
 async function clusterCauses(
   run: Run,
   seen: ObservedCluster,

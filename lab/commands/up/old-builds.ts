@@ -54,7 +54,7 @@ export const prepareRegistry = (): Step =>
     },
   })
 
-/** Comes between the pushes and the manifests, where the cluster is still as check mode sees it. */
+/** Runs after the pushes and before manifests are applied, so that it finds the same builds as check mode. */
 export const removeOldBuilds = (): Step =>
   defineStep({
     title,

@@ -22,7 +22,7 @@ const mistakesInFiles = [
 const outage =
   /dial tcp|(no such|unknown) host|TLS handshake|x509: |certificate verif|proxy(connect|error| auth)|connection (reset|refused|timed out)|timed? ?out|ended after|(could not|unable to) (resolve|connect)|failed to (connect|fetch|establish)|temporary (failure|error)|unreachable|download failed|ENOTFOUND|EAI_AGAIN|ECONN|too ?many ?requests|unauthorized|forbidden|\bE?(40[137]|429|50[0234])\b|bad gateway|service unavailable|no space left|ENOSPC|quota exceeded|input\/output error|out of memory|cannot allocate|killed|status 137|not permitted/i
 
-/** A pod's own log and probes may say anything, so only the kubelet's and the scheduler's reasons count. */
+/** Matches only kubelet and scheduler reasons, because the submission controls its logs and probe output. */
 const podOutage = /Evicted|(disk|memory|pid)-?pressure|Insufficient|PodSandBox|mount\.nfs|no space left/i
 /** A pod that is being created, and has no warning, still pulls its image. */
 const unpulled = /ErrImagePull|ImagePullBackOff|(ContainerCreating|PodInitializing)[^:;|\n]*(;|\||$)/m

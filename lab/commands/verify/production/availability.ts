@@ -49,7 +49,7 @@ const countControlPlanes = ({ nodes }: ClusterState): number => nodes.filter(isC
 const findWorkload = ({ workloads }: ClusterState, namespace: string, name: string): AnyObject | undefined =>
   workloads.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name)
 
-/** A DaemonSet must be ready on each of its nodes, a Deployment once. */
+/** A DaemonSet must be ready on each of its nodes; a Deployment needs one ready pod. */
 function evaluateWorkload(state: ClusterState, namespace: string, name: string): Verdict {
   const workload = findWorkload(state, namespace, name)
   if (!workload) return { isMet: false, saw: `${namespace}/${name} is not installed` }

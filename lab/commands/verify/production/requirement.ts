@@ -10,6 +10,7 @@ export type InventoryValues = { readonly [key: string]: Json }
 
 export interface Verdict {
   readonly isMet: boolean
+  /** The observed state, as the report prints it. */
   readonly saw: string
   /** There is nothing to evaluate, so the line is skipped. */
   readonly isNotApplicable?: boolean
