@@ -25,7 +25,7 @@ export async function stepsToBuild(cacheFolder: string, steps = mirrorSteps): Pr
   return steps.filter((_, index) => !built[index])
 }
 
-/** The missing steps and their missing dependencies. A built step may have been imported without its own. */
+/** The missing steps and their missing dependencies. Dependencies of a built or imported step are skipped. */
 export async function findMissingWithNeeds(
   cacheFolder: string,
   requested: readonly MirrorStep[],
@@ -66,7 +66,7 @@ export async function buildMirror(options: BuildOptions, requested = mirrorSteps
 
 const readOutput: Run = async (program, args) => (await runProgram(program, args)).stdout.toString()
 
-/** The Debian packages that building these steps would install. `more` count too, unless everything is built. */
+/** The Debian packages that building these steps would install. Includes `more`, unless everything is built. */
 export async function listMissingPackages(
   cacheFolder: string,
   requested: readonly MirrorStep[],
@@ -120,7 +120,7 @@ async function preparePackages(
   await installPackages(missing, run)
 }
 
-/** Builds each step as soon as its needs are built, longest first. The first failure stops the others and is thrown. */
+/** Builds each step after its dependencies, longest first. The first failure stops the others and is thrown. */
 export async function buildSteps(steps: readonly MirrorStep[], options: BuildOptions): Promise<void> {
   const slots = pLimit(concurrency)
   const failed = new AbortController()

@@ -22,9 +22,9 @@ const minProgressIntervalMs = 1000
 type Report = (fields: object) => void
 
 /**
- * Builds one step whose needs are built, and returns its folder. During the build, there are also `KEY.out` (deleted
+ * Builds one step whose dependencies are built, and returns its folder. The build also uses `KEY.out` (deleted
  * when an attempt starts), `KEY.scratch` (kept between attempts) and `KEY.lock`; `KEY.log` is kept. The files of
- * `step.choose` have the name `choice` instead of a key.
+ * `step.chooseSource` have the name `choice` instead of a key.
  */
 export async function buildStep(step: MirrorStep, options: BuildOptions): Promise<string> {
   const { cacheFolder, emit } = options

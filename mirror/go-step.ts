@@ -16,7 +16,7 @@ interface GoModule {
   readonly name: string
   /** Folder below mirror/go whose go.mod and go.sum pin the module and its dependencies. Default: `name`. */
   readonly folder?: string
-  /** The folder beside it with our own main, if several versions share one. Run `go mod tidy -modfile` there. */
+  /** Sibling folder with our main package, if several versions share it. Run `go mod tidy -modfile` there. */
   readonly sources?: string
   readonly summary: string
   readonly programs: readonly GoProgram[]
@@ -26,7 +26,7 @@ interface GoModule {
   readonly omit?: readonly string[]
   /** For programs that use C: linked statically, so that they run on any host and in an empty image. */
   readonly cgo?: { readonly tags: readonly string[]; readonly debianPackages: readonly string[] }
-  /** Half of its CPU seconds. The other modules find many of their packages compiled for Kubernetes. */
+  /** Build time on two CPUs. Assumes that the packages shared with Kubernetes are already in Go's build cache. */
   readonly coldSeconds: number
 }
 

@@ -8,7 +8,7 @@ import type { MirrorStep } from './step.ts'
 
 const folderOf = (name: string): string => fileURLToPath(new URL(`./${name}-image/`, import.meta.url))
 
-/** What each flavour has in addition to the base image: `cloud` and `lab` by a folder of their own. */
+/** What each flavour has in addition to the base image. `cloud` and `lab` each have a source folder. */
 const flavours = {
   base: { has: 'a cloud user', coldSeconds: 40 },
   cloud: { has: 'cloud-init', coldSeconds: 50 },

@@ -74,8 +74,8 @@ export interface Debian {
 }
 
 /**
- * Downloads a source package and records the choice. That is the pinned one, unless it cannot be had: then the version
- * in Debian's suites that is closest to it and takes the patches. Throws `mirror-step-failed` if there is none.
+ * Downloads a source package and records the choice. If the pinned one is unavailable, uses the closest version
+ * in Debian's suites to which the patches apply. Throws `mirror-step-failed` if there is none.
  */
 export async function chooseSource(work: ChoiceWork, debian: Debian = { fetchPinned, openSuite }): Promise<void> {
   const earlier = (await readChoice(work.cacheFolder)).choice

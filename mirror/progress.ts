@@ -30,7 +30,7 @@ export function expectedTime(steps: readonly MirrorStep[], cpus?: number): strin
 
 export const interruptHint = 'Ctrl-C keeps the finished parts'
 
-/** Until this share is measured, the expected rate stands in for the rest: the first downloads would predict hours. */
+/** Below this fraction of the work, the expected rate is blended in: the first downloads alone would predict hours. */
 const minMeasuredShare = 0.15
 /** A step that has compiled everything must still link or pack it. */
 const maxRunningShare = 0.97

@@ -20,7 +20,7 @@ export interface MirrorStep {
   readonly usesMicromamba?: boolean
   /** Its tools, make or apt, split a path at spaces and give characters like `:` and `$` a meaning. */
   readonly needsPlainPath?: boolean
-  /** Its share of a first build on 2 cores, in seconds, for the time left; the longest steps start first. */
+  /** Build time with an empty cache on 2 cores. Used to estimate the time left, and to start long steps first. */
   readonly coldSeconds: number
   /**
    * For a step with a source that its publisher offers for a limited time: takes the current one, and records the

@@ -1,9 +1,9 @@
 /** One entry of an inventory's `apps`, in its long form: docs/guides/apps.md. */
 export interface AppEntry {
-  /** Searched for what the other fields leave open. */
+  /** Searched for manifests and images that the other fields do not specify. */
   readonly folder?: string | undefined
   readonly manifests?: readonly string[] | undefined
-  /** The flag of kustomize. */
+  /** kustomize's `--load-restrictor`. */
   readonly loadRestrictor?: string | undefined
   readonly chart?: string | undefined
   readonly repository?: string | undefined

@@ -5,7 +5,7 @@ import { listOf, oneOf, strictObject } from './provider-fields.ts'
 const text = (what: string) => z.string({ error: what }).min(1, { error: what })
 const path = text('a path, such as ../shop')
 
-/** Accepts a single text in place of the long form. */
+/** Accepts a string in place of the long form. */
 const orText = <T extends z.ZodType>(expand: (text: string) => unknown, schema: T) =>
   z.preprocess(value => (typeof value === 'string' && value !== '' ? expand(value) : value), schema)
 

@@ -40,7 +40,7 @@ export interface ParseOptions extends VarsOptions {
   readonly limit?: string
   /** Values of `--var`. Those for roles that are not in `roleVars` are ignored. */
   readonly overrides?: readonly Override[]
-  /** Checks of the lab as a whole, by the code that uses it. */
+  /** The caller's own validation of the whole lab. */
   readonly needs?: (lab: LabHosts, refuse: RefuseHost) => void
 }
 

@@ -82,7 +82,7 @@ export function warningsText(
     .join('\n')
 }
 
-/** Next commands and addresses, each below the first line of its notice. */
+/** Formats the closing notices, such as suggested commands and addresses, with a hanging indent. */
 function hintLines({ notices }: Tally, { columns }: Display): readonly string[] {
   const hints = notices.filter(({ level }) => level === 'info')
   const rows = hints.flatMap(({ text }) => wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`)))

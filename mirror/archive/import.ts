@@ -109,7 +109,7 @@ function recordKernelChoice({ kernelChoice }: Manifest, cacheFolder: string): vo
   if (kernelChoice) writeFileAtomically(choiceFile(cacheFolder), JSON.stringify(kernelChoice))
 }
 
-/** A step of the archive fits if this release would build it from the same inputs. */
+/** A step of the archive is compatible if this release would build it from the same inputs. */
 async function matchSteps(
   manifest: Manifest,
   known: readonly MirrorStep[],

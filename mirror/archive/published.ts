@@ -32,7 +32,7 @@ const folderIn = (cacheFolder: string): string => join(cacheFolder, 'mirror', '.
 const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
   join(folderIn(cacheFolder), `${sha256}.json`)
 
-/** False if an earlier import has shown that the archive has none of it, so that it is not downloaded again. */
+/** False if an earlier import has shown that the archive has none of the missing parts: this saves a download. */
 export async function mayProvide(published: MirrorArchive, missing: Missing, cacheFolder: string): Promise<boolean> {
   const contents = readJson<Contents>(contentsFile(cacheFolder, published))
   if (!contents) return missing.steps.length + missing.images.length > 0

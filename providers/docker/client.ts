@@ -27,7 +27,7 @@ export const labels = {
 /** Name of a host's container and of its volume. */
 export const nameOf = (lab: string, host: string): string => `andamio-${lab}-${host}`
 
-/** Stands in for the login key in a recovered state folder. */
+/** Holds the owner id in a recovered state folder, which has no login key to derive it from. */
 export const ownerFile = ({ loginKey }: LabLayout): string => `${loginKey}.owner`
 
 /** Id of the state folder that owns the containers. Undefined if it has no lab yet. */

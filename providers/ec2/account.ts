@@ -19,7 +19,7 @@ import {
 } from './seen.ts'
 import { serviceError } from './service-error.ts'
 
-/** A value with the sequence number (`turn`) of the read that returned it. */
+/** A value with the sequence number of the read that returned it. */
 interface Snapshot<T> {
   readonly turn: number
   readonly value: T
@@ -45,7 +45,7 @@ export class CachedRead<T> {
     return (await this.after(0)).value
   }
 
-  /** Returns a read that began after the given turn. With 0 the cached one is enough. */
+  /** Returns a read that began after the one with this sequence number. With 0 the cached one is enough. */
   async after(turn: number): Promise<Snapshot<T>> {
     if (this.#turn <= turn) this.outdated()
     this.#cached ??= this.#startRead()

@@ -181,7 +181,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
           )
           addedZones = await zonesWithoutSubnet(lab)
         }
-        // With an image that was used before, the plan shows more.
+        // If this image's probe results are cached, the plan has fewer unknowns.
         if (record.some) newest = (await imageToTake(lab).catch(ignoreUnlessAborted(context.signal)))?.ImageId
         const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
         const text = `${where} lab costs ${describePrice(cost)}`

@@ -1,4 +1,4 @@
-/** Spreads the hosts of a group over availability zones, so that the loss of one zone takes few of them. */
+/** Spreads the hosts of a group over availability zones, so that the loss of one zone affects few of them. */
 import { AndamioError } from '../../engine/errors.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
 import { describeInstance, type HostSpec } from './launch.ts'

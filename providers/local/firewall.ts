@@ -37,7 +37,7 @@ export function parseFirewall(listing: string): FirewallState {
   }
 }
 
-/** The inventory has validated the names in it. A drop here holds whatever other tables accept. */
+/** The inventory has validated the names in it. A drop here applies even if other tables accept the packet. */
 function renderTable({ uplink, firewallTable }: LabNames, subnet: Cidr, { clients, ownsForwarding }: Access): string {
   return `table ip ${firewallTable} {}
 delete table ip ${firewallTable}

@@ -30,7 +30,7 @@ const exitCauses: Readonly<Record<string, string>> = {
   137: 'SIGKILL, as from the OOM killer',
 }
 
-/** Describes the end of a host that neither andamio has stopped nor a reboot of this machine. */
+/** Describes how a host exited. Undefined if andamio or a reboot of this machine stopped it. */
 export async function describeExit(layout: HostLayout): Promise<string | undefined> {
   if (!(await recordedProcess(layout))) return undefined
   const log = await readFile(layout.console, 'utf8').catch(() => '')
@@ -187,7 +187,7 @@ export interface Machine {
   readonly mayGrow?: boolean
 }
 
-/** Runs resize2fs beside an ordinary boot: see systemd-run-generator(8). It does nothing if the disk is filled. */
+/** Runs resize2fs beside an ordinary boot: see systemd-run-generator(8). A no-op if the disk has not grown. */
 const growFileSystem = [
   'systemd.run="resize2fs /dev/ubda"',
   ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],

@@ -85,7 +85,7 @@ type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'sig
   readonly reconnect: () => Promise<void>
 }
 
-/** A host that is shut down. Like a hypervisor, this cuts the power of a host that does not react. */
+/** A host that is shut down. Like a hypervisor, this forces a host off if it does not respond. */
 export function stoppedLocalHost(options: StopOptions): Resource<HostState, undefined> {
   const { host, emit, signal } = options
   const lab = labLayout(options.stateFolder)
@@ -122,7 +122,7 @@ async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Pr
   )
 }
 
-/** Cuts the host's power. Its disk is a separate resource. */
+/** Forces the host off. Its disk is a separate resource. */
 export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>): Resource<HostState, undefined> {
   const lab = labLayout(spec.stateFolder)
   return {

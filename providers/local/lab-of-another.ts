@@ -63,7 +63,7 @@ const adviceForNonRoot = {
 export const listLocalLabs = (): readonly string[] =>
   foldersIn(places.namespaces).flatMap(namespace => /^andamio-(.+)$/.exec(namespace)?.[1] ?? [])
 
-/** A host is a session leader in the lab's namespace, and logs to a file in its folder. Linux marks a deleted file. */
+/** A host is a session leader in the lab's namespace, and logs to a file in its folder. /proc marks a deleted log. */
 async function findRunningHosts(lab: string): Promise<{ name: string; pid: number; isDeleted: boolean }[]> {
   const leaders = (await listProcesses(labNames(lab).namespace)).filter(({ pid, session }) => pid === session)
   const hosts = leaders.map(async ({ pid }) => {

@@ -51,7 +51,7 @@ interface Needs {
   readonly urgent?: readonly string[]
   /** For each group, the ports beside SSH that a lab without root publishes on loopback. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
-  /** Debian packages that this machine lacks for what is built before the hosts. */
+  /** Debian packages that this machine lacks for building the mirror. */
   readonly listBuildPackages?: () => Promise<readonly string[]>
 }
 

@@ -13,7 +13,7 @@ export const uidOfHost = (pid: number): number => firstUid + pid
 const spareBytes = 2 ** 26
 
 /**
- * Shell code that becomes the kernel, with this process id, and with the script's arguments. It runs as root, in the host's
+ * Shell code that execs the kernel with the script's arguments, keeping its PID. It runs as root, in the host's
  * folder and in a mount namespace of its own. The kernel sees the machine's /usr, its own disk and seed, and a tmpfs. Its
  * one capability, for the raw socket of its network interface, is of use only inside the lab's network namespace.
  */

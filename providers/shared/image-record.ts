@@ -9,7 +9,7 @@ import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 /** Probe results for one image, by `kind id`; null if its hosts disagree. */
 type Recorded = Record<string, Answer<Json> | null>
 
-/** Stands in for content that differs on every host. No role ever wants such content. */
+/** Placeholder for content that differs on every host. It never equals the hash of a role's content. */
 const anyHash = 'sha256:another on every host'
 
 /**
@@ -42,7 +42,7 @@ export class ImageRecord {
     return answer ? withName(answer, host) : undefined
   }
 
-  /** Records the answers of a host created in this run, except for resources it has answered for before. */
+  /** Records the first probe result of each resource, for a host created in this run. */
   learn(
     image: string,
     host: string,
@@ -126,7 +126,7 @@ interface KnownImage {
   image(host: string): string | undefined
   /** Hosts created in this run. They are still unchanged. */
   readonly fresh: ReadonlySet<string>
-  /** Answers that are certain for every such image, without a record. */
+  /** Probe results that hold for every such image, and need no recording. */
   sure(host: string, kind: string, id: string): Answer<Json> | undefined
 }
 

@@ -98,7 +98,7 @@ export function verifyRun(began?: number): readonly Event[] {
   return script.events
 }
 
-/** Pairs of parallel plays: one pair with a play that has nothing to report, one with a play on a single host. */
+/** A run with a play that reports nothing, two parallel plays, and a play on the cluster. */
 export function sideBySideRun(began?: number, check = false): readonly Event[] {
   const script = new Script(began)
   const [share, prepare] = ['Share a folder', 'Prepare the workers']
