@@ -1,5 +1,5 @@
 /**
- * A day of the default lab, beside that of a release. Each version has its own lab, and one runs at a time. Needs root
+ * Compares start, `status`, a converged `up` and idle CPU time with a release's, one default lab at a time. Needs root
  * and an idle machine; 25 minutes, and 8 more to build the labs, which `KEEP_LAB=FOLDER` keeps.
  *
  *   npx tsx bench/day.ts RELEASE_FOLDER     a checkout after `npm ci`

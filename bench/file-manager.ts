@@ -18,8 +18,8 @@ import { median } from './results.ts'
 /**
  * Compares the file manager with a bare TLS stream, which also hashes and writes, and with scp, on loopback: one large
  * file in both directions, and many small ones. They take turns, so that other load affects all alike.
- * npm run bench:file-manager                      1 GiB and 10,000 files of 1 KiB, three rounds each   npm run
- * bench:file-manager -- 256 2000 5        MiB, files, rounds
+ * npm run bench:file-manager                  1 GiB and 10,000 files of 1 KiB, three rounds each
+ * npm run bench:file-manager -- 256 2000 5    MiB, files, rounds
  */
 
 const [megabytes = 1024, files = 10_000, rounds = 3] = process.argv.slice(2).map(Number)

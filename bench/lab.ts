@@ -1,7 +1,6 @@
 /**
- * The default lab of this checkout beside that of another commit, on this machine: `up` from a built mirror,
- * and a converged `up` and `up --check` on it. One after the other, so nothing else may run. Needs root and both mirrors, which are built first
- * if necessary; then about 25 minutes.
+ * Compares this checkout with another commit on the default lab: a first `up`, a converged `up` and `up --check`.
+ * Needs root, an idle machine and both mirrors, which are built first if necessary; then about 25 minutes.
  *
  *   npm run bench:lab [-- COMMIT]      default f7dc5fe; `-- none`: only this checkout
  */

@@ -1,10 +1,10 @@
 /**
  * Compares andamio with other tools that do the same work on the same freshly booted hosts: ansible-core, ansible-core
- * with Mitogen, pyinfra, and as a limit one hand-written script through ssh. The result of every run is checked; a run
+ * with Mitogen, pyinfra, and as a baseline a hand-written script through ssh. The result of every run is checked; a run
  * is invalid if a tool has failed or the result is wrong. Needs root, and for hosts that are not native the mirror's
  * host image and kernel. Writes to bench/results and docs/performance.md.
  *
- *   npm run bench                                       all named cells, five rounds each
+ *   npm run bench                                       all scenarios, five rounds each
  *   npm run bench -- --native                           those on hosts of native speed, three rounds each
  *   npm run bench -- --release FOLDER                   also a release, in a checkout after `npm ci`
  *   npm run bench -- converged-20-5 blank-20-5          only these

@@ -50,7 +50,7 @@ interface Row extends Measured {
   readonly results: Results
 }
 
-/** For each cell, the newest result with enough rounds, if there is one. */
+/** For each scenario, the newest result with enough rounds, if there is one. */
 function newestRows(all: readonly Results[]): readonly Row[] {
   return Object.entries(cells).flatMap(([name, cell]) => {
     const kind = 'measure' in cell ? 'upload' : 'native' in cell && cell.native ? 'native' : 'user-mode'
@@ -165,7 +165,7 @@ The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}
 ${table(['', ''], lines)}`
 }
 
-/** The newest results that have this cell, and the cell. */
+/** The newest results that include this scenario, and its entry. */
 function findCell(all: readonly Results[], name: string) {
   return all.flatMap(results => results.cells.filter(({ cell }) => cell === name).map(cell => ({ results, cell })))[0]
 }
@@ -193,7 +193,7 @@ Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on $
 ${table(['', ''], lines)}`
 }
 
-/** A table of these cells beside a release, and when and where they were measured. */
+/** A table that compares these scenarios with a release, and when and where they were measured. */
 function compareWithRelease(all: readonly Results[], names: readonly string[], head: readonly string[]) {
   const found = names.flatMap(name => findCell(all, name) ?? [])
   if (!found[0]) return undefined

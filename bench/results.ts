@@ -18,6 +18,7 @@ export interface Sample {
 }
 
 export interface Measured {
+  /** Name of the scenario. */
   readonly cell: string
   readonly title: string
   /** The measured commit, from `commitNow`. */
@@ -121,7 +122,7 @@ export function commitNow(): string {
 }
 
 /**
- * Adds results to those of today in `bench/results/<date>.json`. A new result replaces an older one of the same cell,
+ * Adds results to those of today in `bench/results/<date>.json`. Each replaces an older one of the same scenario,
  * unless that has more rounds. Returns the path.
  */
 export async function keep(part: {
@@ -163,7 +164,7 @@ export async function keep(part: {
   return path
 }
 
-/** Adds a result, or replaces the older one of the same cell unless that has more rounds. */
+/** Adds a result, or replaces the older one of the same scenario unless that has more rounds. */
 export function withCell(cells: readonly Measured[], added: Measured): readonly Measured[] {
   const had = cells.find(({ cell }) => cell === added.cell)
   if (had && roundsOf(had) > roundsOf(added)) return cells

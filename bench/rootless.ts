@@ -1,5 +1,5 @@
 /**
- * An ordinary user's lab beside root's lab of a release, in three pairs: a new lab of one host, and a converged `up`.
+ * Compares a rootless lab with a release's lab as root, in three pairs: a new lab of one host, and a converged `up`.
  * Needs root and an idle machine; 15 minutes.
  *
  *   npx tsx bench/rootless.ts RELEASE_FOLDER     a checkout after `npm ci`
@@ -51,7 +51,7 @@ async function measureLab(version: 'andamio' | 'release'): Promise<void> {
   }
 }
 
-/** So that neither lab builds it. */
+/** Builds the probe image in advance, so that no measurement includes it. */
 async function shareProbeImage(): Promise<void> {
   const environment = buildEnvironmentOf({ lab: { source: 'mirror' }, emit() {}, signal: new AbortController().signal })
   await withBuiltImage(imageContext('probe', 'linux/amd64'), async () => undefined, environment)

@@ -1,9 +1,9 @@
 /**
  * Measures how a run grows with the number of hosts: 10 to 1,000 simulated ones, with real handshakes and the recorded
  * answers of a real converged host (bench/scale/answers.json). Results go to bench/results and docs/performance.md.
- * npm run bench:scale                     10, 30, 100, 300 and 1,000 hosts, five runs each   npm run bench:scale -- 10
- * 100           only these; the results are not saved   npm run bench:scale -- --record         records a real host
- * again: after a change of a probe, as root
+ * npm run bench:scale                10, 30, 100, 300 and 1,000 hosts, five runs each
+ * npm run bench:scale -- 10 100      only these; the results are not saved
+ * npm run bench:scale -- --record    records a real host again, after a probe has changed; needs root
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { loadavg, tmpdir } from 'node:os'

@@ -6,7 +6,7 @@ import type { ContenderName } from './contenders.ts'
 import { largeUpload } from './large-upload.ts'
 import { type Resources, type Work, workOf } from './work.ts'
 
-/** One table of measurements: the same hosts and the same work for all contenders. */
+/** A benchmark scenario: the same hosts and the same work for all contenders. */
 export interface Cell {
   readonly title: string
   readonly work: Work
@@ -27,7 +27,7 @@ export interface Cell {
   readonly isNew?: boolean
 }
 
-/** A table that needs neither hosts nor a playbook. */
+/** A scenario that needs neither hosts nor a playbook. */
 export interface OwnCell extends Pick<Cell, 'title'> {
   measure(rounds: number): Promise<Readonly<Record<string, readonly Sample[]>>>
 }
@@ -96,7 +96,7 @@ export const cells = {
 export type CellName = keyof typeof cells
 export const cellNames = Object.keys(cells) as CellName[]
 
-/** Parameters of a table without a name. */
+/** Parameters of a custom scenario. */
 export interface OnDemand extends Pick<Cell, 'hosts' | 'delayMilliseconds' | 'from'> {
   readonly resources: Resources
 }

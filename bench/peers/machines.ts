@@ -5,7 +5,7 @@ import { type NativeHosts, startNativeHosts } from '../../test/support/native-ho
 import { scratchLab } from '../../test/support/scratch-lab.ts'
 import { guestCpuSeconds } from '../guest-cpu.ts'
 
-/** The running hosts of one cell, of either kind. */
+/** The running hosts of one scenario: containers or User Mode Linux. */
 export interface Machines {
   readonly found: ReadonlyMap<string, Found>
   readonly native?: NativeHosts

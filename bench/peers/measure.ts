@@ -12,7 +12,7 @@ import { Stage } from './stage.ts'
 import { timedRun } from './timed-run.ts'
 
 /**
- * Measures one cell. Throws if a contender fails, reports unexpected changes, or leaves a wrong result. After an
+ * Measures one scenario. Throws if a contender fails, reports unexpected changes, or leaves a wrong result. After an
  * interrupt, it returns the complete rounds, or throws the signal's reason if there are none.
  */
 export async function measure(

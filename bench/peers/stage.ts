@@ -35,7 +35,7 @@ apt-get -qq update
 apt-get -qq install -y --no-install-recommends python3-apt >/dev/null 2>&1
 apt-get clean`
 
-/** Blank hosts for one cell, and a folder with the input of all contenders. */
+/** Blank hosts for one scenario, and a folder with the input of all contenders. */
 export class Stage {
   readonly folder: string
   readonly hosts: readonly BenchHost[]

@@ -19,7 +19,7 @@ export interface TimedRun {
   readonly output: string
 }
 
-/** More than the slowest cell needs: ansible-core takes 26 minutes for a hundred resources on twenty hosts. */
+/** More than the slowest scenario needs: ansible-core takes 26 minutes for a hundred resources on twenty hosts. */
 const limitMilliseconds = 40 * 60_000
 
 /**

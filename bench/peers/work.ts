@@ -98,7 +98,7 @@ export const mountOptions = ({ mebibytes }: Mount): readonly string[] => [`size=
 export const countOf = ({ packages, directories, files, units, sysctls, mounts }: Work): number =>
   Math.min(1, packages.length) + directories.length + files.length + units.length + sysctls.length + mounts.length
 
-/** The file that is changed on every host in the cell with one changed file. */
+/** The file that is changed on every host in the scenario with one changed file. */
 export const spoiled = ({ files }: Work): WorkFile => {
   const file = files[Math.floor(files.length / 2)]
   if (!file) throw new Error('this work has no files')

@@ -5,7 +5,7 @@ import { type Files, sourceOf } from './files.ts'
 
 export interface AnsibleSpec {
   readonly key: string
-  /** Folder of the stage, also for sockets and temporary files. */
+  /** Folder of the testbed, also for sockets and temporary files. */
   readonly folder: string
   /** Folder of Mitogen's strategy plug-ins. */
   readonly mitogen: string

@@ -1,4 +1,4 @@
-/** Input of a contender: texts by path in the stage's folder. */
+/** Input of a contender: texts by path in the testbed's folder. */
 export type Files = Readonly<Record<string, string>>
 
 /** Path of a file's content, beside the playbook of a tool that copies files. */

@@ -6,7 +6,7 @@ import { Problem, usageProblem } from './problem.ts'
 
 /** Credentials for the file manager of one lab. */
 export interface Access {
-  /** Certificate of the trusted authority, PEM; undefined for plain text. */
+  /** Certificate of the trusted CA, PEM; undefined for plain text. */
   readonly authority: string | undefined
   readonly token: string | undefined
 }
@@ -61,7 +61,7 @@ export function findAccess(
   )
 }
 
-/** Authority and token; none for plain text, if the lab or the caller asks for it. */
+/** Omits the CA for plain text, if the lab or the caller asks for it. */
 function accessOf(stored: Stored, options: AccessOptions): Access {
   const plainText = stored.plainText || options.plainText === true
   return { authority: plainText ? undefined : stored.ca, token: stored.token }

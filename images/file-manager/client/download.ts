@@ -162,7 +162,7 @@ function taken(from: string, to: string): boolean {
     renameSync(from, to)
     return true
   } catch {
-    return false // somebody else was quicker
+    return false // another process has claimed it
   }
 }
 
@@ -186,7 +186,7 @@ export class InTheWay extends Problem {
 const isFolder = (name: string): Problem =>
   new Problem(`${name} is a folder here`, 'Rename the folder, or go elsewhere.')
 
-/** Path in `folder` for a name from a server or a user, never outside it. Throws `name`. */
+/** Path in `folder` for a name from a server or a user, never outside it. Throws if the name is invalid. */
 export const targetOf = (folder: string, name: string): string => `${folder}/${checkName(name)}`
 
 /** Type of the existing file at a path. Never follows links. */

@@ -19,7 +19,7 @@ interface LinkOptions {
   readonly report: Pick<Reporter, 'tell'>
 }
 
-/** Delays of parallel connection attempts to a server; each may reach another one. */
+/** Connection attempts are staggered and may overlap; each may reach a different server. */
 const attempts = 4
 const patience = 2_000
 const shortPause = 250
@@ -87,7 +87,7 @@ export class Link {
     }
   }
 
-  /** The cluster chooses the server behind a node's port, and for a while may choose one that has just ended. */
+  /** Races several attempts, because a NodePort may briefly route to a terminated pod. */
   #reach(server: Address): Promise<Session> {
     return new Promise((resolve, reject) => {
       let [begun, failed, over] = [0, 0, false]

@@ -24,7 +24,7 @@ const mode = 0o666
 interface Arrived extends NewFile {
   readonly name: string
   readonly target: string
-  /** Set by `place`. */
+  /** Set once the file is renamed or has failed. */
   result?: PackResult
 }
 

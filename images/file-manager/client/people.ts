@@ -41,7 +41,7 @@ export function forPeople({ out, err, connection, ask, idle }: PeopleOptions): R
     erase?.()
     stream.write(`${text}\n`)
   }
-  /** Width of text; listed names have one line each, whatever their width. */
+  /** Wraps text to the terminal's width. File listings bypass this. */
   const say = (stream: Stream, text: string): void =>
     line(stream, (stream.isTTY && stream.columns ? wrapped(text, stream.columns, widthOf) : [text]).join('\n'))
   const problem = (what: Problem, place?: string): void =>

@@ -112,7 +112,7 @@ async function connected(
 const endings = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /**
- * The first signal ends the current command in order, the second one at once. Active until the returned function is
+ * The first signal ends the current command gracefully, the second at once. Active until the returned function is
  * called.
  */
 function stopOn(abort: AbortController, stderr: NodeJS.WritableStream): () => void {
@@ -145,7 +145,7 @@ const asking =
 export interface Identity {
   /** 32 hex digits that identify the client to servers. */
   readonly client: string
-  /** Secret part of upload marks, so that they cannot be guessed. */
+  /** Secret part of upload IDs, so that they cannot be guessed. */
   readonly nonce: string
 }
 

@@ -261,7 +261,7 @@ function localNames(folder: string, start: string): readonly string[] {
     .map(name => path + name + (statLocal(folder, path + name)?.isDirectory() ? '/' : ''))
 }
 
-/** Lists the server's files, at most as often as users type. Empty if it does not answer. */
+/** Lists the server's files, with a short cache. Empty if the request fails. */
 function remoteNames(link: Link): () => Promise<readonly string[]> {
   let known: { readonly at: number; readonly names: readonly string[] } | undefined
   return async () => {

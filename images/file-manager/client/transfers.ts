@@ -84,7 +84,7 @@ export async function transferAll<T extends Transfer>(
 const stops = (problem: Problem | undefined): boolean =>
   problem !== undefined && (problem.exit === exits.refused || problem.exit === exits.unreachable)
 
-/** Files of a pack that must be transferred alone. */
+/** Transfers a pack, and returns the files that need a request of their own. */
 async function together<T extends Transfer>(
   pack: readonly T[],
   tally: Tally,
@@ -117,7 +117,7 @@ async function together<T extends Transfer>(
   return alone
 }
 
-/** Returns its error. */
+/** Returns the problem if the transfer failed. */
 async function one(transfer: Transfer, tally: Tally, options: TransferOptions): Promise<Problem | undefined> {
   const began = performance.now()
   try {
@@ -190,7 +190,7 @@ function tallyOf(direction: Direction, files: number): Tally {
 interface Sized {
   /** Bytes, if known. */
   readonly size: number | undefined
-  /** Group for small files. */
+  /** Whether it may join a pack (a batch of files in one request), if it is small. */
   readonly packable: boolean
 }
 
@@ -232,7 +232,7 @@ const passing: ReadonlySet<string> = new Set([
   'slow',
 ])
 
-/** Runs something that can be repeated, again after a lost connection. Throws the last attempt's error. */
+/** Retries an idempotent operation after transient errors. Throws the last attempt's error. */
 export function persistently<T>(link: Link, act: (session: Session) => Promise<T>, signal: AbortSignal): Promise<T> {
   const attempt = async (): Promise<T> => act(await link.session(signal))
   const shouldRetry = ({ error }: { error: unknown }): boolean =>

@@ -31,7 +31,7 @@ export async function uploadFile(session: Session, source: Source, cutOff: CutOf
   const { offset } = isSmall ? { offset: 0 } : await session.request({ type: 'partial', ...wish(source) }, moving)
   const usable = offset <= source.size ? offset : 0
   return send(session, source, usable, cutOff, moving).catch(error => {
-    // A small one is only superseded by a later attempt of ours. There is none, so the storage has lost it.
+    // This client has made no later attempt, so `superseded` means that the storage lost the temporary file.
     const passing = isSmall ? 'superseded' : 'prefix'
     if (!(error instanceof FileManagerError) || error.errorCode !== passing) throw error
     return send(session, source, 0, cutOff, moving)

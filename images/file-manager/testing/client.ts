@@ -19,7 +19,7 @@ import type { MadeCredentials } from './credentials.ts'
 /** The program as users start it; a bundle made by `oneFile` starts faster. */
 export const clientSources = fileURLToPath(new URL('../client/clienteFileManager.mjs', import.meta.url))
 
-/** The authority to trust, undefined for plain text, and the client's token. */
+/** The CA to trust, undefined for plain text, and the client's token. */
 type Entry = Pick<MadeCredentials, 'clientToken'> & { readonly authority: string | undefined }
 
 type EventOf<T extends ClientEvent['type']> = ClientEvent & { type: T }

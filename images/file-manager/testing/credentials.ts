@@ -12,7 +12,7 @@ export interface MadeCredentials {
   readonly serverToken: string
 }
 
-/** Creates a folder like /etc/file-manager in the images, with its own authority. */
+/** Creates a folder like /etc/file-manager in the images, with its own CA. */
 export function makeCredentials(folder: string, name = verifiedName): MadeCredentials {
   mkdirSync(folder, { recursive: true })
   const openssl = (...args: string[]): void => {

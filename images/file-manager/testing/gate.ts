@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 
-/** A TCP relay, like a node's port that leads to one of the servers. It can be cut, paused and given another target. */
+/** A TCP relay, like a NodePort in front of the servers. It can be cut, paused and given another target. */
 export class Gate {
   /** Port that new connections are relayed to. */
   target: number

@@ -40,7 +40,7 @@ interface ClientOptions {
   readonly commands?: readonly string[]
   /** One command as arguments. */
   readonly args?: readonly string[]
-  /** Working folder within the visit. */
+  /** Working folder within the fixture's folder. */
   readonly place?: string
   /** Default: true. */
   readonly json?: boolean

@@ -109,7 +109,7 @@ export function visitEverySecond(visit: FileManagerFixture): {
   return { stop: () => controller.abort(), visited: connectUntilStopped() }
 }
 
-/** Expects visits in the order in which they started. */
+/** Expects attempts in the order in which they started. */
 export function summary(visits: readonly Attempt[]): ConnectionStats {
   const failures = visits.flatMap(({ began, ended, met }, index) => {
     if (met) return []

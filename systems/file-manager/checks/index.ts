@@ -19,7 +19,7 @@ import { FileManagerFixture, type TestFile, testFiles, withOutcome } from './vis
 
 type Lab = CheckedLab<{ readonly variant: string }>
 
-/** One visit shared by all checks of a run, so that they find each other's files. */
+/** One fixture shared by all checks of a run, so that they find each other's files. */
 const visits = new WeakMap<Lab, Promise<FileManagerFixture>>()
 
 function visitTo(lab: Lab, files?: readonly TestFile[]): Promise<FileManagerFixture> {

@@ -119,7 +119,7 @@ export const downloaded = (visit: FileManagerFixture): Check => ({
   },
 })
 
-/** Downloads every file of the visit through `node` into its own folder. The check fails if one differs. */
+/** Downloads every test file through `node` into its own folder. The check fails if one differs. */
 async function downloadAll(visit: FileManagerFixture, node: string, place: string): Promise<string> {
   const { files } = visit
   const result = await expectClientSuccess(visit, node, [...files.map(({ name }) => `download ${name}`), 'exit'], place)

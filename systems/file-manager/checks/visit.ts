@@ -24,7 +24,7 @@ export const testFiles = (prefix = ''): readonly TestFile[] => [
   { name: `${prefix}demo.txt`, content: 'Archivo de la demostración\n' },
 ]
 
-/** One use of a lab's file manager, with everything that must be cleaned up afterwards. */
+/** Test files, client folders and credentials for the checks of a file manager. */
 export class FileManagerFixture {
   readonly run: Run
   readonly variant: Variant

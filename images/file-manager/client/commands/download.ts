@@ -62,7 +62,7 @@ async function receiveAll(
         signal,
       )
     const ended = await transferAll('download', transfers.length, transfers, { ...context, signal, pack })
-    // New names are to survive a power failure, but some file systems cannot sync a folder.
+    // Make the renames durable. Best effort: some file systems cannot sync a folder.
     await sync.names().catch(() => undefined)
     return ended
   } finally {
@@ -95,7 +95,7 @@ async function filesOf(
   return [files, missing]
 }
 
-/** Whether existing files may be replaced: from the option, or else from one question after the other. */
+/** Whether existing files may be replaced: always with --force; otherwise it prompts for each file. */
 function replacements({ report }: Context, force: boolean, signal: AbortSignal) {
   const inTurn = pLimit(1)
   const allowed = new Set<string>()

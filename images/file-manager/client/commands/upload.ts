@@ -31,11 +31,11 @@ export const upload: Command = {
   },
 }
 
-/** The first of two exit statuses that is not 0. */
+/** Returns the first non-zero exit status; an interrupt takes precedence. */
 export const firstOf = (first: Exit, second: Exit): Exit =>
   second === exits.interrupted || first === exits.done ? second : first
 
-/** Each file once; and the exit status for missing files. */
+/** Returns the unique paths, and the exit status for missing files. */
 function pathsOf(words: readonly Word[], { folder, report }: Context): [paths: readonly string[], missing: Exit] {
   let missing: Exit = exits.done
   const paths = words.flatMap(word => {
@@ -68,11 +68,11 @@ const twins = (one: string, other: string, name: string): Problem =>
   usageProblem(`${one} and ${other} would both be ${name} on the server`, 'Rename one of them.')
 
 interface Upload extends Transfer {
-  /** Groups of files that may be sent together. */
+  /** Set for a regular file, which may be sent in a pack. */
   readonly file: Packable | undefined
 }
 
-/** Files are opened when their turn comes. */
+/** Each file is opened only when its transfer starts. */
 function* transfersOf(paths: readonly string[], context: Context): Generator<Upload> {
   for (const path of paths) yield transferOf(path, statLocal(context.folder, path), context)
 }
