@@ -1,7 +1,7 @@
 /**
- * The shipped Docker inventories from a student's laptop: a plain up, the client, kubectl, verify, stop, up, down. The
- * operator has no root and no build tools, and reaches the hosts only by SSH. Docker runs in a local host whose kernel has
- * no nfsd, no readable configuration and no index of modules. Needs root and the program `docker`.
+ * The shipped Docker inventories from a student's laptop: a plain up, the client, kubectl, verify, stop, up, restore,
+ * down. The operator has no root and no build tools, and reaches the hosts only by SSH. Docker runs in a local host whose
+ * kernel has no nfsd, no readable configuration and no index of modules. Needs root and the program `docker`.
  *
  * With `--small`, Docker has 4 GiB. With `--pause`, it waits for an answer after a failed step and before `down`.
  */
@@ -11,7 +11,7 @@ import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { afterAll, expect } from 'vitest'
+import { afterAll, describe, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { addressIn, switchNumber } from '../../engine/state/subnet.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
@@ -66,6 +66,7 @@ const lab = { inventory, lab: inventory, pause: options.pause ?? false }
 const { run, step, pause, transfer, verify } = laptopSteps(laptop, lab)
 const listCreated = () =>
   machine.sh('for kind in "ps -a" "volume ls" "network ls"; do docker $kind -qf label=andamio.lab; done')
+const kubectl = (...args: readonly string[]) => laptop.exec('andamio', 'kubectl', ...args)
 const built = new Set<string>()
 let firstPlan: PlaybookResult
 
@@ -95,7 +96,6 @@ step('the client uploads and downloads', async () => {
 })
 
 step('a plain kubectl finds the lab, and applies a file of the laptop', async () => {
-  const kubectl = (...args: readonly string[]) => laptop.exec('andamio', 'kubectl', ...args)
   expect((await kubectl('get', 'nodes')).match(/ Ready /g)?.length, 'ready nodes').toEqual(nodes)
   await writeFile(join(laptop.home, 'my map.yaml'), 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: mine }\n')
   expect(await kubectl('apply', '-f', 'my map.yaml', '-o', 'name'), 'applied').toBe('configmap/mine\n')
@@ -121,6 +121,18 @@ step('up starts the lab, and the file is still there', async () => {
   await run(0, 'up')
   await transfer('download')
   figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
+})
+
+// In a block of its own, so that `down` is tested even if this fails.
+describe('a backup', () => {
+  step('restores a deleted object and a deleted file', async () => {
+    await run(0, 'backup', '--out', 'lab.tar.age')
+    await kubectl('delete', 'configmap', 'mine')
+    await run(0, 'exec', 'storage', '--', 'rm', '/mnt/nfs-share/FileManagerDir/notes.bin')
+    await run(0, 'restore', 'lab.tar.age', '--yes')
+    expect(await kubectl('get', 'configmap', 'mine', '-o', 'name'), 'restored').toBe('configmap/mine\n')
+    await transfer('download')
+  })
 })
 
 if (options.pause) step('the lab is kept for a look', () => pause('Press Enter to remove it'))
