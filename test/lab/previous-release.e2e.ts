@@ -1,13 +1,14 @@
 /**
  * Takes over a lab of an earlier release, with data in every system that stores any: data and credentials stay the same,
- * a plan of that release can be applied, its client still works, and a second `up` changes nothing. Needs root and a
- * clone with its history; 30 to 50 minutes.
+ * a plan of that release can be applied, its client still works, a second `up` changes nothing, and its backup is
+ * restored. Needs root and a clone with its history; 30 to 50 minutes.
  * npm run e2e -- previous-release [COMMIT] [--files-only]
  */
 
 import assert from 'node:assert'
 import { execFile } from 'node:child_process'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import pRetry from 'p-retry'
@@ -18,7 +19,7 @@ import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { checkOut, runPlaybookOf } from '../support/release.ts'
 import { changedIds, project, runPlaybook } from '../support/run-playbook.ts'
-import { step } from '../support/step.ts'
+import { minutes, step } from '../support/step.ts'
 
 const run = promisify(execFile)
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'files-only': { type: 'boolean' } } })
@@ -72,42 +73,75 @@ const wordpress = (php: string) =>
     '-r',
     `$_SERVER['HTTP_HOST'] = 'localhost'; require '/usr/share/wordpress/wp-load.php'; ${php}`,
   )
+const uploadPath = "wp_upload_dir()['path'] . '/release.txt'"
 
 /** The first release has only the file manager. */
 const hasSystems = commit !== 'f7dc5fe' && !values['files-only']
 const systemVars = hasSystems ? { raft: { replicas: 3 }, fullstack: { replicas: 1 }, site: { replicas: 1 } } : {}
 const stores = hasSystems
   ? [
-      { name: 'the Raft store', write: () => raft('put', 'release', marker), read: () => raft('get', 'release') },
+      {
+        name: 'the Raft store',
+        write: (text: string) => raft('put', 'release', text),
+        read: () => raft('get', 'release'),
+      },
       {
         name: 'the notebook',
-        write: () => notebook({ method: 'POST', body: JSON.stringify({ text: marker }) }),
+        write: (text: string) => notebook({ method: 'POST', body: JSON.stringify({ text }) }),
         read: () => notebook({}),
       },
       {
         name: "the site's database",
-        write: () => wordpress(`add_option('release', '${marker}');`),
+        write: (text: string) => wordpress(`update_option('release', '${text}');`),
         read: () => wordpress(`echo get_option('release');`),
       },
       {
         name: "the site's uploads",
-        write: () => wordpress(`wp_upload_bits('release.txt', null, '${marker}');`),
-        read: () => wordpress(`readfile(wp_upload_dir()['path'] . '/release.txt');`),
+        write: (text: string) => wordpress(`@unlink(${uploadPath}); wp_upload_bits('release.txt', null, '${text}');`),
+        read: () => wordpress(`readfile(${uploadPath});`),
       },
     ]
   : []
 
-let before: readonly string[]
+/** Backups and apps came with 0.3.0. */
+const isRecent = !['f7dc5fe', 'c265968'].includes(commit)
+const backup = join(scratch, 'old.tar.age')
+const savedChecksums = join(scratch, 'checksums.json')
+/** A manifest that only the old release declares. */
+const retired = join(old, 'manifests/probe/90-retired.yaml')
+
+async function writeInventory(): Promise<void> {
+  const builtin = parse(await readFile(join(old, 'inventory/local.yaml'), 'utf8'))
+  await writeFile(inventory, stringify({ ...builtin, lab: lab.name, vars: { ...builtin.vars, ...systemVars } }))
+}
+// The fixture has replaced the inventory of a kept lab.
+if (existsSync(old)) await writeInventory()
+
+async function expectSameFiles(): Promise<void> {
+  const before = JSON.parse(await readFile(savedChecksums, 'utf8'))
+  expect(await checksums(), 'keys, certificates, tokens and addresses').toEqual(before)
+  for (const [name, release] of Object.entries({ this: project, former: old })) {
+    const place = join(scratch, name)
+    await rm(place, { recursive: true, force: true })
+    await client(release, place, 'download', ...Object.keys(files))
+    for (const [file, content] of Object.entries(files))
+      expect(await readFile(join(place, file), 'utf8'), `${file}, read by the client of ${name}`).toEqual(content)
+  }
+}
+
+const listLabelled = async (): Promise<readonly string[]> =>
+  (await lab.kubectl('get configmaps,secrets,services -A -l andamio.dev/owned-by -o name')).split('\n')
 
 step(
   `${commit} builds a lab, and its systems store data`,
   async () => {
-    await checkOut(commit, old)
-    const builtin = parse(await readFile(join(old, 'inventory/local.yaml'), 'utf8'))
-    await writeFile(inventory, stringify({ ...builtin, lab: lab.name, vars: { ...builtin.vars, ...systemVars } }))
+    if (!existsSync(old)) await checkOut(commit, old)
+    await writeInventory()
+    const metadata = { namespace: 'probe', name: 'retired' }
+    if (isRecent) await writeFile(retired, stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata }))
     expect((await playbook(old, 'up')).exit, 'exit status of its up').toBe(0)
     const place = join(scratch, 'uploaded')
-    await mkdir(place)
+    await mkdir(place, { recursive: true })
     for (const [name, content] of Object.entries(files)) await writeFile(join(place, name), content)
     // kube-proxy opens the port soon after the pod is ready, and that release does not wait for it.
     await pRetry(() => client(old, place, 'upload', '--force', ...Object.keys(files)), {
@@ -115,8 +149,9 @@ step(
       factor: 1,
       shouldRetry: ({ error }) => error.message.includes('ECONNREFUSED'),
     })
-    for (const { write } of stores) await write()
-    before = await checksums()
+    for (const { write } of stores) await write(marker)
+    await writeFile(savedChecksums, JSON.stringify(await checksums()))
+    if (isRecent) expect.soft((await playbook(old, 'backup', '--out', backup)).exit, 'its backup').toBe(0)
   },
   firstUp,
 )
@@ -137,6 +172,20 @@ step('this release applies a plan of that release', async () => {
   if (applied.exit !== 0) expect((await playbook(old, 'up')).exit, 'exit status of an up of that release').toBe(0)
 })
 
+// After the last `up` of the old release, which would prune the copies.
+if (isRecent)
+  step('a student copies objects, and a manifest is removed', async () => {
+    await lab.on(
+      'cp',
+      `export KUBECONFIG=/etc/kubernetes/admin.conf
+kubectl expose deployment server-deployment --name mine
+kubectl get secret file-manager-server -o yaml |
+  sed -E 's/^  name: .*/  name: mine/; /^  (uid|resourceVersion):/d' | kubectl create -f -`,
+    )
+    await rm(retired)
+    expect.soft(await listLabelled()).toContain('configmap/retired')
+  })
+
 step('up changes the lab as it predicts, and a second one changes nothing', async () => {
   const predicted = changedIds(await now('up', '--check'))
   for (const id of predicted) say(`  predicted: ${id}`)
@@ -151,16 +200,34 @@ step('up changes the lab as it predicts, and a second one changes nothing', asyn
   figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
 })
 
+if (isRecent)
+  step("the removed manifest's object is pruned, and the student's copies stay", async () => {
+    const objects = await listLabelled()
+    expect.soft(objects).not.toContain('configmap/retired')
+    expect.soft(objects).toEqual(expect.arrayContaining(['service/mine', 'secret/mine']))
+  })
+
 step('data and credentials are unchanged, for the clients of both releases', async () => {
-  expect(await checksums(), 'keys, certificates, tokens and addresses').toEqual(before)
-  for (const [name, release] of Object.entries({ this: project, former: old })) {
-    const place = join(scratch, name)
-    await client(release, place, 'download', ...Object.keys(files))
-    for (const [file, content] of Object.entries(files))
-      expect(await readFile(join(place, file), 'utf8'), `${file}, read by the client of ${name}`).toEqual(content)
-  }
+  await expectSameFiles()
   // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
   expect((await now('verify')).exit, 'exit status of verify').toBe(0)
   for (const { name, read } of stores) assert((await read()).includes(marker), `${name} has kept its data`)
   expect((await playbook(old, 'status')).exit, "exit status of that release's status").toBe(0)
 })
+
+if (isRecent)
+  step(
+    'this release restores a backup of that release',
+    async () => {
+      const later = 'written-after-the-backup'
+      for (const { write } of stores) await write(later)
+      await lab.on('nfs', 'rm -f /mnt/nfs-share/FileManagerDir/first.txt')
+      await lab.succeed('restore', backup, '--yes')
+      await expectSameFiles()
+      for (const { name, read } of stores) {
+        await expect.poll(read, { message: name, interval: 2000 }).toContain(marker)
+        expect(await read(), name).not.toContain(later)
+      }
+    },
+    minutes(30),
+  )
