@@ -32,7 +32,7 @@ export const upstreamOrigins = {
   },
 } as const satisfies Record<string, KeyedOrigin>
 
-/** Variables for a copy of upstream, which may have its own keys, and for the way to it (upstream-access.ts). */
+/** Variables for a copy of upstream, which may have its own keys, and for proxies and logins (upstream-access.ts). */
 export const upstreamVars = {
   kubernetesUrl: upstreamOrigins.kubernetes.url as string,
   kubernetesKeyUrl: upstreamOrigins.kubernetes.keyUrl as string,

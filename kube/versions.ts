@@ -115,7 +115,7 @@ export const officialImages: Readonly<Record<string, string>> = {
 const day = 24 * 60 * 60 * 1000
 const warningDays = 60
 
-/** What decides the products that a lab runs. */
+/** The settings that determine which products a lab runs. */
 interface LabProducts {
   readonly provider: string
   readonly source: 'mirror' | 'upstream'

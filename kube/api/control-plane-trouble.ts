@@ -9,7 +9,7 @@ const requiredComponents = ['kube-controller-manager', 'kube-scheduler']
 const recentRestartSeconds = 60
 
 /**
- * Describes trouble with the pods of the control plane: `kube-controller-manager on cp is in CrashLoopBackOff (4
+ * Describes a problem of the control plane pods: `kube-controller-manager on cp is in CrashLoopBackOff (4
  * restarts)`. Undefined if there is none. Throws the errors of the reader.
  */
 export async function controlPlaneTrouble(reader: ClusterReader): Promise<string | undefined> {

@@ -8,7 +8,7 @@ import { parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.t
 import { type Contents, controlPlaneSection } from './archive.ts'
 import { copyOutput, packFolder } from './folders.ts'
 
-/** Where the timer keeps its snapshots on the storage host. */
+/** Where the systemd timer saves etcd snapshots on the storage host. */
 export const timerFolder = '/var/backups/etcd-snapshots'
 
 /** Defines the shell function `intact FILE`. A snapshot ends with the SHA-256 of the rest. */

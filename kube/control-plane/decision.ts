@@ -76,7 +76,7 @@ export function decide(observed: Observed): Decision {
 const isExternal = ({ lab, controlPlanes, etcdHosts }: Observed): boolean =>
   etcdHosts.size > 0 && !isStacked(lab.name, controlPlanes)
 
-/** The findings of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
+/** The state of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
 function etcdFindingsOf(observed: Observed): Findings {
   if (isExternal(observed)) return observed.etcdHosts
   return new Map(

@@ -1,4 +1,4 @@
-// Where etcd's data is on a host, and what the user can do if it is gone or in another folder. A repair never decides that.
+// Locates etcd's data on a host. If it is missing or has moved, the user gets advice and chooses which data to keep.
 import { dirname, join, relative, resolve } from 'node:path/posix'
 import { type Asked, adviseRestore, commandFor } from '../../engine/inventory/command-for.ts'
 import type { NewestBackup } from '../../engine/report/events.ts'

@@ -95,7 +95,7 @@ interface ControlPlaneJoin extends Omit<KubeadmJoin, 'controlPlane'> {
   /** Hosts that are members by the time of the join. */
   readonly through: readonly string[]
   readonly sharedFiles: readonly string[]
-  /** One of them that has the shared files. */
+  /** A member that has the shared files. */
   readonly holder: string
 }
 

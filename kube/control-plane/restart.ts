@@ -32,7 +32,7 @@ export interface Restart {
  * A rolling restart: waits for this host's turn and until etcd has a quorum without it, saves a snapshot, restarts the
  * components and waits until all are healthy. If one is not, the previous manifests are put back.
  *
- * A host that does not serve has nothing to protect, and may need others to come back with it, so it does not wait.
+ * A host that is already down restarts at once: it may only recover together with other hosts.
  */
 export async function restartComponents(nodes: NodesWriter, restart: Restart): Promise<void> {
   const { host, manifests } = restart

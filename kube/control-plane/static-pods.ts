@@ -142,7 +142,7 @@ const sameKeysScript = ({ manifests }: NodePaths, file: string): string => sh`
 used=$(sed -n ${`s/^ *- --${encryptionFlag}=//p`} ${manifests}/kube-apiserver.yaml 2>/dev/null)
 if cmp -s "$used" ${file}; then echo 'same keys:'; fi`
 
-/** Fields that differ by design: the first counts only at a member's first start. */
+/** Fields that differ by design: --initial-cluster matters only at a member's first start. */
 const ignored = [' --initial-cluster', ` metadata.annotations.${restartAnnotation}`]
 
 export function planRepair(

@@ -121,7 +121,7 @@ export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
 /** The hosts that have a control plane before any other joins. */
 export const initialMembersOf = ({ members, initHost }: Members): readonly string[] => (initHost ? [initHost] : members)
 
-/** Evidence by host, in the order of the inventory. */
+/** State by host, in the order of the inventory. */
 export type Findings = ReadonlyMap<string, Answer<Evidence>>
 
 export const listEvidence = (findings: Findings): readonly (Evidence & { readonly host: string })[] =>

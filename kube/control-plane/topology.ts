@@ -1,4 +1,4 @@
-// What a survey decides if etcd is external. The cluster's data is then on the hosts of etcd, and its keys on the control
+// Membership rules for an external etcd. The cluster's data is then on the hosts of etcd, and its keys on the control
 // planes; neither is of any use without the other.
 import type { Failure } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'

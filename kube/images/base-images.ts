@@ -133,7 +133,7 @@ export function nearestImage(reference: string): string | undefined {
   return ranked[0]?.name
 }
 
-/** How to do without the registry of a base image. */
+/** Advice for when a base image's registry is unreachable. */
 export function mirrorAdvice(reference: string): string {
   if (madeImage(reference)) return 'With `source: mirror`, this machine makes the image itself.'
   return `Without a registry, \`source: mirror\` makes ${madeImages.map(shortName).sort().join(', ')}.`

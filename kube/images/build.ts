@@ -18,7 +18,7 @@ import type { GoToolchainSource } from './program.ts'
 import { areBuildsUntrusted, openStore, removeStore } from './store.ts'
 import { runTool, tryTool } from './tool.ts'
 
-/** What the builds of a run have in common. */
+/** Settings shared by all builds of a run. */
 export interface BuildEnvironment {
   /** Folder of a base image, if the mirror has made it. Without this function, any builder will do. */
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>

@@ -1,4 +1,4 @@
-// What builds with buildah have in common, on this machine and on a host.
+// Helpers for buildah, shared by local builds and builds on a host.
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { firstLine } from '../../engine/connection/failures.ts'

@@ -6,7 +6,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { blobFile } from '../registry/oci-layout.ts'
 
-/** Names a part of an OCI image layout, which is what buildah writes. */
+/** An OCI content descriptor. */
 interface Descriptor {
   readonly mediaType: string
   readonly digest: string

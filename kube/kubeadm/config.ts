@@ -215,7 +215,7 @@ ${raw(proxyConfigScript(paths, settings.proxyMode))}
 } > ${paths.initConfig}`
 
 /**
- * Failed liveness probes, every 10 s, until a part of the control plane is restarted. kubeadm's default is 8. On an
+ * Failed liveness probes, every 10 s, until a control plane component is restarted. kubeadm's default is 8. On an
  * overloaded machine a server that answers late would be restarted again and again, which costs more than its work.
  */
 const maxFailures = 30
@@ -327,7 +327,7 @@ export function findForeignAddress({ host, address, own }: NodeAddress): Failure
   }
 }
 
-/** Files of kubeadm and ours on a node, below another root in tests. */
+/** Paths of kubeadm's and andamio's files on a node. Tests pass another root. */
 export const nodePaths = (root = '') => ({
   kubernetes: `${root}/etc/kubernetes`,
   encryption: `${root}/etc/kubernetes/encryption/config.yaml`,
@@ -348,7 +348,7 @@ export const nodePaths = (root = '') => ({
   initBegun: `${root}/var/lib/andamio/init-begun`,
   /** The same for the join of a control plane. */
   joinBegun: `${root}/var/lib/andamio/join-begun`,
-  /** What kubeadm writes for the current settings, by the name of the rendering. */
+  /** Cached output of kubeadm's dry runs (render.ts). */
   rendered: `${root}/var/lib/andamio/kubeadm`,
   apiProxy: `${root}/etc/api-proxy`,
   machineId: `${root}/etc/machine-id`,

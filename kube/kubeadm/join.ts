@@ -271,7 +271,7 @@ const duplicateNode = (host: string, machineId: string): Failure => ({
 })
 
 /**
- * Causes of a slow join outside its own host: trouble with the control plane, or a token that the cluster has not
+ * Causes of a slow join outside its own host: an unhealthy control plane, or a token that the cluster has not
  * signed yet. Undefined if there are none. Throws the errors of the reader.
  */
 export async function joinTrouble(reader: ClusterReader, tokenId: string): Promise<string | undefined> {

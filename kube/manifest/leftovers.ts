@@ -25,7 +25,7 @@ export interface Leftovers {
   readonly provisioner: readonly AnyObject[]
   /** Warnings about objects that are kept because deleting them would delete data. */
   readonly kept: readonly string[]
-  /** The objects that the files declare, and workloads that stay for the sake of their data. */
+  /** The objects that the files declare, and workloads that are kept because they own data. */
   readonly staying: readonly AnyObject[]
   /** All claims. */
   readonly claims: readonly AnyObject[]

@@ -6,7 +6,7 @@ import { isDataFolder } from '../nodes/data.ts'
 import { fieldAt } from './read/reading.ts'
 import { containerLists, podSpecOf, stringsAt, valuesAt } from './references.ts'
 
-/** A place that keeps files. */
+/** The storage behind a volume. */
 export interface Store {
   readonly type: 'claim' | 'hostPath' | 'NFS folder' | 'emptyDir'
   /** A claim template stands for all its claims: `data-db-*`. */
@@ -14,7 +14,7 @@ export interface Store {
   readonly namespace?: string
 }
 
-/** One container's view of a store. */
+/** A volume mount of one container. */
 export interface Mount {
   readonly workload: string
   readonly store: Store

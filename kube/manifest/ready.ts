@@ -60,7 +60,7 @@ interface Wait {
   readonly limitSeconds: number
   /** Called once if a pod cannot be scheduled: a workload that is yet to be pruned may be using the capacity. */
   makeRoom(on: ClusterWriter): Promise<void>
-  /** Called while objects stay unready, to repair what would keep them so for ever. */
+  /** Called while objects stay unready, to remove a cause that waiting would not resolve. */
   unblock?(on: ClusterWriter): Promise<void>
 }
 
@@ -82,7 +82,7 @@ export function manifestReady(
         return present(Object.fromEntries(unready.map(({ declared, status }) => [declared.id, status.why])))
       },
     },
-    // What was ready at the start of the play may not be after its change.
+    // An object that was ready at the start of the play may be unready after it is applied.
     after: objects.map(({ id }) => ({ kind: 'manifest', id })),
     diff: (current, will) =>
       objects

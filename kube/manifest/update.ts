@@ -1,4 +1,4 @@
-/** Where server-side apply alone does not lead from the live object to what a fresh install would create. */
+/** Handles updates for which server-side apply alone would give a different result than a fresh install. */
 import { nodePortsOf } from '../api/errors.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
 import { type AnyObject, keyOf, refOf, showRef } from '../api/objects.ts'

@@ -58,7 +58,7 @@ function choose(manifests: readonly Descriptor[], platform: string): Descriptor 
   return chosen
 }
 
-/** File of a part of the layout. */
+/** Path of a blob in the layout. */
 export const blobFile = (folder: string, digest: string): string => join(folder, 'blobs', 'sha256', digest.slice(7))
 
 const readJson = async (file: string): Promise<unknown> => JSON.parse(await readFile(file, 'utf8'))

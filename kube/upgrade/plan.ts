@@ -11,7 +11,7 @@ import { componentVersionsOf, kubernetesMinors, minorOf, versions } from '../ver
 import { type Installed, type Program, programs } from './packages.ts'
 
 /**
- * What is left of an upgrade. The packages show each node's progress, so a killed run resumes: kubeadm is replaced
+ * The remaining upgrade work. The packages show each node's progress, so a killed run resumes: kubeadm is replaced
  * before the static pods, the kubelet after the drain, and kubectl when the node is uncordoned.
  */
 export interface Upgrade {

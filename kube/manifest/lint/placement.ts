@@ -226,7 +226,7 @@ function needsExtraPod({ workload, replicas }: Demand): boolean {
   return countOf('maxSurge') > 0 && countOf('maxUnavailable') < 1
 }
 
-/** A Deployment whose rolling update finds no room for its extra pod. Only the largest in each resource is tried. */
+/** A Deployment whose rolling update has no capacity for its extra pod. Only the largest in each resource is tried. */
 export function findBlockedUpdate(
   demands: readonly Demand[],
   nodes: readonly SizedNode[],
@@ -307,7 +307,7 @@ export function findUnplaced(
     : longRunning
 }
 
-/** Backtracks over pods, largest first. Nodes that accept the same pods and have the same room are interchangeable. */
+/** Backtracks over pods, largest first. Nodes that accept the same pods and have equal capacity are interchangeable. */
 function canPack(pods: readonly Pod[], bins: readonly Bin[], resources: Resources): boolean {
   const accepted = bins.map(bin => pods.map(pod => Number(pod.bins.includes(bin))).join(''))
   const classes = accepted.map(pattern => accepted.indexOf(pattern))

@@ -14,7 +14,7 @@ import { startsPods } from './placement.ts'
 import { mappingAt } from './selectors.ts'
 import { type Address, browserVariable, listVariables, readAddress, selects } from './services.ts'
 
-/** One container, and what is known around it. */
+/** A container, with the context needed to check its variables. */
 interface Scope {
   readonly catalog: Catalog
   readonly declared: Declared

@@ -53,7 +53,7 @@ export function parseManifests(content: string, file: string, options: ParseOpti
   const reading = parseText(text, file, options)
   const isTooDeep = reading.mistakes.some(({ message }) => message === nestedTooDeeply(0).message)
   if (reading.mistakes.length === 0 || isTooDeep) return reading
-  // What the specification forbids may still be valid for kubectl.
+  // kubectl accepts some YAML that the specification forbids.
   const repaired = quoteLoneDashes(indentFlowNodes(text))
   return repaired === text ? reading : parseText(repaired, file, options)
 }
