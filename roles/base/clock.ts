@@ -87,6 +87,11 @@ export function clockAgrees(withinSeconds: number, timeDaemon: Ref, maySet = fal
     async apply(on, current) {
       if (!canSet(current)) return neverApplied()
       await on.run(sh`date -s ${`@${Date.now() / 1000}`}`, { what: 'set the clock' })
+      // The node controller ignores a lease whose time went back, until the kubelet reports its status again.
+      if (current.is === 'present' && current.state.endsWith('ahead'))
+        await on.run('! systemctl is-active --quiet kubelet || systemctl restart kubelet', {
+          what: 'restart the kubelet',
+        })
     },
   }
 }

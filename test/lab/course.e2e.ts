@@ -163,7 +163,6 @@ step('under --limit, a broken node outside it fails nothing', async () => {
   await up()
 })
 
-// Before the restart: a clock that was set back makes its node NotReady for a moment, a minute later.
 step('clocks that were set forward, as after a sleep, stop nothing', async () => {
   await lab.extend({ vars: { base: { maxClockSkewSeconds: 36_000 } } })
   await lab.on('worker1', 'date -s "+$(($(cut -d. -f1 /proc/uptime) + 600)) sec"')

@@ -223,18 +223,6 @@ step('after the laptop has slept, status names the clocks and up sets them', asy
   await expectWorkingLab()
 })
 
-step('up and verify pass while running containers seem older than the boot, as after a corrected clock', async () => {
-  // The step above has set the clocks back and forth. A real sleep only leads to the step forward, which moves the time of
-  // the boot. This machine's clock cannot follow, so the difference is allowed.
-  await lab.extend({ apps: { notes: './notes' }, vars: { base: { maxClockSkewSeconds: 3600 } } })
-  await Promise.all(hosts.map(host => lab.on(host, 'date -s "+30 min"')))
-  await lab.succeed('up')
-  await lab.succeed('verify', '--id', 'S1-A1')
-  await lab.extend({ apps: { notes: './notes' } })
-  await lab.succeed('up')
-  await expectWorkingLab()
-})
-
 step('status names an NFS server that hangs, and its advice repairs it', async () => {
   // Takes the place of the server's threads: it accepts connections, and never reads from them.
   await lab.on('nfs', 'rpc.nfsd 0; systemd-run --unit hang systemd-socket-activate --listen 2049 sleep infinity')
@@ -252,6 +240,22 @@ step("with this machine's disk nearly full, status warns, and a backup makes no 
   const [status, { result }] = [await lab.run('status'), await backUp('full.tar.age').finally(laptop.freeDisk)]
   expect(causesIn(status)).toMatchObject([{ part: 'the disk of this machine', isWarning: true }])
   expect(warningsIn(result).join()).toContain('This machine has no room for a copy of /mnt/nfs-share')
+  await expectWorkingLab()
+})
+
+step('up and verify pass while running containers seem older than the boot, as after a corrected clock', async () => {
+  // An earlier step has set the clocks back and forth. A real sleep only leads to the step forward, which moves the time of
+  // the boot. This machine's clock cannot follow, so the difference is allowed.
+  await lab.extend({ apps: { notes: './notes' }, vars: { base: { maxClockSkewSeconds: 3600 } } })
+  await Promise.all(hosts.map(host => lab.on(host, 'date -s "+30 min"')))
+  await lab.succeed('up')
+  await lab.succeed('verify', '--id', 'S1-A1')
+  await lab.extend({ apps: { notes: './notes' } })
+  await lab.succeed('up')
+  // The node controller's grace period is 50 s.
+  await expect(lab.kubectl('wait node/worker1 --for condition=Ready=Unknown --timeout 60s')).rejects.toThrow(
+    'timed out',
+  )
   await expectWorkingLab()
 })
 
