@@ -187,10 +187,11 @@ export async function containerOf(
   client: DockerClient,
   layout: LabLayout,
   host: string,
+  { fresh = false } = {},
 ): Promise<Container | undefined> {
   const owner = ownerOf(layout)
   if (owner === undefined) return undefined
-  return (await client.containers()).find(one => one.host === host && one.owner === owner)
+  return (await client.containers(fresh)).find(one => one.host === host && one.owner === owner)
 }
 
 const hasUnknownState = ({ state }: Container): boolean =>
@@ -256,7 +257,7 @@ async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
   let lastChecked = performance.now()
   const throwIfHostFailed = async () => {
     if (performance.now() - lastChecked < 5000) return
-    const container = await containerOf(client, layout, host)
+    const container = await containerOf(client, layout, host, { fresh: true })
     lastChecked = performance.now()
     if (container?.state !== 'running') throw await bootFailure(spec, `its container is ${container?.state ?? 'gone'}`)
   }

@@ -67,6 +67,13 @@ describe('a lab', () => {
     expect(standIn.calls.join('\n')).not.toContain(secret.split('\n')[1])
   })
 
+  it('names a container that dies while it boots', async () => {
+    standIn.fails = { when: /^logs /, stderr: '' }
+    const die = () => Object.assign(standIn.containers.get('andamio-test-cp') ?? {}, { state: 'exited' })
+    standIn.sshPort = await listen(createServer(socket => socket.end(die)))
+    await expect(convergeHere((await provider()).create())).rejects.toThrow('did not boot')
+  })
+
   it('is removed with everything that has its label, and nothing else', async () => {
     await convergeHere((await provider({ cp: size, worker1: size })).create())
     standIn.containers.set('theirs', { state: 'running', labels: {}, args: ['debian:12'] })
