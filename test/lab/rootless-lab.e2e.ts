@@ -8,6 +8,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { causesIn, warningsIn } from '../support/day/student.ts'
 import { useDebianLaptop } from '../support/debian-laptop.ts'
+import { expectShown, readSection } from '../support/first-lab.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { runScript } from '../support/ordinary-user.ts'
@@ -51,6 +52,21 @@ const kubectl = (args: string) => laptop.sh(`~/kubectl --kubeconfig ~/.kube/conf
 const readNetwork = () =>
   laptop.administer('ip -brief link; ip route; ip netns; nft --stateless list ruleset; sysctl net.ipv4.ip_forward')
 
+/** Pastes sections of "Your first lab". `forward` keeps running, as in a second terminal. */
+async function paste(...sections: readonly number[]): Promise<void> {
+  try {
+    for (const example of sections.flatMap(readSection)) {
+      const script = example.command.endsWith(' forward')
+        ? `setsid ${example.command} >~/forward.log 2>&1 </dev/null & echo $! >~/forward.pid
+timeout 60 sh -c 'until grep -qs server-service ~/forward.log; do sleep 0.2; done'; cat ~/forward.log`
+        : `{ ${example.command}; } 2>&1 || echo "exit $?"`
+      expectShown(example, await laptop.sh(script))
+    }
+  } finally {
+    await laptop.sh('[ ! -e ~/forward.pid ] || kill -TERM -$(cat ~/forward.pid); rm -f ~/forward.*')
+  }
+}
+
 step('one sudo command prepares the laptop', async () => {
   await laptop.sh('npm ci')
   const { end } = await start('up').done
@@ -62,12 +78,15 @@ step(
   "up makes the predicted changes, and the laptop's network stays as it is",
   async () => {
     const before = await readNetwork()
+    await paste(1)
     const plan = await start('up', '--check').done
     expect.soft(changedIds(await succeed('up'))).toEqual(changedIds(plan))
     expect(await readNetwork()).toBe(before)
   },
   firstUp,
 )
+
+step('"Your first lab" prints what the page shows', () => paste(3, 4, 5))
 
 step("the client and the user's own kubectl work, and a second up changes nothing", async () => {
   await upload('first.txt')

@@ -1,0 +1,34 @@
+/** "Your first lab" as a test: the commands of a section, each with the output that the page shows. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { project } from './run-playbook.ts'
+
+interface Example {
+  readonly command: string
+  readonly shown: string
+}
+
+export function readSection(number: number): readonly Example[] {
+  const sections = readFileSync(join(project, 'docs/getting-started.md'), 'utf8').split(/^## /m)
+  const section = sections.find(text => text.startsWith(`${number}. `)) ?? ''
+  const examples = [...section.matchAll(/^\$ (.*)\n((?:(?!\$ |```).*\n)*)/gm)]
+  expect(examples, `commands of section ${number}`).not.toEqual([])
+  return examples.map(([, command = '', shown = '']) => ({ command, shown }))
+}
+
+/** Without what differs between runs: ages, the cost of a run, and the width of columns. */
+const normalize = (text: string): readonly string[] =>
+  text.split('\n').map(line =>
+    line
+      .replace(/ - [\d.]+ m?s\b.*/, '')
+      .replace(/\b(\d+[hms])+\b/, 'AGE')
+      .replace(/ +/g, ' ')
+      .trim(),
+  )
+
+export function expectShown({ command, shown }: Example, output: string): void {
+  const printed = ['', '...', ...normalize(output)]
+  const missing = normalize(shown).filter(line => !printed.includes(line))
+  expect.soft(missing, `lines that ${command} did not print:\n${output}\n`).toEqual([])
+}
