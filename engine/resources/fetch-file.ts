@@ -1,9 +1,10 @@
-import { createHash, randomBytes } from 'node:crypto'
-import { createReadStream, createWriteStream } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { createWriteStream } from 'node:fs'
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { finished } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
+import { hashOfFile } from '../archive/hash-of-file.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
@@ -76,10 +77,8 @@ function compareHashes(source: Answer<string>, copy: Answer<string>): Answer<Fet
 }
 
 async function hashFile(path: string): Promise<Answer<string>> {
-  const hash = createHash('sha256')
   try {
-    for await (const chunk of createReadStream(path)) hash.update(chunk)
-    return present(hash.digest('hex'))
+    return present(await hashOfFile(path, 'sha256', 'hex'))
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     return code === 'ENOENT' ? absent : unknown(`${path} on this machine: ${message}`)
