@@ -3,7 +3,7 @@ import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { parse } from 'yaml'
-import { openAuthority } from '../engine/pki/authority.ts'
+import { openCa } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { openRegistryIdentity } from '../kube/registry/identity.ts'
 import { mirrorSource, startMirror } from '../mirror/serve.ts'
@@ -42,7 +42,7 @@ const byHand: Contender = async (lab, { provider }) => {
     address,
     stateFolder,
     cacheFolder: cacheFolder(),
-    authority: await openAuthority(stateFolder, lab.name),
+    authority: await openCa(stateFolder, lab.name),
   }
   await startMirror(options, new AbortController().signal)
   const found = [...(await provider.find())].flatMap(([name, host]) =>
@@ -62,24 +62,24 @@ const cpuSeconds = { ours: [] as number[], byHand: [] as number[] }
 const total = (list: readonly number[]): number => list.reduce((sum, one) => sum + one, 0)
 let lab: TestLab | undefined
 
-async function compete(name: keyof typeof seconds, contender: Contender): Promise<void> {
+async function measureContender(name: keyof typeof seconds, contender: Contender): Promise<void> {
   lab = new TestLab({ name: 'bench', inventory: { hosts } })
   const blank = await scratchLab({ name: lab.name, stateFolder: lab.stateFolder, hosts: sizes })
   await convergePlan(blank.provider.create(), 'shared-first')
   const before = await guestCpuSeconds(lab.stateFolder, Object.keys(sizes))
-  const took = await contender(lab, blank)
+  const elapsed = await contender(lab, blank)
   const cpu = (await guestCpuSeconds(lab.stateFolder, Object.keys(sizes))) - before
-  seconds[name].push(took)
+  seconds[name].push(elapsed)
   cpuSeconds[name].push(cpu)
-  say(`${name}: ${took.toFixed(0)} s, ${cpu.toFixed(0)} s of CPU time on the hosts`)
+  say(`${name}: ${elapsed.toFixed(0)} s, ${cpu.toFixed(0)} s of CPU time on the hosts`)
   await lab.end()
   lab = undefined
 }
 
 try {
   for (let round = 1; round <= rounds; round++) {
-    await compete('ours', ours)
-    await compete('byHand', byHand)
+    await measureContender('ours', ours)
+    await measureContender('byHand', byHand)
   }
   say(
     `seconds of andamio: ${seconds.ours.map(Math.round).join(', ')}; of the scripts: ${seconds.byHand.map(Math.round).join(', ')}`,

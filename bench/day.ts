@@ -15,7 +15,7 @@ import { runPlaybookOf } from '../test/support/release.ts'
 import { changedIds, type PlaybookResult, project } from '../test/support/run-playbook.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, enoughRounds, keep, medianSeconds, type Sample } from './results.ts'
+import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
 const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
 const { KEEP_LAB } = process.env
@@ -32,7 +32,7 @@ const versions = [defineVersion('andamio', project, 'course'), defineVersion('re
 const defineRow = (name: string, title: string) => ({
   cell: `day-${name}`,
   title,
-  commit: commitNow(),
+  commit: currentCommit(),
   samples: { andamio: [] as Sample[], release: [] as Sample[] },
 })
 const rows = {
@@ -65,7 +65,7 @@ async function measureRunning(version: Version): Promise<void> {
   const readCpuSeconds = () => guestCpuSeconds(version.lab.stateFolder, [...nodes, 'nfs'])
   // Waits for what is still starting, and bundles the sources of status.
   for (const command of ['up', 'status']) await run(version, command)
-  for (let round = 0; round < enoughRounds; round++) {
+  for (let round = 0; round < minRounds; round++) {
     record('status', version, (await run(version, 'status')).seconds)
     const converged = await run(version, 'up')
     assert.deepEqual(changedIds(converged), [])
@@ -81,10 +81,10 @@ try {
     if (!existsSync(version.lab.stateFolder)) await run(version, 'up')
     await run(version, 'stop')
   }
-  for (let pair = 1; pair <= enoughRounds; pair++)
+  for (let pair = 1; pair <= minRounds; pair++)
     for (const version of versions) {
       await measureStart(version)
-      if (pair === enoughRounds) await measureRunning(version)
+      if (pair === minRounds) await measureRunning(version)
       await run(version, 'stop')
     }
 } finally {
@@ -94,5 +94,5 @@ for (const { title, samples } of Object.values(rows))
   console.log(
     `${title}: ${(medianSeconds(samples.andamio) / medianSeconds(samples.release)).toFixed(2)} times the release`,
   )
-await keep({ cells: Object.values(rows) })
+await saveResults({ cells: Object.values(rows) })
 await writePerformancePage()

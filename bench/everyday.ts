@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util'
 import { TestLab } from '../test/support/lab.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, enoughRounds, keep, type Measured, medianSeconds, type Sample } from './results.ts'
+import { currentCommit, medianSeconds, minRounds, type Sample, type ScenarioResult, saveResults } from './results.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -23,7 +23,7 @@ type Version = keyof typeof checkouts
 
 const { KEEP_LAB } = process.env
 const lab = new TestLab({ name: 'small', folder: KEEP_LAB && resolve(KEEP_LAB, 'small') })
-const commit = commitNow()
+const commit = currentCommit()
 
 const defineRow = (name: string, title: string) =>
   ({
@@ -31,7 +31,7 @@ const defineRow = (name: string, title: string) =>
     title,
     commit,
     samples: { andamio: [] as Sample[], release: [] as Sample[] },
-  }) satisfies Measured
+  }) satisfies ScenarioResult
 const rows = {
   up: defineRow('up', 'converged `up`'),
   check: defineRow('check', 'converged `up --check`'),
@@ -74,7 +74,7 @@ async function measureFlag(version: Version): Promise<void> {
 async function measureOutage(): Promise<void> {
   await lab.on('cp', 'systemctl stop kubelet; kill -9 $(pidof kube-apiserver)')
   try {
-    for (let run = 0; run < enoughRounds; run++) record('outage', 'andamio', await up('andamio', '--check', 3))
+    for (let run = 0; run < minRounds; run++) record('outage', 'andamio', await up('andamio', '--check', 3))
   } finally {
     await lab.on('cp', 'systemctl start kubelet')
   }
@@ -102,5 +102,5 @@ for (const row of cells) {
     `${row.title}: ${seconds.toFixed(1)} s, ${(seconds / medianSeconds(runs)).toFixed(2)} times ${other}\n`,
   )
 }
-await keep({ cells })
+await saveResults({ cells })
 await writePerformancePage()

@@ -3,16 +3,16 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { peakMemoryOf } from '../engine/process/startup.ts'
-import { ownFileSystem } from './file-manager/file-system.ts'
 import {
-  bareLoop,
-  bareStream,
   makeFile,
-  startOurs,
+  startFileManager,
   startScp,
-  syncOf,
   type TransferTimes,
-} from './file-manager/rivals.ts'
+  timeBareStream,
+  timeLocalCopy,
+  timeSync,
+} from './file-manager/contenders.ts'
+import { mountScratchFileSystem } from './file-manager/file-system.ts'
 import { median } from './results.ts'
 
 /**
@@ -29,7 +29,7 @@ mkdirSync(data)
 const big = join(folder, 'big')
 const samples = new Map<string, TransferTimes[]>()
 
-type Ours = Awaited<ReturnType<typeof startOurs>>
+type FileManager = Awaited<ReturnType<typeof startFileManager>>
 type Scp = Awaited<ReturnType<typeof startScp>>
 
 async function measure(name: string, act: () => Promise<TransferTimes>): Promise<void> {
@@ -58,18 +58,18 @@ function makeFolder(dir = folder): string {
   return path
 }
 
-async function largeFile(ours: Ours, scp: Scp): Promise<void> {
+async function largeFile(fileManager: FileManager, scp: Scp): Promise<void> {
   const remoteFolder = makeFolder()
   const [bare, down, copied] = [makeFolder(), makeFolder(), makeFolder()]
   for (const [name, act] of [
-    ['bare TLS stream', () => bareStream(folder, big, join(bare, 'big'))],
-    ['upload', () => ours.client(folder, 'upload', 'big')],
-    ['download', () => ours.client(down, 'download', 'big')],
+    ['bare TLS stream', () => timeBareStream(folder, big, join(bare, 'big'))],
+    ['upload', () => fileManager.client(folder, 'upload', 'big')],
+    ['download', () => fileManager.client(down, 'download', 'big')],
     ['scp, there', () => scp.copy(big, scp.remote(join(remoteFolder, 'big')))],
     ['scp, back', () => scp.copy(scp.remote(big), join(copied, 'big'))],
   ] as const) {
     // Writes cached data of this run to the disk, so that the next one does not have to wait for it.
-    await syncOf(folder)
+    await timeSync(folder)
     await measure(name, act)
   }
   for (const each of [remoteFolder, bare, down, copied]) rmSync(each, { recursive: true })
@@ -79,7 +79,7 @@ async function largeFile(ours: Ours, scp: Scp): Promise<void> {
 async function smallFiles(scp: Scp): Promise<number> {
   const dir = join(folder, 'small')
   // Room for six folders of files; ext4 has one inode per 16 KiB.
-  const system = ownFileSystem(dir, 512 + Math.ceil((files * 6) / 64))
+  const system = mountScratchFileSystem(dir, 512 + Math.ceil((files * 6) / 64))
   if (!system.own) process.stdout.write('not root: small files have no file system of their own, see file-system.ts\n')
   try {
     return await smallFilesOn(dir, scp)
@@ -92,33 +92,33 @@ async function smallFilesOn(dir: string, scp: Scp): Promise<number> {
   const small = makeFolder(dir)
   for (let i = 0; i < files; i++) writeFileSync(join(small, `file-${i}`), randomBytes(1024))
   const names = readdirSync(small)
-  const ours = await startOurs(makeFolder(), makeFolder(dir))
+  const fileManager = await startFileManager(makeFolder(), makeFolder(dir))
   const [remoteFolder, down, copied, bare] = [makeFolder(dir), makeFolder(dir), makeFolder(dir), makeFolder(dir)]
   try {
-    await syncOf(dir)
-    await measure('upload of small files', () => ours.client(small, 'upload', ...names))
+    await timeSync(dir)
+    await measure('upload of small files', () => fileManager.client(small, 'upload', ...names))
     await measure('scp -r, there', () => scp.copy('-r', small, scp.remote(remoteFolder)))
-    await measure('sync afterwards', () => syncOf(dir))
-    await measure('download of small files', () => ours.client(down, 'download', ...names))
+    await measure('sync afterwards', () => timeSync(dir))
+    await measure('download of small files', () => fileManager.client(down, 'download', ...names))
     await measure('scp -r, back', () => scp.copy('-r', scp.remote(small), copied))
-    await measure('sync afterwards', () => syncOf(dir))
-    await measure('bare loop without a network', () => bareLoop(small, names, bare))
-    return peakMemory(ours)
+    await measure('sync afterwards', () => timeSync(dir))
+    await measure('bare loop without a network', () => timeLocalCopy(small, names, bare))
+    return peakMemory(fileManager)
   } finally {
-    await ours.close()
+    await fileManager.close()
   }
 }
 
-const peakMemory = ({ server }: Ours): number => Math.round(peakMemoryOf(server.child.pid ?? 0) / 2 ** 20)
+const peakMemory = ({ server }: FileManager): number => Math.round(peakMemoryOf(server.child.pid ?? 0) / 2 ** 20)
 
-const ours = await startOurs(folder, data)
+const fileManager = await startFileManager(folder, data)
 const scp = await startScp(folder)
 try {
   const memory: number[] = []
   if (files > 0) for (let round = 0; round < rounds; round++) memory.push(await smallFiles(scp))
   if (megabytes > 0) {
     makeFile(big, megabytes * 2 ** 20)
-    for (let round = 0; round < rounds; round++) await largeFile(ours, scp)
+    for (let round = 0; round < rounds; round++) await largeFile(fileManager, scp)
   }
   if (megabytes > 0) {
     const bare = medianOf('bare TLS stream', 'transfer')
@@ -136,24 +136,24 @@ try {
     )
   }
   if (files > 0)
-    for (const [what, rival] of [
+    for (const [what, baseline] of [
       ['upload', 'scp -r, there'],
       ['download', 'scp -r, back'],
     ] as const) {
       const name = `${what} of small files`
-      reportGoal(`${name} to scp -r, whole commands`, medianOf(rival, 'command') / medianOf(name, 'command'), 5)
-      const durable = medianOf(rival, 'command') + medianOf('sync afterwards', 'command')
+      reportGoal(`${name} to scp -r, whole commands`, medianOf(baseline, 'command') / medianOf(name, 'command'), 5)
+      const durable = medianOf(baseline, 'command') + medianOf('sync afterwards', 'command')
       const printRatio = (label: string, ratio: number) =>
         process.stdout.write(`        ${what} ${label}: ${ratio.toFixed(2)}\n`)
       printRatio('relative to scp -r and a sync, which the upload includes', durable / medianOf(name, 'command'))
-      printRatio('relative to scp -r, CPU time', medianOf(rival, 'processor') / medianOf(name, 'processor'))
+      printRatio('relative to scp -r, CPU time', medianOf(baseline, 'processor') / medianOf(name, 'processor'))
       printRatio(
         'relative to a bare loop',
         medianOf(name, 'command') / medianOf('bare loop without a network', 'command'),
       )
     }
-  process.stdout.write(`peak memory of the servers: ${Math.max(peakMemory(ours), ...memory)} MB\n`)
+  process.stdout.write(`peak memory of the servers: ${Math.max(peakMemory(fileManager), ...memory)} MB\n`)
 } finally {
-  await Promise.all([ours.close(), scp.close()])
+  await Promise.all([fileManager.close(), scp.close()])
   rmSync(folder, { recursive: true })
 }

@@ -15,9 +15,9 @@ import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
 import { installRelease, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
+import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { machineSeconds } from './processor.ts'
-import { commitNow, type FirstUp, keep } from './results.ts'
+import { currentCommit, type FirstUp, saveResults } from './results.ts'
 
 type Progress = Extract<Event, { type: 'progress' }>
 
@@ -86,9 +86,9 @@ async function createLab(): Promise<Outcome> {
 }
 
 async function measure(name: Stage['name']): Promise<Stage> {
-  const [began, cpuBefore] = [performance.now(), machineSeconds()]
+  const [began, cpuBefore] = [performance.now(), systemCpuSeconds()]
   const outcome = await { kernel: buildKernel, mirror: buildMirror, lab: createLab }[name]()
-  return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: machineSeconds() - cpuBefore, ...outcome }
+  return { name, seconds: (performance.now() - began) / 1000, cpuSeconds: systemCpuSeconds() - cpuBefore, ...outcome }
 }
 
 /** Predicted and actual minutes left, at each whole percent of the build from 20 % on. */
@@ -111,7 +111,7 @@ async function report(stages: readonly Stage[]): Promise<void> {
     .flatMap(({ progress }) => progress)
     .filter(({ ended, task }) => ended === 'ok' && task !== 'mirror')
   const measured: FirstUp = {
-    release: release ?? commitNow(),
+    release: release ?? currentCommit(),
     seconds: sum(stages.map(({ seconds }) => seconds)),
     mirrorCpuSeconds: sum(stages.map(({ name, cpuSeconds }) => (name === 'lab' ? 0 : cpuSeconds))),
     parts: parts.map(({ task, seconds }) => ({ what: task, seconds })),
@@ -120,7 +120,7 @@ async function report(stages: readonly Stage[]): Promise<void> {
   console.table(measured.parts)
   console.table(measured.timeLeft ?? [])
   console.log(`${measured.seconds} s; the mirror took ${measured.mirrorCpuSeconds} CPU seconds`)
-  console.log(`kept in ${await keep(release ? { firstOfRelease: measured } : { first: measured })}`)
+  console.log(`kept in ${await saveResults(release ? { firstOfRelease: measured } : { first: measured })}`)
   await writePerformancePage()
 }
 

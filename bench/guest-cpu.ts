@@ -1,6 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fieldsFromState, identify, ticksPerSecond } from '../engine/process/identity.ts'
+import { identify, parseStatFields, ticksPerSecond } from '../engine/process/identity.ts'
 import { labLayout } from '../engine/state/layout.ts'
 import { recordedProcess } from '../providers/local/host-process.ts'
 
@@ -29,7 +29,7 @@ export async function guestCpuSeconds(stateFolder: string, hosts: readonly strin
  */
 async function ticksOf(pid: string, sessions: ReadonlySet<number>): Promise<number> {
   const stat = await readFile(join('/proc', pid, 'stat'), 'utf8').catch(() => '')
-  const [, , , session, ...rest] = fieldsFromState(stat)
+  const [, , , session, ...rest] = parseStatFields(stat)
   if (!sessions.has(Number(session))) return 0
   // Fields 14 to 17 of the line: utime, stime, cutime, cstime. `rest` begins with field 7.
   return rest.slice(7, 11).reduce((sum, field) => sum + Number(field), 0)

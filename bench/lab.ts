@@ -13,13 +13,13 @@ import { nameOfThisRun } from '../test/support/lab-name.ts'
 import { checkOut, runPlaybookOf } from '../test/support/release.ts'
 import { type PlaybookResult, project } from '../test/support/run-playbook.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, keep, type LabFigures, median } from './results.ts'
+import { currentCommit, type LabMetrics, median, saveResults } from './results.ts'
 
 const [commit = 'f7dc5fe'] = process.argv.slice(2)
 /** The time of a converged run varies by about 20 %. */
 const rounds = 7
 
-async function measure(release: string, name: string, scratch: string): Promise<LabFigures> {
+async function measure(release: string, name: string, scratch: string): Promise<LabMetrics> {
   const lab = nameOfThisRun('bench')
   const env = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(scratch, 'config') }
   const inventory = join(scratch, `${lab}.yaml`)
@@ -72,17 +72,17 @@ try {
 }
 
 async function measureReleases(): Promise<void> {
-  const releases = [{ name: commitNow(), folder: project }]
+  const releases = [{ name: currentCommit(), folder: project }]
   if (commit !== 'none') {
     await checkOut(commit, join(scratch, 'release'))
     releases.unshift({ name: commit, folder: join(scratch, 'release') })
   }
-  const labs: LabFigures[] = []
+  const labs: LabMetrics[] = []
   for (const { name, folder } of releases) labs.push(await measure(folder, name, scratch))
   console.table(labs)
   const [before, now] = labs
   if (!before || !now) return
   for (const name of ['up', 'converged', 'check'] as const)
     say(`${name}: ${(Number(now[name]) / Number(before[name])).toFixed(2)} times that of ${commit}`)
-  say(`kept in ${await keep({ labs })}`)
+  say(`kept in ${await saveResults({ labs })}`)
 }

@@ -14,10 +14,10 @@ import { namespace } from '../kube/manifest/testing/objects.ts'
 import { isolate } from '../test/support/isolate.ts'
 import { figure, say } from '../test/support/log.ts'
 import { appOf, Cluster } from '../test/support/manifests/cluster.ts'
+import { processCpuSeconds, systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { writeApp } from './plan/app.ts'
-import { machineSeconds, processorSeconds } from './processor.ts'
-import { commitNow, keep, type Measured, medianSeconds, type Sample } from './results.ts'
+import { currentCommit, medianSeconds, type Sample, type ScenarioResult, saveResults } from './results.ts'
 
 await isolate()
 const rounds = Number(process.argv[2] ?? 3)
@@ -27,15 +27,15 @@ const { folder, kubeconfig, program } = cluster.controlPlane
 /** CPU time of this process and all others in its PID namespace. */
 function ownCpuSeconds(): number {
   const { user, system } = process.cpuUsage()
-  return (user + system) / 1e6 + processorSeconds(new Set(readdirSync('/proc').map(Number).filter(Boolean)))
+  return (user + system) / 1e6 + processCpuSeconds(new Set(readdirSync('/proc').map(Number).filter(Boolean)))
 }
 
 async function sample(work: () => Promise<unknown>): Promise<Sample> {
-  const [began, own, all] = [performance.now(), ownCpuSeconds(), machineSeconds()]
+  const [began, own, all] = [performance.now(), ownCpuSeconds(), systemCpuSeconds()]
   await work()
   const seconds = (performance.now() - began) / 1000
   const cpuSeconds = ownCpuSeconds() - own
-  return { seconds, cpuSeconds, othersCpuSeconds: Math.max(0, machineSeconds() - all - cpuSeconds) }
+  return { seconds, cpuSeconds, othersCpuSeconds: Math.max(0, systemCpuSeconds() - all - cpuSeconds) }
 }
 
 const tools = {
@@ -81,15 +81,15 @@ async function compare(): Promise<void> {
     all.andamio.push(await measure('andamio', 500))
   }
   all['andamio-5000'].push(await measure('andamio', 5000))
-  const cells = (['first', 'converged'] as const).map((run): Measured => {
+  const cells = (['first', 'converged'] as const).map((run): ScenarioResult => {
     const samples = Object.fromEntries(Object.entries(all).map(([name, runs]) => [name, runs.map(each => each[run])]))
     const ratio = (one: keyof typeof all, other: keyof typeof all) =>
       medianSeconds(samples[one]) / medianSeconds(samples[other])
     figure(`500 objects, ${run} run`, ratio('andamio', 'kubectl'), { atMost: 1 }, "times kubectl's")
     figure(`5,000 objects, ${run} run`, ratio('andamio-5000', 'andamio'), { atMost: 12 }, 'times that of 500')
-    return { cell: `manifests-${run}`, title: `Manifests, ${run} run`, commit: commitNow(), samples }
+    return { cell: `manifests-${run}`, title: `Manifests, ${run} run`, commit: currentCommit(), samples }
   })
-  await keep({ cells })
+  await saveResults({ cells })
   await writePerformancePage()
 }
 

@@ -9,9 +9,9 @@ import { resolve } from 'node:path'
 import { sourceInputs } from '../mirror/kernel-source.ts'
 import { oneHost, TestLab } from '../test/support/lab.ts'
 import { changedIds } from '../test/support/run-playbook.ts'
+import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { machineSeconds } from './processor.ts'
-import { commitNow, keep, medianCpuSeconds, type Sample } from './results.ts'
+import { currentCommit, medianCpuSeconds, type Sample, saveResults } from './results.ts'
 
 const [other, pinned, pairs = '3'] = process.argv.slice(2)
 assert(other && pinned, 'Give two cache folders.')
@@ -21,9 +21,9 @@ async function measureLab(folder: string): Promise<Sample> {
   process.env.XDG_CACHE_HOME = resolve(folder)
   const lab = new TestLab({ name: 'bench', inventory: { hosts: oneHost } })
   try {
-    const before = machineSeconds()
+    const before = systemCpuSeconds()
     const up = await lab.succeed('up')
-    const cpuSeconds = machineSeconds() - before
+    const cpuSeconds = systemCpuSeconds() - before
     assert(!changedIds(up).some(id => id.includes(' mirror kernel')), `the mirror in ${folder} was not complete`)
     return { seconds: up.seconds, cpuSeconds }
   } finally {
@@ -40,5 +40,5 @@ console.table([...samples.other, ...samples.pinned])
 const title = `A new lab of one host on Linux ${(await sourceInputs(resolve(other, 'andamio'))).version}`
 const ratio = medianCpuSeconds(samples.other) / medianCpuSeconds(samples.pinned)
 console.log(`${title}: ${ratio.toFixed(2)} times the CPU time on the pinned kernel`)
-await keep({ cells: [{ cell: 'other-kernel', title, commit: commitNow(), samples }] })
+await saveResults({ cells: [{ cell: 'other-kernel', title, commit: currentCommit(), samples }] })
 await writePerformancePage()

@@ -14,21 +14,21 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { say } from '../test/support/log.ts'
-import {
-  type Cell,
-  type CellName,
-  cellNames,
-  cells,
-  type OnDemand,
-  type OwnCell,
-  onDemand,
-  starts,
-} from './peers/cells.ts'
 import { contenders } from './peers/contenders.ts'
 import { peersEnvironment } from './peers/environment.ts'
 import { measure } from './peers/measure.ts'
+import {
+  createScenario,
+  type Scenario,
+  type ScenarioName,
+  type ScenarioSpec,
+  type StandaloneScenario,
+  scenarioNames,
+  scenarios,
+  starts,
+} from './peers/scenarios.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, enoughRounds, keep, type Measured, medianSeconds } from './results.ts'
+import { currentCommit, medianSeconds, minRounds, type ScenarioResult, saveResults } from './results.ts'
 
 const text = { type: 'string' } as const
 const { values, positionals } = parseArgs({
@@ -46,14 +46,17 @@ const { values, positionals } = parseArgs({
 })
 const number = (value: string | undefined): number | undefined => (value === undefined ? undefined : Number(value))
 const [rounds, hosts, delay = 0] = [
-  Number(values.rounds ?? (values.native ? enoughRounds : 5)),
+  Number(values.rounds ?? (values.native ? minRounds : 5)),
   number(values.hosts),
   number(values.delay),
 ]
 const [resources, from] = [values.resources ?? '20', values.from ?? 'converged']
 const only = values.only?.split(',')
-const isOnDemand = [values.resources, values.delay, values.from].some(value => value !== undefined)
-const unknown = [...positionals.filter(name => !(name in cells)), ...(only ?? []).filter(name => !(name in contenders))]
+const isCustom = [values.resources, values.delay, values.from].some(value => value !== undefined)
+const unknown = [
+  ...positionals.filter(name => !(name in scenarios)),
+  ...(only ?? []).filter(name => !(name in contenders)),
+]
 const start = starts.find(each => each === from)
 const isIntegerFrom = (value: number, min: number): boolean => Number.isInteger(value) && value >= min
 if (
@@ -62,16 +65,16 @@ if (
   !isIntegerFrom(delay, 0) ||
   (resources !== '20' && resources !== '100') ||
   start === undefined ||
-  [isOnDemand, values.native, positionals.length > 0].filter(Boolean).length > 1
+  [isCustom, values.native, positionals.length > 0].filter(Boolean).length > 1
 ) {
   process.stderr.write(
     'usage: npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] [--release FOLDER] [--native | CELL...]\n' +
       '       npm run bench -- [--rounds N] [--hosts N] [--only CONTENDER,...] --resources 20|100 --delay MILLISECONDS --from START\n' +
-      `cells: ${cellNames.join(' ')}\ncontenders: ${Object.keys(contenders).join(' ')}\nstarts: ${starts.join(', ')}\n`,
+      `cells: ${scenarioNames.join(' ')}\ncontenders: ${Object.keys(contenders).join(' ')}\nstarts: ${starts.join(', ')}\n`,
   )
   process.exit(64)
 }
-const customCell: OnDemand = {
+const customSpec: ScenarioSpec = {
   resources: resources === '20' ? 20 : 100,
   hosts: hosts ?? 5,
   delayMilliseconds: delay,
@@ -79,13 +82,13 @@ const customCell: OnDemand = {
 }
 const names =
   positionals.length > 0
-    ? (positionals as CellName[])
-    : cellNames.filter(name => !values.native || 'native' in cells[name])
-const chosen: readonly (readonly [string, Cell | OwnCell])[] = isOnDemand
-  ? [['on demand', onDemand(customCell)]]
-  : names.map(name => [name, cells[name]])
+    ? (positionals as ScenarioName[])
+    : scenarioNames.filter(name => !values.native || 'native' in scenarios[name])
+const chosen: readonly (readonly [string, Scenario | StandaloneScenario])[] = isCustom
+  ? [['on demand', createScenario(customSpec)]]
+  : names.map(name => [name, scenarios[name]])
 // Incomplete results must not appear in the table.
-const shouldSave = only === undefined && hosts === undefined && !isOnDemand
+const shouldSave = only === undefined && hosts === undefined && !isCustom
 
 const peers = { ...(await peersEnvironment()), release: values.release && resolve(values.release) }
 // The hosts would outlive this process, so it removes them first. The current run is cancelled; complete rounds are
@@ -96,36 +99,38 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
     say(`${signal}: cancelling the current run and removing the hosts; complete rounds are saved`)
     interrupt.abort(new Error(`interrupted by ${signal}`))
   })
-let kept = false
+let hasSaved = false
 try {
   for (const [name, cell] of chosen) {
     interrupt.signal.throwIfAborted()
-    const measured = await measureCell(name, cell)
+    const measured = await measureScenario(name, cell)
     for (const [contender, samples] of Object.entries(measured.samples))
       say(`${name}: ${contender.padEnd(22)} median ${medianSeconds(samples).toFixed(2)} s`)
     if (!shouldSave) continue
-    say(`saved in ${await keep({ cells: [measured], versions: peers.versions })}`)
-    kept = true
+    say(`saved in ${await saveResults({ cells: [measured], versions: peers.versions })}`)
+    hasSaved = true
   }
 } catch (error) {
   if (!interrupt.signal.aborted || error !== interrupt.signal.reason) throw error
 } finally {
-  if (kept) await writePerformancePage()
+  if (hasSaved) await writePerformancePage()
 }
 if (interrupt.signal.aborted) process.exitCode = 130
 
-async function measureCell(name: string, cell: Cell | OwnCell): Promise<Measured> {
+async function measureScenario(name: string, cell: Scenario | StandaloneScenario): Promise<ScenarioResult> {
   say(`=== ${name}: ${cell.title}, ${rounds} rounds`)
-  const before = commitNow()
+  const before = currentCommit()
   const samples =
     'measure' in cell ? await cell.measure(rounds) : await measure(applyOptions(cell), rounds, peers, interrupt.signal)
-  const after = commitNow()
+  const after = currentCommit()
   return { cell: name, title: cell.title, commit: before === after ? before : `${before} to ${after}`, samples }
 }
 
-function applyOptions(cell: Cell): Cell {
-  const release = peers.release && !cell.isNew ? ([cell.project ? 'release-installed' : 'release'] as const) : []
-  const selected = [...cell.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
-  if (selected.length === 0) throw new Error(`${cell.title} has none of ${only}, only ${cell.contenders.join(' ')}`)
-  return { ...cell, contenders: selected, hosts: hosts ?? cell.hosts }
+function applyOptions(scenario: Scenario): Scenario {
+  const release =
+    peers.release && !scenario.skipRelease ? ([scenario.project ? 'release-installed' : 'release'] as const) : []
+  const selected = [...scenario.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
+  if (selected.length === 0)
+    throw new Error(`${scenario.title} has none of ${only}, only ${scenario.contenders.join(' ')}`)
+  return { ...scenario, contenders: selected, hosts: hosts ?? scenario.hosts }
 }

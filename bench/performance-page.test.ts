@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { performancePage } from './performance-page.ts'
-import { keptResults, type Measured, median, type Results, withCell } from './results.ts'
+import { loadAllResults, median, mergeResult, type Results, type ScenarioResult } from './results.ts'
 
 const runs = (...seconds: readonly number[]) =>
   seconds.map(each => ({ seconds: each, cpuSeconds: each / 2, hostCpuSeconds: 1, othersCpuSeconds: each / 10 }))
@@ -68,19 +68,19 @@ it('mentions other load on the machine', () => {
 
 it('docs/performance.md shows the saved results', async () => {
   const page = readFileSync(new URL('../docs/performance.md', import.meta.url), 'utf8')
-  expect(page).toBe(performancePage(await keptResults()))
+  expect(page).toBe(performancePage(await loadAllResults()))
 })
 
 it('never replaces a result by one with fewer rounds', () => {
-  const of = (rounds: number, cell = 'one'): Measured => ({
+  const of = (rounds: number, cell = 'one'): ScenarioResult => ({
     cell,
     title: cell,
     commit: 'abc1234',
     samples: { andamio: runs(...Array.from({ length: rounds }, () => rounds)) },
   })
-  expect(withCell([of(5)], of(1))).toEqual([of(5)])
-  expect(withCell([of(1), of(1, 'other')], of(5))).toEqual([of(1, 'other'), of(5)])
-  expect(withCell([of(5)], { ...of(5), title: 'newer' })).toMatchObject([{ title: 'newer' }])
+  expect(mergeResult([of(5)], of(1))).toEqual([of(5)])
+  expect(mergeResult([of(1), of(1, 'other')], of(5))).toEqual([of(1, 'other'), of(5)])
+  expect(mergeResult([of(5)], { ...of(5), title: 'newer' })).toMatchObject([{ title: 'newer' }])
 })
 
 it('the median is the middle of an odd number of values, and the mean of the middle two of an even number', () => {

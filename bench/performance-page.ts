@@ -1,22 +1,22 @@
 /** Renders docs/performance.md: a summary of the newest results in bench/results, with their method. */
 import { writeFile } from 'node:fs/promises'
-import { cells } from './peers/cells.ts'
 import { type ContenderName, contenders } from './peers/contenders.ts'
 import { uploaders } from './peers/large-upload.ts'
+import { scenarios } from './peers/scenarios.ts'
 import {
-  enoughRounds,
-  keptResults,
-  type Measured,
+  loadAllResults,
   median,
   medianCpuSeconds,
   medianSeconds,
+  minRounds,
   type Results,
   roundsOf,
   type Sample,
+  type ScenarioResult,
 } from './results.ts'
 
 export async function writePerformancePage(): Promise<void> {
-  await writeFile(new URL('../docs/performance.md', import.meta.url), performancePage(await keptResults()))
+  await writeFile(new URL('../docs/performance.md', import.meta.url), performancePage(await loadAllResults()))
 }
 
 /** `all` is ordered from the newest. A section without results is left out. */
@@ -45,19 +45,19 @@ ${sections.filter(Boolean).join('\n\n')}
 `
 }
 
-interface Row extends Measured {
+interface Row extends ScenarioResult {
   readonly kind: 'native' | 'user-mode' | 'upload'
   readonly results: Results
 }
 
 /** For each scenario, the newest result with enough rounds, if there is one. */
 function newestRows(all: readonly Results[]): readonly Row[] {
-  return Object.entries(cells).flatMap(([name, cell]) => {
+  return Object.entries(scenarios).flatMap(([name, cell]) => {
     const kind = 'measure' in cell ? 'upload' : 'native' in cell && cell.native ? 'native' : 'user-mode'
     const found = all.flatMap(results =>
       results.cells.filter(measured => measured.cell === name).map((measured): Row => ({ ...measured, kind, results })),
     )
-    return found.find(row => roundsOf(row) >= enoughRounds) ?? found[0] ?? []
+    return found.find(row => roundsOf(row) >= minRounds) ?? found[0] ?? []
   })
 }
 
@@ -226,7 +226,7 @@ Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${labs.
 }
 
 function everydaySection(all: readonly Results[]): string | undefined {
-  const isOurs = ({ cell }: Measured) => cell.startsWith('everyday-')
+  const isOurs = ({ cell }: ScenarioResult) => cell.startsWith('everyday-')
   const results = all.find(({ cells }) => cells.some(isOurs))
   if (!results) return undefined
   const lines = results.cells
@@ -247,7 +247,7 @@ Each such run starts with a restarted kubelet. Within two minutes of another out
 }
 
 function manifestsSection(all: readonly Results[]): string | undefined {
-  const isOurs = ({ cell }: Measured) => cell.startsWith('manifests-')
+  const isOurs = ({ cell }: ScenarioResult) => cell.startsWith('manifests-')
   const results = all.find(({ cells }) => cells.some(isOurs))
   const measured = results?.cells.filter(isOurs) ?? []
   const [first] = measured

@@ -17,11 +17,11 @@ export interface Sample {
   readonly aptSeconds?: number
 }
 
-export interface Measured {
+export interface ScenarioResult {
   /** Name of the scenario. */
   readonly cell: string
   readonly title: string
-  /** The measured commit, from `commitNow`. */
+  /** The measured commit, from `currentCommit`. */
   readonly commit: string
   /** The CPU model, if a later result of the same day is from another one. */
   readonly processors?: string
@@ -29,7 +29,7 @@ export interface Measured {
 }
 
 /** One number of simulated hosts in `bench:scale`. */
-export interface Scaled {
+export interface ScaleResult {
   readonly hosts: number
   /** Seconds of each run. */
   readonly seconds: readonly number[]
@@ -45,11 +45,11 @@ export interface Scale {
   readonly commit: string
   /** Load of the machine in the minute before, caused by other programs. */
   readonly load: number
-  readonly runs: readonly Scaled[]
+  readonly runs: readonly ScaleResult[]
 }
 
 /** The default lab of one release: `bench:lab`. */
-export interface LabFigures {
+export interface LabMetrics {
   /** Its commit. */
   readonly release: string
   /** Seconds of `up`, without building the mirror. */
@@ -86,17 +86,18 @@ export interface Results {
   readonly versions: Readonly<Record<string, string>>
   /** How round trips are delayed. */
   readonly delay: string
-  readonly cells: readonly Measured[]
+  readonly cells: readonly ScenarioResult[]
   readonly scale?: Scale
-  readonly labs?: readonly LabFigures[]
+  readonly labs?: readonly LabMetrics[]
   readonly first?: FirstUp
   readonly firstOfRelease?: FirstUp
 }
 
 /** With fewer rounds, one disturbed run moves the median. */
-export const enoughRounds = 3
+export const minRounds = 3
 
-export const roundsOf = ({ samples }: Measured): number => Math.min(...Object.values(samples).map(runs => runs.length))
+export const roundsOf = ({ samples }: ScenarioResult): number =>
+  Math.min(...Object.values(samples).map(runs => runs.length))
 
 const projectFolder = fileURLToPath(new URL('..', import.meta.url))
 export const resultsFolder = fileURLToPath(new URL('./results', import.meta.url))
@@ -114,7 +115,7 @@ export const machine = (): Results['machine'] => ({
 /**
  * Returns the commit of this checkout, with a mark if files are modified; the benchmark's own output does not count.
  */
-export function commitNow(): string {
+export function currentCommit(): string {
   const git = (...args: readonly string[]): string => outputOf('git', '-C', projectFolder, ...args)
   const written = [':!bench/results', ':!docs/performance.md']
   const clean = git('status', '--porcelain', '--', '.', ...written) === ''
@@ -125,11 +126,11 @@ export function commitNow(): string {
  * Adds results to those of today in `bench/results/<date>.json`. Each replaces an older one of the same scenario,
  * unless that has more rounds. Returns the path.
  */
-export async function keep(part: {
-  readonly cells?: readonly Measured[]
+export async function saveResults(part: {
+  readonly cells?: readonly ScenarioResult[]
   readonly versions?: Results['versions']
   readonly scale?: Scale
-  readonly labs?: readonly LabFigures[]
+  readonly labs?: readonly LabMetrics[]
   readonly first?: FirstUp
   readonly firstOfRelease?: FirstUp
 }): Promise<string> {
@@ -138,7 +139,7 @@ export async function keep(part: {
   const before = await readResults(path)
   const { processors } = before?.machine ?? machine()
   const earlier = before?.cells.map(cell => (processors === machine().processors ? cell : { processors, ...cell }))
-  const cells = (part.cells ?? []).reduce(withCell, earlier ?? [])
+  const cells = (part.cells ?? []).reduce(mergeResult, earlier ?? [])
   const scale = part.scale ?? before?.scale
   const labs = part.labs ?? before?.labs
   const first = part.first ?? before?.first
@@ -165,14 +166,14 @@ export async function keep(part: {
 }
 
 /** Adds a result, or replaces the older one of the same scenario unless that has more rounds. */
-export function withCell(cells: readonly Measured[], added: Measured): readonly Measured[] {
-  const had = cells.find(({ cell }) => cell === added.cell)
-  if (had && roundsOf(had) > roundsOf(added)) return cells
-  return [...cells.filter(cell => cell !== had), added]
+export function mergeResult(cells: readonly ScenarioResult[], added: ScenarioResult): readonly ScenarioResult[] {
+  const existing = cells.find(({ cell }) => cell === added.cell)
+  if (existing && roundsOf(existing) > roundsOf(added)) return cells
+  return [...cells.filter(cell => cell !== existing), added]
 }
 
 /** Returns all saved results, newest first. */
-export async function keptResults(): Promise<readonly Results[]> {
+export async function loadAllResults(): Promise<readonly Results[]> {
   const names = (await readdir(resultsFolder)).filter(name => name.endsWith('.json')).sort()
   const all = await Promise.all(names.map(name => readResults(join(resultsFolder, name))))
   return all.filter(each => each !== undefined).reverse()

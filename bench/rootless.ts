@@ -15,9 +15,9 @@ import { mirrorSteps } from '../mirror/steps.ts'
 import { oneHost, TestLab } from '../test/support/lab.ts'
 import { defineOrdinaryUser, runScript } from '../test/support/ordinary-user.ts'
 import { changedIds, runPlaybook } from '../test/support/run-playbook.ts'
+import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { machineSeconds } from './processor.ts'
-import { commitNow, enoughRounds, keep, medianSeconds, type Sample } from './results.ts'
+import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
 const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
 const user = defineOrdinaryUser(mirrorSteps)
@@ -26,7 +26,7 @@ const inventory = { hosts: oneHost }
 const defineRow = (cell: string, title: string) => ({
   cell,
   title,
-  commit: commitNow(),
+  commit: currentCommit(),
   samples: { andamio: [] as Sample[], release: [] as Sample[] },
 })
 const [first, converged] = [defineRow('rootless-new', 'a new lab'), defineRow('rootless-up', 'a converged `up`')]
@@ -40,11 +40,11 @@ async function measureLab(version: 'andamio' | 'release'): Promise<void> {
     // Bundles the sources.
     await up('--check')
     for (const row of [first, converged, converged]) {
-      const before = machineSeconds()
+      const before = systemCpuSeconds()
       const result = await up()
       assert.equal(result.exit, 0, `exit status of up by ${version}`)
       if (row === converged) assert.deepEqual(changedIds(result), [])
-      row.samples[version].push({ seconds: result.seconds, cpuSeconds: machineSeconds() - before })
+      row.samples[version].push({ seconds: result.seconds, cpuSeconds: systemCpuSeconds() - before })
     }
   } finally {
     await lab.end()
@@ -65,7 +65,7 @@ async function shareProbeImage(): Promise<void> {
 await user.create()
 try {
   await shareProbeImage()
-  for (let pair = 0; pair < enoughRounds; pair++)
+  for (let pair = 0; pair < minRounds; pair++)
     for (const version of pair % 2 ? (['release', 'andamio'] as const) : (['andamio', 'release'] as const))
       await measureLab(version)
 } finally {
@@ -75,5 +75,5 @@ for (const { title, samples } of [first, converged]) {
   const [ours, theirs] = [medianSeconds(samples.andamio), medianSeconds(samples.release)]
   console.log(`${title}: ${ours.toFixed(1)} s, ${(ours / theirs).toFixed(2)} times the release`)
 }
-await keep({ cells: [first, converged] })
+await saveResults({ cells: [first, converged] })
 await writePerformancePage()

@@ -12,10 +12,10 @@ import { fileURLToPath } from 'node:url'
 import { writeFiles } from '../engine/testing/files.ts'
 import { say } from '../test/support/log.ts'
 import { renderAndamio } from './peers/render/andamio.ts'
-import { workOf } from './peers/work.ts'
+import { createWorkload } from './peers/work.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { commitNow, keep, median, type Scaled } from './results.ts'
-import type { Answer } from './scale/answers.ts'
+import { currentCommit, median, type ScaleResult, saveResults } from './results.ts'
+import type { RecordedResponse } from './scale/answers.ts'
 import { record } from './scale/record.ts'
 import { runWork, type WorkRun } from './scale/run-work.ts'
 import { simulateHosts } from './scale/simulated-hosts.ts'
@@ -32,21 +32,21 @@ if (given.includes('--record')) {
   process.stderr.write('usage: npm run bench:scale -- [--record | HOSTS...]\n')
   process.exitCode = 64
 } else {
-  const [commit, load] = [commitNow(), loadavg()[0] ?? 0]
-  const runs: Scaled[] = []
+  const [commit, load] = [currentCommit(), loadavg()[0] ?? 0]
+  const runs: ScaleResult[] = []
   for (const size of sizes.length > 0 ? sizes : [10, 30, 100, 300, 1000]) runs.push(await measure(size))
   if (sizes.length === 0) {
-    say(`saved in ${await keep({ cells: [], scale: { commit, load, runs } })}`)
+    say(`saved in ${await saveResults({ cells: [], scale: { commit, load, runs } })}`)
     await writePerformancePage()
   }
 }
 
-async function measure(count: number): Promise<Scaled> {
+async function measure(count: number): Promise<ScaleResult> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-scale-'))
-  const answers = JSON.parse(await readFile(recorded, 'utf8')) as readonly Answer[]
+  const answers = JSON.parse(await readFile(recorded, 'utf8')) as readonly RecordedResponse[]
   const hosts = await simulateHosts(count, answers, folder)
   try {
-    writeFiles(folder, renderAndamio(workOf(20), [], ''))
+    writeFiles(folder, renderAndamio(createWorkload(20), [], ''))
     const samples: WorkRun[] = []
     for (let round = 0; round < rounds; round++)
       samples.push(await runWork(hosts.inventory, { home: folder, playbook: join(folder, 'andamio/work.mjs') }))

@@ -10,10 +10,10 @@ import assert from 'node:assert'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { openAuthority } from '../engine/pki/authority.ts'
+import { openCa } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/state/layout.ts'
-import { addressIn, operatorNumber, readRecord } from '../engine/state/subnet.ts'
+import { addressIn, operatorAddressIndex, readRecord } from '../engine/state/subnet.ts'
 import { versions } from '../kube/versions.ts'
 import { startMirror } from '../mirror/serve.ts'
 import { compile, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
@@ -39,8 +39,8 @@ async function upgradeByHand(): Promise<void> {
   const { stateFolder } = lab
   const network = readRecord(labLayout(stateFolder).network)
   assert(network !== undefined, 'the lab has a network')
-  const address = addressIn(network.subnet, operatorNumber)
-  const authority = await openAuthority(stateFolder, lab.name)
+  const address = addressIn(network.subnet, operatorAddressIndex)
+  const authority = await openCa(stateFolder, lab.name)
   const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority, kubernetesVersion: minor }
   await startMirror(mirror, new AbortController().signal)
   const sshConfig = await lab.writeSshConfig(['cp', ...workers])

@@ -9,21 +9,21 @@ import { join } from 'node:path'
 import type { Emit } from '../engine/report/events.ts'
 import { withBuiltImage } from '../kube/images/build.ts'
 import { ImageCache } from '../kube/images/image-cache.ts'
-import { spareImage } from '../lab/steps/mirror.ts'
-import { processorSeconds } from './processor.ts'
-import { commitNow, keep, type Sample } from './results.ts'
+import { provisionerImage } from '../lab/steps/mirror.ts'
+import { processCpuSeconds } from './cpu-time.ts'
+import { currentCommit, type Sample, saveResults } from './results.ts'
 
 const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
 const emit: Emit = event => event.type === 'progress' && console.log(`${Math.round(event.seconds)} s: ${event.detail}`)
 
 function readCpuSeconds(): number {
   const { user, system } = process.cpuUsage()
-  return processorSeconds(new Set([process.pid])) + (user + system) / 1e6
+  return processCpuSeconds(new Set([process.pid])) + (user + system) / 1e6
 }
 
 async function measure(cache: string): Promise<readonly Sample[]> {
   const [began, spent] = [performance.now(), readCpuSeconds()]
-  await withBuiltImage(spareImage(), async () => undefined, { cache: new ImageCache(join(folder, cache)), emit })
+  await withBuiltImage(provisionerImage(), async () => undefined, { cache: new ImageCache(join(folder, cache)), emit })
   return [{ seconds: (performance.now() - began) / 1000, cpuSeconds: readCpuSeconds() - spent }]
 }
 
@@ -33,7 +33,9 @@ try {
   const builtWithMirror = await measure('images')
   const samples = { withGoCache, builtWithMirror, withoutGoCache: await measure('no images') }
   console.log(samples)
-  await keep({ cells: [{ cell: 'volumes-image', title: 'The image `volumes`', commit: commitNow(), samples }] })
+  await saveResults({
+    cells: [{ cell: 'volumes-image', title: 'The image `volumes`', commit: currentCommit(), samples }],
+  })
 } finally {
   await rm(folder, { recursive: true })
 }

@@ -167,7 +167,7 @@ function read(path: string): KubeconfigFile {
     if (!config) throw new Error('it is not a kubeconfig')
     return { text, document, config, rest: second ? text.slice(second.pos[0]) : '' }
   } catch (error) {
-    throw unusable(path, error)
+    throw unusableKubeconfigError(path, error)
   }
 }
 
@@ -191,12 +191,12 @@ function hideRepeatedKeys(document: Document): () => void {
 }
 
 /** Throws `kubeconfig-unusable` if an existing file is locked or read-only. */
-export function needEditable(path: string): void {
+export function assertEditable(path: string): void {
   try {
     if (existsSync(`${path}.lock`)) throw new Error(`it is locked by ${path}.lock`)
     for (const place of [path, dirname(path), dirname(realpathSync(path))]) accessSync(place, constants.W_OK)
   } catch (error) {
-    throw unusable(path, error)
+    throw unusableKubeconfigError(path, error)
   }
 }
 
@@ -206,12 +206,20 @@ async function edit(path: string, change: (document: Document, config: Config) =
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
     .then(() => writeFile(lock, '', { flag: 'wx' }))
     .catch((error: NodeJS.ErrnoException) => {
-      throw unusable(path, error, error.code === 'EEXIST' ? `If no kubectl is running, remove ${lock}.` : undefined)
+      throw unusableKubeconfigError(
+        path,
+        error,
+        error.code === 'EEXIST' ? `If no kubectl is running, remove ${lock}.` : undefined,
+      )
     })
   try {
     const { text, document, config, rest } = read(path)
     if (text.startsWith('# Written by andamio'))
-      throw unusable(path, new Error('it belongs to one lab, and is overwritten'), 'Run `unset KUBECONFIG` first.')
+      throw unusableKubeconfigError(
+        path,
+        new Error('it belongs to one lab, and is overwritten'),
+        'Run `unset KUBECONFIG` first.',
+      )
     const restoreKeys = hideRepeatedKeys(document)
     change(document, config)
     restoreKeys()
@@ -223,13 +231,13 @@ async function edit(path: string, change: (document: Document, config: Config) =
     await writePrivateFile(target, edited + rest)
     if (before && isRoot()) await chown(target, before.uid, before.gid)
   } catch (error) {
-    throw error instanceof AndamioError ? error : unusable(path, error)
+    throw error instanceof AndamioError ? error : unusableKubeconfigError(path, error)
   } finally {
     await rm(lock, { force: true })
   }
 }
 
-const unusable = (
+const unusableKubeconfigError = (
   path: string,
   error: unknown,
   next = 'Repair it, or name another file in KUBECONFIG.',

@@ -6,7 +6,7 @@ import { noOtherTargets } from '../engine/play/testing/reach.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../engine/resource/resource.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { readAdminConf } from './api/cluster.ts'
+import { parseAdminConf } from './api/cluster.ts'
 import { writeKubeconfig } from './kubeconfig.ts'
 
 const folder = useEmptyFolder()
@@ -51,7 +51,7 @@ describe('the kubeconfig', () => {
       'current-context': 'lab',
       clusters: [{ cluster: { server: 'https://198.51.100.7:6443', 'tls-server-name': 'kubernetes' } }],
     })
-    expect(readAdminConf(readFileSync(path, 'utf8'))).toEqual({ ...readAdminConf(adminConf), clusterName: 'lab' })
+    expect(parseAdminConf(readFileSync(path, 'utf8'))).toEqual({ ...parseAdminConf(adminConf), clusterName: 'lab' })
   })
 
   test('is overwritten if it is ours, even after the cluster has changed', async () => {

@@ -6,12 +6,12 @@ import { AndamioError, exitCode } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
 import { parseCertificate } from '../engine/pki/renewal.ts'
 import type { Reach } from '../engine/resource/probe.ts'
-import { adminConf, type ReachedAdminConf, serverName } from './api/cluster.ts'
+import { type AdminAccess, fetchAdminConf, serverName } from './api/cluster.ts'
 
 /** First line of every kubeconfig of ours: a file with it may be overwritten. */
 const marker = (lab: string): string => `# Written by andamio for the lab "${lab}"; written anew without a question.`
 
-export const serverOf = ({ address, port }: ReachedAdminConf): string =>
+export const serverOf = ({ address, port }: AdminAccess): string =>
   `https://${isIPv6(address) ? `[${address}]` : address}:${port}`
 
 /** The server in a kubeconfig that was written for this lab; undefined if there is no such file. */
@@ -36,7 +36,7 @@ const readIfExists = (path: string): Promise<string | undefined> =>
  * The cluster's kubeconfig for the operator: one context, named after the lab, with the address at which this machine
  * reaches the control plane. The server's certificate is verified by name, so it need not contain that address.
  */
-function operatorKubeconfig(lab: string, reached: ReachedAdminConf): string {
+function operatorKubeconfig(lab: string, reached: AdminAccess): string {
   const { conf } = reached
   const base64 = (pem: string): string => Buffer.from(pem).toString('base64')
   const user = `${lab}-admin`
@@ -68,13 +68,13 @@ function operatorKubeconfig(lab: string, reached: ReachedAdminConf): string {
  */
 export async function writeKubeconfig(reach: Reach, path: string, build: string): Promise<void> {
   const existing = await readIfExists(path)
-  if (existing !== undefined && !existing.startsWith(marker(reach.lab))) throw notOurs(path, existing)
-  const found = await adminConf(reach)
+  if (existing !== undefined && !existing.startsWith(marker(reach.lab))) throw foreignKubeconfigError(path, existing)
+  const found = await fetchAdminConf(reach)
   if (found.is !== 'present') throw noCluster(reach.lab, build, found.is === 'unknown' ? found.why : undefined)
   await writePrivateFile(path, operatorKubeconfig(reach.lab, found.state))
 }
 
-const notOurs = (path: string, existing: string): AndamioError =>
+const foreignKubeconfigError = (path: string, existing: string): AndamioError =>
   new AndamioError(
     {
       code: 'kubeconfig-not-ours',

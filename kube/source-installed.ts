@@ -5,7 +5,7 @@ import { dpkgProbe, type PackagesState } from '../engine/resources/dpkg-probe.ts
 import { heading, section } from '../engine/resources/path-state.ts'
 import type { Source } from './source.ts'
 import { type Origins, type Vendor, vendors } from './upstream.ts'
-import { isPinned } from './upstream-keys.ts'
+import { matchesFingerprint } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
 export interface Installed {
@@ -57,7 +57,7 @@ export function findInstalledSource(
       ([name, prefix]) => node.packages[name]?.status === 'installed' && node.packages[name].version.startsWith(prefix),
     )
   if (!nodes.every(node => node.is === 'present' && isComplete(node.state))) return undefined
-  if (!vendors.every(vendor => isPinned(keys[vendor], origins[vendor].fingerprint))) return undefined
+  if (!vendors.every(vendor => matchesFingerprint(keys[vendor], origins[vendor].fingerprint))) return undefined
   return {
     kubernetes: { ...origins.kubernetes, key: keys.kubernetes },
     docker: { ...origins.docker, key: keys.docker },

@@ -118,7 +118,7 @@ export const ownAddressesOf = (view: Pick<RoleView, 'host' | 'lab'>): Late<reado
   view.lab.fact(addressesFact(view.host))
 
 /** Combines two late values. */
-export function both<A, B, C>(a: Late<A>, b: Late<B>, make: (a: A, b: B) => C): Late<C> {
+export function combineLate<A, B, C>(a: Late<A>, b: Late<B>, make: (a: A, b: B) => C): Late<C> {
   return new Late(`${a.what}, ${b.what}`, () => {
     const [one, other] = [a.value, b.value]
     return one === undefined || other === undefined ? undefined : make(one, other)

@@ -26,11 +26,11 @@ export async function readKey(url: string, fingerprint: string, signal: AbortSig
 }
 
 /** pkgs.k8s.io answers 403 for a folder that does not exist. */
-class Missing extends Error {}
+class KeyNotFound extends Error {}
 
 async function download(url: string, signal: AbortSignal): Promise<string> {
   const { ok, status, body } = await httpGet(url, signal)
-  if (!ok) throw new (status === 403 || status === 404 ? Missing : Error)(`it answered ${status}`)
+  if (!ok) throw new (status === 403 || status === 404 ? KeyNotFound : Error)(`it answered ${status}`)
   const text = body.toString()
   if (/^\s*</.test(text)) throw new Error('the response is a web page, perhaps the login page of this network')
   if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new Error('the answer is not an OpenPGP key')
@@ -50,7 +50,7 @@ export function expiresWithin(key: string, days: number): boolean {
   }
 }
 
-export function isPinned(key: string, pinned: string): boolean {
+export function matchesFingerprint(key: string, pinned: string): boolean {
   try {
     return checkedKey('kubernetes', key, pinned) === key
   } catch {
@@ -73,15 +73,15 @@ const maxMinors = 60
 /** Searches until a minor is missing. Returns the expired key itself only if every later folder has answered. */
 async function findRenewedKey(expired: string, url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
   const found = new AbortController()
-  const tryUrl = async (later: string): Promise<string | KeyUnreadable | Missing | undefined> => {
+  const tryUrl = async (later: string): Promise<string | KeyUnreadable | KeyNotFound | undefined> => {
     try {
       const key = await download(later, AbortSignal.any([signal, found.signal]))
-      if (expiresWithin(key, 0) || !isPinned(key, fingerprint)) return undefined
+      if (expiresWithin(key, 0) || !matchesFingerprint(key, fingerprint)) return undefined
       found.abort()
       return key
     } catch (error) {
       const context = `the key has expired, and its extension may be at ${later}: `
-      return error instanceof Missing ? error : new KeyUnreadable(later, error, context)
+      return error instanceof KeyNotFound ? error : new KeyUnreadable(later, error, context)
     }
   }
   let unread: KeyUnreadable | undefined

@@ -7,13 +7,13 @@ import { AndamioError } from '../engine/errors.ts'
 import { absent, present, unknown } from '../engine/resource/resource.ts'
 import { parsePackages } from './package-lists.ts'
 import {
-  type Offer,
+  choosePackageVersions,
+  fetchPackageLists,
   originsFrom,
-  upstreamOffer,
+  type PackageLists,
   upstreamOrigins,
   upstreamSource,
   upstreamVars,
-  versionsFrom,
 } from './upstream.ts'
 
 const key = '-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nbody\n-----END PGP PUBLIC KEY BLOCK-----\n'
@@ -133,7 +133,7 @@ const dockerList = '/linux/debian/dists/bookworm/stable/binary-amd64/Packages'
 test('reads lists from the repository, or from the folder of its key if only that is set', async () => {
   files = { '/core:/stable:/v1.36/deb/Packages': list, [`/docker${dockerList}`]: list }
   const { kubernetes, docker } = origins()
-  const offer = await upstreamOffer({ kubernetes, docker }, [bookworm, bookworm], never)
+  const offer = await fetchPackageLists({ kubernetes, docker }, [bookworm, bookworm], never)
   expect(offer).toMatchObject({ kubernetes: parsePackages(list), unread: [] })
   expect(offer.docker(bookworm)).toEqual(parsePackages(list))
   expect(requests.filter(path => path.endsWith('Packages'))).toHaveLength(2)
@@ -141,20 +141,20 @@ test('reads lists from the repository, or from the folder of its key if only tha
     kubernetes: { ...upstreamOrigins.kubernetes, keyUrl: `${kubernetes.url}/core:/stable:/v1.36/deb/Release.key` },
     docker: { ...upstreamOrigins.docker, keyUrl: `${docker.url}/linux/debian/gpg` },
   }
-  expect((await upstreamOffer(byKey, [bookworm], never)).docker(bookworm)).toEqual(parsePackages(list))
+  expect((await fetchPackageLists(byKey, [bookworm], never)).docker(bookworm)).toEqual(parsePackages(list))
 })
 
 test('uses no other server if only a key is set, with an unknown layout', async () => {
   const fetched = vi.spyOn(await import('../engine/connection/http-get.ts'), 'httpGet')
   const keyUrl = `${origins().kubernetes.url}/key`
   const named = { kubernetes: { ...upstreamOrigins.kubernetes, keyUrl }, docker: { ...upstreamOrigins.docker, keyUrl } }
-  const offer = await upstreamOffer(named, [bookworm], never)
+  const offer = await fetchPackageLists(named, [bookworm], never)
   expect([offer.kubernetes, offer.docker(bookworm)]).toEqual([undefined, undefined])
   expect(offer.unread).toHaveLength(2)
   expect(fetched).not.toHaveBeenCalled()
 })
 
-const offer = (kubernetes?: string, docker?: string): Offer => ({
+const offer = (kubernetes?: string, docker?: string): PackageLists => ({
   kubernetes: kubernetes === undefined ? undefined : parsePackages(kubernetes),
   docker: platform => (platform && docker !== undefined ? parsePackages(docker) : undefined),
   unread: [],
@@ -164,12 +164,14 @@ test('a new host gets the newest patches of the tested minors, and the control p
   const host = { platform: bookworm, controlPlane: absent }
   const all = list.replace('Package: kubelet', 'Package: kubectl\nVersion: 1.36.2-2.1\nArchitecture: amd64\n\n$&')
   const newest = { kubernetes: '1.36.2', cniPlugins: '1.9.1', containerd: '2.3.6' }
-  expect(versionsFrom(offer(all, list), host)).toEqual(newest)
-  expect(versionsFrom(offer(all, list), { ...host, controlPlane: present('1.36.1') })).toEqual({
+  expect(choosePackageVersions(offer(all, list), host)).toEqual(newest)
+  expect(choosePackageVersions(offer(all, list), { ...host, controlPlane: present('1.36.1') })).toEqual({
     ...newest,
     kubernetes: '1.36.1',
   })
-  expect(versionsFrom(offer(all, list), { platform: undefined, controlPlane: unknown('it is stopped') })).toEqual({
+  expect(
+    choosePackageVersions(offer(all, list), { platform: undefined, controlPlane: unknown('it is stopped') }),
+  ).toEqual({
     ...newest,
     kubernetes: undefined,
     containerd: undefined,
@@ -177,7 +179,7 @@ test('a new host gets the newest patches of the tested minors, and the control p
 })
 
 test('without lists the host itself finds the patch of containerd, and Kubernetes has the pinned version', () => {
-  expect(versionsFrom(offer(), { platform: bookworm, controlPlane: absent })).toEqual({
+  expect(choosePackageVersions(offer(), { platform: bookworm, controlPlane: absent })).toEqual({
     kubernetes: '1.36.3',
     cniPlugins: '1.9.1',
     containerd: '2.3',
@@ -186,7 +188,7 @@ test('without lists the host itself finds the patch of containerd, and Kubernete
 
 test('a repository without the tested minor is an error that names what it has', () => {
   const newer = 'Package: containerd.io\nVersion: 2.4.1-1~debian.12~bookworm\nArchitecture: amd64\n'
-  const { containerd } = versionsFrom(offer(list, newer), { platform: bookworm, controlPlane: absent })
+  const { containerd } = choosePackageVersions(offer(list, newer), { platform: bookworm, controlPlane: absent })
   expect(containerd).toBeInstanceOf(AndamioError)
   expect(containerd).toMatchObject({ failure: { code: 'package-not-offered', cause: 'it has 2.4.1' } })
 })

@@ -79,7 +79,7 @@ export async function upstreamSource(
     const result = [kubernetes, docker][i]
     return result?.status === 'rejected' ? [{ name, url: origins[name].url, error: result.reason }] : []
   })
-  throw unreadable(failed, alternatives)
+  throw unreadableKeysError(failed, alternatives)
 }
 
 const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortSignal): Promise<AptOrigin> => ({
@@ -95,7 +95,7 @@ interface KeyFailure {
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
-function unreadable(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): AndamioError {
+function unreadableKeysError(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): AndamioError {
   const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
   const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({
@@ -113,7 +113,7 @@ function unreadable(failed: readonly KeyFailure[], { mirror }: UpstreamAlternati
 export type Platform = Pick<HostFacts, 'arch'> & { readonly os: Pick<HostFacts['os'], 'id' | 'codename'> }
 
 /** Package lists of upstream today, and those that could not be read. */
-export interface Offer {
+export interface PackageLists {
   readonly kubernetes: readonly OfferedPackage[] | undefined
   /** Undefined if the host's platform is unknown, or its list could not be read. */
   docker(platform: Platform | undefined): readonly OfferedPackage[] | undefined
@@ -129,12 +129,12 @@ const dockerFolder = (platform: Platform): string =>
  * Reads the package lists for hosts of these platforms, each list once. They are read here and not by apt on the hosts,
  * so that a check can name versions before a host or its repositories exist.
  */
-export async function upstreamOffer(
+export async function fetchPackageLists(
   { kubernetes, docker }: Origins,
   platforms: readonly Platform[],
   signal: AbortSignal,
   kubernetesVersion: string = versions.kubernetes.version,
-): Promise<Offer> {
+): Promise<PackageLists> {
   const unread: string[] = []
   const readList = async (bases: readonly string[], folder: string) => {
     const causes: string[] = []
@@ -151,8 +151,8 @@ export async function upstreamOffer(
     return undefined
   }
   const folders = [...new Set(platforms.map(dockerFolder))]
-  const kubernetesBases = basesOf(kubernetes, upstreamOrigins.kubernetes, /\/core:\/.*$/)
-  const dockerBases = basesOf(docker, upstreamOrigins.docker, /\/linux\/[^/]*\/gpg$/)
+  const kubernetesBases = baseUrlsOf(kubernetes, upstreamOrigins.kubernetes, /\/core:\/.*$/)
+  const dockerBases = baseUrlsOf(docker, upstreamOrigins.docker, /\/linux\/[^/]*\/gpg$/)
   const [kubernetesList, ...dockerLists] = await Promise.all([
     readList(kubernetesBases, `core:/stable:/v${minorOf(kubernetesVersion)}/deb`),
     ...folders.map(folder => readList(dockerBases, folder)),
@@ -169,7 +169,7 @@ export async function upstreamOffer(
  * resolve upstream's name to another server, so if only another key is set, with an unknown layout around it, no server
  * is used: upstream itself may be unreachable from here, or have other packages than the hosts see.
  */
-function basesOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, below: RegExp): readonly string[] {
+function baseUrlsOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, below: RegExp): readonly string[] {
   const besideKey = below.test(keyUrl) ? [keyUrl.replace(below, '')] : []
   return url === official.url ? besideKey : [...new Set([url, ...besideKey])]
 }
@@ -186,29 +186,29 @@ export interface NewHost {
  * Kubernetes the control plane's patch if there is one. If a list could not be read: the pinned version of Kubernetes,
  * which pkgs.k8s.io keeps, and any patch of containerd that the host finds.
  */
-export function versionsFrom(offer: Offer, { platform, controlPlane }: NewHost): PackageVersions {
+export function choosePackageVersions(lists: PackageLists, { platform, controlPlane }: NewHost): PackageVersions {
   const architecture = architectureOf(platform ?? { arch: 'x86_64' })
   const newest = (list: readonly OfferedPackage[] | undefined, names: readonly string[], tested: string) => {
     if (!list) return undefined
     const query = { names, minor: minorOf(tested), architecture }
-    return newestPatch(list, query) ?? notOffered(list, query)
+    return newestPatch(list, query) ?? packageUnavailableError(list, query)
   }
   const { kubernetes, cniPlugins, containerd } = versions
   const kubernetesFor = (cluster: Answer<string>) => {
     if (cluster.is === 'present') return cluster.state
     if (cluster.is === 'unknown') return undefined
-    return newest(offer.kubernetes, ['kubeadm', 'kubelet', 'kubectl'], kubernetes.version) ?? kubernetes.version
+    return newest(lists.kubernetes, ['kubeadm', 'kubelet', 'kubectl'], kubernetes.version) ?? kubernetes.version
   }
   return {
     kubernetes: kubernetesFor(controlPlane),
-    cniPlugins: newest(offer.kubernetes, ['kubernetes-cni'], cniPlugins.version) ?? cniPlugins.version,
+    cniPlugins: newest(lists.kubernetes, ['kubernetes-cni'], cniPlugins.version) ?? cniPlugins.version,
     containerd:
-      newest(offer.docker(platform), ['containerd.io'], containerd.version) ??
+      newest(lists.docker(platform), ['containerd.io'], containerd.version) ??
       (platform && minorOf(containerd.version)),
   }
 }
 
-export function notOffered(
+export function packageUnavailableError(
   list: readonly OfferedPackage[],
   { names, minor, architecture }: PackageQuery,
 ): AndamioError {
@@ -222,4 +222,4 @@ export function notOffered(
   })
 }
 
-export const offerFact = defineFact<Offer>('upstream offer')
+export const packageListsFact = defineFact<PackageLists>('upstream offer')

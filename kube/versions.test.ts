@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { endOfLifeWarnings, images, minorOf, supports, versions } from './versions.ts'
+import { compatibility, endOfLifeWarnings, images, minorOf, versions } from './versions.ts'
 
 it.each(Object.entries(versions))('%s has a version and an end of support', (_, product) => {
   expect(product.version).toMatch(/^\d+(\.\d+){0,2}$/)
@@ -30,10 +30,10 @@ it('names only what the lab runs, in at most two lines', () => {
 })
 
 it('uses only combinations that upstream tests', () => {
-  const kubernetes = minorOf(versions.kubernetes.version) as keyof typeof supports.containerd
-  expect(supports.containerd[kubernetes]).toContain(minorOf(versions.containerd.version))
-  expect(supports.pause[kubernetes]).toBe(versions.pause.version)
-  expect(Object.keys(supports.containerdConfig)).toContain(minorOf(versions.containerd.version))
+  const kubernetes = minorOf(versions.kubernetes.version) as keyof typeof compatibility.containerd
+  expect(compatibility.containerd[kubernetes]).toContain(minorOf(versions.containerd.version))
+  expect(compatibility.pause[kubernetes]).toBe(versions.pause.version)
+  expect(Object.keys(compatibility.containerdConfig)).toContain(minorOf(versions.containerd.version))
   expect(images.pause).toContain(versions.pause.version)
 })
 

@@ -32,7 +32,7 @@ export const versions = {
 } as const satisfies Record<string, Product>
 
 /** Combinations that upstream tests. Roles read only `containerdConfig`; a unit test checks the default versions. */
-export const supports = {
+export const compatibility = {
   /** Kubernetes minor -> containerd minors. */
   containerd: { '1.36': ['2.3', '2.2'], '1.35': ['2.2', '2.1', '1.7'] },
   /** containerd minor -> the configuration file's schema and the sandbox image it expects. */

@@ -82,14 +82,14 @@ export const apt = aptWith('apt', new Map([[versions.kubernetes.version, kuberne
 
 /** Both repositories as apt sources (deb822) on this machine, for an image that is built here. */
 export async function localRepositories(
-  work: Pick<StepWork, 'of' | 'scratch'>,
+  work: Pick<StepWork, 'outputOf' | 'scratch'>,
   release: DebianRelease,
 ): Promise<string> {
   async function describe(vendor: Vendor, suites: string): Promise<string> {
     // apt 3 with gpgv ignores an armoured key unless its name ends in .asc.
     const key = join(work.scratch, publicKeyFile(vendor))
-    await cp(join(work.of(apt), aptKeyPaths[vendor]), key)
-    return `Types: deb\nURIs: copy:${join(work.of(apt), aptPaths[vendor])}\n${suites}\nSigned-By: ${key}\n`
+    await cp(join(work.outputOf(apt), aptKeyPaths[vendor]), key)
+    return `Types: deb\nURIs: copy:${join(work.outputOf(apt), aptPaths[vendor])}\n${suites}\nSigned-By: ${key}\n`
   }
   return [
     await describe('kubernetes', 'Suites: ./'),
@@ -109,10 +109,10 @@ async function kubernetesRepository(
   patches: ReadonlyMap<string, MirrorStep>,
 ): Promise<void> {
   const root = join(work.out, kubernetesPath(minor))
-  const plugins = work.of(cniPluginPrograms)
+  const plugins = work.outputOf(cniPluginPrograms)
   const packages = new Set<string>()
   for (const [patch, programs] of patches)
-    for (const debian of await kubernetesPackages(work.of(programs), plugins, await readdir(plugins))) {
+    for (const debian of await kubernetesPackages(work.outputOf(programs), plugins, await readdir(plugins))) {
       work.progress(`packing ${debian.name}`)
       const version = debian.version.replace(versions.kubernetes.version, patch)
       packages.add(join('amd64', await buildPackage(work, { ...debian, version }, join(root, 'amd64'))))
@@ -128,9 +128,9 @@ async function kubernetesRepository(
       suite: 'deb',
       codename: 'deb',
     },
-    secretKeyFile: join(work.of(aptKeys), secretKeyFile('kubernetes')),
+    secretKeyFile: join(work.outputOf(aptKeys), secretKeyFile('kubernetes')),
   })
-  await cp(join(work.of(aptKeys), publicKeyFile('kubernetes')), join(root, 'Release.key'))
+  await cp(join(work.outputOf(aptKeys), publicKeyFile('kubernetes')), join(root, 'Release.key'))
 }
 
 /**
@@ -142,7 +142,7 @@ async function dockerRepository(work: StepWork): Promise<void> {
   work.progress('packing containerd.io')
   const [oldest] = codenames
   const pool = `dists/${oldest}/pool/stable/amd64`
-  const debian = await containerdPackage(work.of(containerdPrograms), work.of(runcProgram), oldest)
+  const debian = await containerdPackage(work.outputOf(containerdPrograms), work.outputOf(runcProgram), oldest)
   const file = await buildPackage(work, debian, join(root, pool))
   for (const codename of codenames)
     await publish(work, {
@@ -151,7 +151,7 @@ async function dockerRepository(work: StepWork): Promise<void> {
       releaseFolder: `dists/${codename}`,
       indexFolder: 'stable/binary-amd64',
       release: { origin: 'Docker', label: 'Docker CE', suite: codename, codename, components: 'stable' },
-      secretKeyFile: join(work.of(aptKeys), secretKeyFile('docker')),
+      secretKeyFile: join(work.outputOf(aptKeys), secretKeyFile('docker')),
     })
-  await cp(join(work.of(aptKeys), publicKeyFile('docker')), join(work.out, aptKeyPaths.docker))
+  await cp(join(work.outputOf(aptKeys), publicKeyFile('docker')), join(work.out, aptKeyPaths.docker))
 }

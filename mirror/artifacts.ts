@@ -4,7 +4,7 @@ import { fingerprints } from '../engine/resources/openpgp.ts'
 import { aptKeyPaths, aptKeys, type Vendor } from './apt.ts'
 import { registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
-import { servedSteps } from './other-kubernetes.ts'
+import { servedSteps } from './kubernetes-versions.ts'
 import { folderOf } from './step-key.ts'
 
 /** Paths of the mirror's files, whether they are built or not. */

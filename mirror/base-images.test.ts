@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { madeImage } from '../kube/images/base-images.ts'
+import { findMirrorBaseImage } from '../kube/images/base-images.ts'
 import { baseImageSteps, stepsFor } from './base-images.ts'
 import { keyOf } from './step-key.ts'
 
 const stepsOf = (tag: string) => {
-  const image = madeImage(`docker.io/library/${tag}`)
+  const image = findMirrorBaseImage(`docker.io/library/${tag}`)
   if (!image) throw new Error(`${tag} is made`)
   return stepsFor(image)
 }

@@ -4,10 +4,10 @@ import { defaultDebianArchives, sourcesFor } from '../engine/provider/apt-source
 import { sha256 } from '../engine/resources/content.ts'
 import { quote } from '../engine/shell/quote.ts'
 import {
+  findMirrorBaseImage,
   goToolchain,
-  type MadeImage,
-  madeImage,
-  madeImages,
+  type MirrorBaseImage,
+  mirrorBaseImages,
   recipeFolder,
   recipeOf,
 } from '../kube/images/base-images.ts'
@@ -23,15 +23,15 @@ import type { MirrorStep, StepWork } from './step.ts'
  * Base images for the Dockerfiles of systems, as OCI image layouts: Debian by mmdebstrap, the others by Dockerfiles on
  * top of it. A lab only needs those that its Dockerfiles name.
  */
-const steps: ReadonlyMap<MadeImage, MirrorStep> = madeImages.reduce(
+const steps: ReadonlyMap<MirrorBaseImage, MirrorStep> = mirrorBaseImages.reduce(
   (steps, image) => steps.set(image, stepFor(image, image.on && steps.get(image.on))),
-  new Map<MadeImage, MirrorStep>(),
+  new Map<MirrorBaseImage, MirrorStep>(),
 )
 
 export const baseImageSteps: readonly MirrorStep[] = [...steps.values()]
 
 /** The steps of this image's parent images, then its own. */
-export function stepsFor(image: MadeImage): readonly MirrorStep[] {
+export function stepsFor(image: MirrorBaseImage): readonly MirrorStep[] {
   const own = steps.get(image)
   if (own === undefined) throw new Error(`no step makes ${image.name}`)
   return [...(image.on ? stepsFor(image.on) : []), own]
@@ -39,11 +39,11 @@ export function stepsFor(image: MadeImage): readonly MirrorStep[] {
 
 /** The steps for the image of this complete name; none if the mirror does not make it, so that it is pulled. */
 export function stepsForBase(reference: string): readonly MirrorStep[] {
-  const image = madeImage(reference)
+  const image = findMirrorBaseImage(reference)
   return image ? stepsFor(image) : []
 }
 
-function stepFor(image: MadeImage, parent: MirrorStep | undefined): MirrorStep {
+function stepFor(image: MirrorBaseImage, parent: MirrorStep | undefined): MirrorStep {
   return {
     name: `base-${image.name.replaceAll('.', '-')}`,
     summary: `Base image ${image.reference.replace('docker.io/library/', '')} for Dockerfiles`,
@@ -53,14 +53,15 @@ function stepFor(image: MadeImage, parent: MirrorStep | undefined): MirrorStep {
     usesMicromamba: image.kind === 'node' || image.kind === 'micromamba',
     coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image)],
-    build: work => (image.on && parent ? buildOn(image, image.on, work.of(parent), work) : bootstrap(image, work)),
+    build: work =>
+      image.on && parent ? buildOnParent(image, image.on, work.outputOf(parent), work) : bootstrap(image, work),
   }
 }
 
 /** Files without a date of their own get this one, so that equal packages give equal layers. */
 const epoch = '1767225600'
 
-async function bootstrap(image: MadeImage, work: StepWork): Promise<void> {
+async function bootstrap(image: MirrorBaseImage, work: StepWork): Promise<void> {
   const { release } = image
   const archive = join(work.scratch, 'layer.tar')
   const official = join(work.scratch, 'debian.sources')
@@ -88,7 +89,7 @@ async function bootstrap(image: MadeImage, work: StepWork): Promise<void> {
 }
 
 /** An OCI image layout with one image of one layer. */
-async function writeLayout(out: string, { reference }: MadeImage, layer: Layer): Promise<void> {
+async function writeLayout(out: string, { reference }: MirrorBaseImage, layer: Layer): Promise<void> {
   const blobs = join(out, 'blobs/sha256')
   const put = async (content: Buffer) => writeFile(join(blobs, sha256(content).slice(7)), content)
   await mkdir(blobs, { recursive: true })
@@ -102,13 +103,18 @@ async function writeLayout(out: string, { reference }: MadeImage, layer: Layer):
   await writeFile(join(out, 'index.json'), JSON.stringify({ schemaVersion: 2, manifests: [entry] }))
 }
 
-async function buildOn(image: MadeImage, parent: MadeImage, folder: string, work: StepWork): Promise<void> {
+async function buildOnParent(
+  image: MirrorBaseImage,
+  parent: MirrorBaseImage,
+  folder: string,
+  work: StepWork,
+): Promise<void> {
   const [context, scratch] = ['context', 'build'].map(name => join(work.scratch, name)) as [string, string]
   const clear = () => Promise.all([context, scratch].map(removeStore))
   await clear()
   for (const path of [context, scratch]) await mkdir(path)
-  if (image.kind === 'node') await gatherNode(image, context, work)
-  if (image.kind === 'golang') await gatherGo(context, work)
+  if (image.kind === 'node') await stageNode(image, context, work)
+  if (image.kind === 'golang') await stageGo(context, work)
   if (image.kind === 'micromamba')
     await cp(await findMicromamba(work), join(context, 'micromamba'), { dereference: true })
   const file = join(recipeFolder(image), 'Dockerfile')
@@ -122,7 +128,7 @@ async function buildOn(image: MadeImage, parent: MadeImage, folder: string, work
       into: join(scratch, 'image'),
       args: { ...image.args, BASE: parent.reference },
       bases: new Map([[parent.reference, folder]]),
-      warn: text => work.say(text, 'warning'),
+      warn: text => work.notify(text, 'warning'),
     },
     work.run,
     ({ detail, count }) => work.progress(detail, count),
@@ -134,7 +140,7 @@ async function buildOn(image: MadeImage, parent: MadeImage, folder: string, work
  * Creates `local`, the image's /usr/local. Node's libraries stay in a folder of their own, where they hide none of
  * Debian's.
  */
-async function gatherNode(image: MadeImage, context: string, work: StepWork): Promise<void> {
+async function stageNode(image: MirrorBaseImage, context: string, work: StepWork): Promise<void> {
   const { version } = versions.node
   const local = join(context, 'local')
   const prefix = join(local, 'lib/nodejs')
@@ -160,7 +166,7 @@ async function gatherNode(image: MadeImage, context: string, work: StepWork): Pr
 /**
  * Copies the toolchain to `go`: this machine's if it has the same version, or else the one that Go itself downloads.
  */
-async function gatherGo(context: string, work: StepWork): Promise<void> {
+async function stageGo(context: string, work: StepWork): Promise<void> {
   work.progress(`fetching Go ${goToolchain}`)
   const env = { GOTOOLCHAIN: `go${goToolchain}`, GOFLAGS: '' }
   const root = (await work.run('go', ['env', 'GOROOT'], { env })).trim()

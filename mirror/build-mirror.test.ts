@@ -5,11 +5,11 @@ import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import {
   buildSteps,
-  findMissingWithNeeds,
+  findMissingWithDependencies,
   installPackages,
   missingPackages,
+  retryWhileLocked,
   stepsToBuild,
-  whileLocked,
 } from './build-mirror.ts'
 import { runCommand } from './command.ts'
 import type { MirrorStep } from './step.ts'
@@ -47,9 +47,9 @@ test('builds each step after its needs, and nothing the second time', async () =
 
 test('a step that is asked for alone brings its missing needs', async () => {
   const steps = sample([])
-  expect(await findMissingWithNeeds(cache, steps.slice(2, 3))).toEqual(steps.slice(0, 3))
+  expect(await findMissingWithDependencies(cache, steps.slice(2, 3))).toEqual(steps.slice(0, 3))
   await buildSteps(steps.slice(0, 1), buildOptions(cache))
-  expect(await findMissingWithNeeds(cache, steps.slice(2, 3))).toEqual(steps.slice(1, 3))
+  expect(await findMissingWithDependencies(cache, steps.slice(2, 3))).toEqual(steps.slice(1, 3))
 })
 
 test('a failure stops running steps, starts no dependent ones, and keeps what is built', async () => {
@@ -99,9 +99,9 @@ test('waits for the lock on the package lists, and retries after no other error'
     if (answer instanceof Error) throw answer
     return answer
   }
-  expect(await whileLocked(next, 0.01)).toBe('done')
+  expect(await retryWhileLocked(next, 0.01)).toBe('done')
   answers.push(failing('E: Unable to locate package kmod'), 'done')
-  await expect(whileLocked(next, 0.01)).rejects.toThrow('failed')
+  await expect(retryWhileLocked(next, 0.01)).rejects.toThrow('failed')
   expect(answers).toEqual(['done'])
 })
 

@@ -26,14 +26,14 @@ export async function stepsToBuild(cacheFolder: string, steps = mirrorSteps): Pr
 }
 
 /** The missing steps and their missing dependencies. Dependencies of a built or imported step are skipped. */
-export async function findMissingWithNeeds(
+export async function findMissingWithDependencies(
   cacheFolder: string,
   requested: readonly MirrorStep[],
 ): Promise<readonly MirrorStep[]> {
   const missing = await stepsToBuild(cacheFolder, requested)
   if (missing.length === 0) return []
   const needs = missing.flatMap(step => step.needs)
-  return [...new Set([...(await findMissingWithNeeds(cacheFolder, needs)), ...missing])]
+  return [...new Set([...(await findMissingWithDependencies(cacheFolder, needs)), ...missing])]
 }
 
 /**
@@ -41,7 +41,7 @@ export async function findMissingWithNeeds(
  * steps need, and installs them. Downloads Go if they need it.
  */
 export async function buildMirror(options: BuildOptions, requested = mirrorSteps): Promise<void> {
-  const steps = await findMissingWithNeeds(options.cacheFolder, requested)
+  const steps = await findMissingWithDependencies(options.cacheFolder, requested)
   if (steps.length === 0) return
   await checkMachine()
   checkCacheFolder(options.cacheFolder, steps)
@@ -72,7 +72,7 @@ export async function listMissingPackages(
   requested: readonly MirrorStep[],
   more: readonly string[],
 ): Promise<readonly string[]> {
-  const steps = await findMissingWithNeeds(cacheFolder, requested)
+  const steps = await findMissingWithDependencies(cacheFolder, requested)
   if (steps.length === 0) return []
   return missingPackages([...steps.flatMap(step => step.debianPackages), ...more], readOutput)
 }
@@ -177,7 +177,7 @@ export async function installPackages(names: readonly string[], run: Run): Promi
   if ((await run('dpkg', ['--audit'])).trim() !== '')
     await run('dpkg', ['--configure', '--pending'], { env, letFinish: true })
   const update = () => run('apt-get', [...options, 'update'], { env, next, silenceSeconds: lockLimitSeconds })
-  const updateError = await whileLocked(update).then(
+  const updateError = await retryWhileLocked(update).then(
     () => undefined,
     (error: unknown) => error,
   )
@@ -190,7 +190,7 @@ export async function installPackages(names: readonly string[], run: Run): Promi
 }
 
 /** Retries while apt's lists are locked; `DPkg::Lock::Timeout` does not cover that lock. */
-export function whileLocked<T>(action: () => Promise<T>, pollSeconds = lockPollSeconds): Promise<T> {
+export function retryWhileLocked<T>(action: () => Promise<T>, pollSeconds = lockPollSeconds): Promise<T> {
   return pRetry(action, {
     retries: Math.ceil(lockLimitSeconds / pollSeconds),
     factor: 1,

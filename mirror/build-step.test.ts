@@ -67,7 +67,7 @@ test('can read the folders of its needs, and of no other step', async () => {
       name: 'top',
       needs,
       build: async work => {
-        await work.run('cp', [join(work.of(bottom), 'word'), work.out])
+        await work.run('cp', [join(work.outputOf(bottom), 'word'), work.out])
       },
     })
   await buildStep(bottom, buildOptions(cache))

@@ -2,7 +2,7 @@ import { mkdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Emit } from '../engine/report/events.ts'
 import { runCommand } from './command.ts'
-import type { ChoiceWork, MirrorStep, StepWork } from './step.ts'
+import type { MirrorStep, SourceContext, StepWork } from './step.ts'
 import { folderOf, isBuilt } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
 
@@ -34,10 +34,10 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
     emit({ type: 'progress', task: step.name, seconds: (Date.now() - since) / 1000, ...fields })
   try {
     const choice = join(cacheFolder, 'mirror', step.name, 'choice')
-    if (step.choose) await withStepLock(choice, step, options, report, async work => step.choose?.(work))
+    if (step.chooseSource) await withStepLock(choice, step, options, report, async work => step.chooseSource?.(work))
     const folder = await folderOf(cacheFolder, step)
     await withStepLock(folder, step, options, report, work => build(folder, step, work, report))
-    if (step.choose) await rm(`${choice}.scratch`, { recursive: true, force: true })
+    if (step.chooseSource) await rm(`${choice}.scratch`, { recursive: true, force: true })
     report({ detail: 'built', ended: 'ok' })
     return folder
   } catch (error) {
@@ -54,7 +54,7 @@ async function withStepLock(
   step: MirrorStep,
   { cacheFolder, emit, signal, env }: BuildOptions,
   report: Report,
-  use: (work: ChoiceWork) => Promise<void>,
+  use: (work: SourceContext) => Promise<void>,
 ): Promise<void> {
   const [scratch, logFile] = [`${path}.scratch`, `${path}.log`]
   await mkdir(dirname(path), { recursive: true })
@@ -77,7 +77,7 @@ async function withStepLock(
       signal,
       run: (program, args, more) =>
         runCommand(program, args, { step: step.name, logFile, signal, lock: lock.descriptor, env }, more),
-      say: (text, level = 'info') => emit({ type: 'notice', level, text }),
+      notify: (text, level = 'info') => emit({ type: 'notice', level, text }),
       progress: throttled(report),
     })
   } finally {
@@ -85,14 +85,14 @@ async function withStepLock(
   }
 }
 
-async function build(folder: string, step: MirrorStep, work: ChoiceWork, report: Report): Promise<void> {
+async function build(folder: string, step: MirrorStep, work: SourceContext, report: Report): Promise<void> {
   const { cacheFolder, scratch, signal } = work
   report({ detail: step.summary })
   const out = `${folder}.out`
   await rm(out, { recursive: true, force: true })
   await mkdir(out, { recursive: true })
   const needs = new Map(await Promise.all(step.needs.map(async n => [n, await folderOf(cacheFolder, n)] as const)))
-  await step.build({ ...work, out, of: need => needs.get(need) ?? notDeclared(step, need) })
+  await step.build({ ...work, out, outputOf: need => needs.get(need) ?? throwUndeclaredDependency(step, need) })
   signal.throwIfAborted()
   await rename(out, folder)
   await rm(scratch, { recursive: true, force: true })
@@ -107,6 +107,6 @@ function throttled(report: (fields: object) => void): StepWork['progress'] {
   }
 }
 
-function notDeclared(step: MirrorStep, need: MirrorStep): never {
+function throwUndeclaredDependency(step: MirrorStep, need: MirrorStep): never {
   throw new Error(`${step.name} reads ${need.name}, which it does not declare in needs`)
 }

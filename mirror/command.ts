@@ -21,7 +21,7 @@ export interface CommandOptions {
 }
 
 /** Environment of a step's commands: log, lock, and the run's abort signal. */
-export interface CommandPlace {
+export interface CommandContext {
   readonly step: string
   /** Appended to. */
   readonly logFile: string
@@ -42,7 +42,7 @@ const defaultSilenceSeconds = 1800
 export async function runCommand(
   program: string,
   args: readonly string[],
-  place: CommandPlace,
+  place: CommandContext,
   options: CommandOptions = {},
 ): Promise<string> {
   place.signal.throwIfAborted()

@@ -4,7 +4,7 @@ import { AndamioError } from '../engine/errors.ts'
 import { debianSite, debianSource, defaultDebianArchives } from './debian.ts'
 import type { StepWork } from './step.ts'
 
-type ArchiveWork = Pick<StepWork, 'scratch' | 'run' | 'progress' | 'signal'>
+type ArchiveContext = Pick<StepWork, 'scratch' | 'run' | 'progress' | 'signal'>
 
 /** A suite of the Debian archive, whose packages are fetched without being installed. */
 export interface DebianSuite {
@@ -23,7 +23,7 @@ export interface DebianSuite {
  * it. apt checks the archive's signature. It uses its own lists and package database, so that this machine's do not
  * change.
  */
-export async function openSuite(work: ArchiveWork, name: string, sites?: readonly string[]): Promise<DebianSuite> {
+export async function openSuite(work: ArchiveContext, name: string, sites?: readonly string[]): Promise<DebianSuite> {
   const [site = defaultDebianArchives, ...others] = sites ?? [
     ...new Set([await debianSite(work.run), defaultDebianArchives]),
   ]
@@ -96,7 +96,11 @@ export const urlsOf = (
  * Downloads the package from the first place that has it with the right checksum, and returns the file's path. apt does
  * that, with this machine's proxy settings. Throws `mirror-step-failed` with the reason for each place.
  */
-export async function fetchPinned(work: ArchiveWork, pinned: PinnedPackage, urls?: readonly string[]): Promise<string> {
+export async function fetchPinned(
+  work: ArchiveContext,
+  pinned: PinnedPackage,
+  urls?: readonly string[],
+): Promise<string> {
   const file = join(work.scratch, basename(pinned.path))
   const reasons: string[] = []
   for (const url of urls ?? urlsOf(pinned, await debianSite(work.run))) {

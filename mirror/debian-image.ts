@@ -96,7 +96,7 @@ export async function bootstrapDebian(
   })
 }
 
-interface PackageSet {
+interface PackageProgress {
   readonly name: string
   readonly done: number
   readonly total?: number
@@ -107,7 +107,7 @@ interface PackageSet {
  * Counts the packages that mmdebstrap has set up, from its output. It installs in two rounds, essential packages first,
  * and apt prints the size of each round at its start, so the total is known from the second round on.
  */
-export function packageCounter(): (line: string) => PackageSet | undefined {
+export function packageCounter(): (line: string) => PackageProgress | undefined {
   const rounds: number[] = []
   let done = 0
   return line => {

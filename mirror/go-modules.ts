@@ -20,7 +20,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
     name: folderFor('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
     coldSeconds: 400,
-    set,
+    linkerVariables: set,
     programs: [
       'kubelet',
       'kubeadm',
@@ -70,8 +70,11 @@ export const containerdPrograms = goStep({
     package: `${containerd}/cmd/${name}`,
   })),
   // The same revision string as in Docker's build.
-  set: [`${containerd}/version.Package=containerd.io`, `${containerd}/version.Version=v${versions.containerd.version}`],
-  omit: ['no_devmapper', 'no_zfs', 'no_tracing', 'nri_no_wasm'],
+  linkerVariables: [
+    `${containerd}/version.Package=containerd.io`,
+    `${containerd}/version.Version=v${versions.containerd.version}`,
+  ],
+  omitTags: ['no_devmapper', 'no_zfs', 'no_tracing', 'nri_no_wasm'],
 })
 
 export const runcProgram = goStep({
@@ -94,7 +97,9 @@ export const cniPluginPrograms = goStep({
     ...['ipam/host-local', 'ipam/dhcp', 'ipam/static'],
     ...['meta/bandwidth', 'meta/firewall', 'meta/portmap', 'meta/sbr', 'meta/tuning', 'meta/vrf'],
   ].map(path => ({ name: basename(path), package: `${plugins}/${path}` })),
-  set: [`github.com/containernetworking/plugins/pkg/utils/buildversion.BuildVersion=v${versions.cniPlugins.version}`],
+  linkerVariables: [
+    `github.com/containernetworking/plugins/pkg/utils/buildversion.BuildVersion=v${versions.cniPlugins.version}`,
+  ],
 })
 
 export const flannelCniProgram = goStep({
@@ -109,7 +114,7 @@ export const flannelProgram = goStep({
   summary: `Flannel ${versions.flannel.version} from its Go module`,
   coldSeconds: 15,
   programs: [{ name: 'flanneld', package: 'github.com/flannel-io/flannel' }],
-  set: [`github.com/flannel-io/flannel/pkg/version.Version=v${versions.flannel.version}`],
+  linkerVariables: [`github.com/flannel-io/flannel/pkg/version.Version=v${versions.flannel.version}`],
   // Its udp backend is written in C.
   cgo: { tags: ['netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev'] },
 })
@@ -122,5 +127,5 @@ export const crictlProgram = goStep({
   summary: `crictl ${criToolsVersion} from its Go module`,
   coldSeconds: 30,
   programs: [{ name: 'crictl', package: 'sigs.k8s.io/cri-tools/cmd/crictl' }],
-  set: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
+  linkerVariables: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
 })

@@ -21,9 +21,9 @@ interface GoModule {
   readonly summary: string
   readonly programs: readonly GoProgram[]
   /** Passed to the linker's -X, as `package.variable=value`. */
-  readonly set?: readonly string[]
+  readonly linkerVariables?: readonly string[]
   /** Build tags that leave out what no lab can use. They are not part of the key: programs built without them work too. */
-  readonly omit?: readonly string[]
+  readonly omitTags?: readonly string[]
   /** For programs that use C: linked statically, so that they run on any host and in an empty image. */
   readonly cgo?: { readonly tags: readonly string[]; readonly debianPackages: readonly string[] }
   /** Build time on two CPUs. Assumes that the packages shared with Kubernetes are already in Go's build cache. */
@@ -40,13 +40,13 @@ const pathOf = (folder: string): string => fileURLToPath(new URL(`./go/${folder}
  * and go.mod unchanged), and no other toolchain is downloaded.
  */
 export function goStep(module: GoModule): MirrorStep {
-  const { name, folder = name, sources = folder, programs, set = [], omit, cgo } = module
+  const { name, folder = name, sources = folder, programs, linkerVariables = [], omitTags, cgo } = module
   const flags = [
     ...['-mod=readonly', '-trimpath', '-buildvcs=false', '-v'],
     ...(sources === folder ? [] : [`-modfile=../${folder}/go.mod`]),
     ...(cgo ? ['-tags', cgo.tags.join(' ')] : []),
     '-ldflags',
-    ['-s -w', ...(cgo ? ['-extldflags=-static'] : []), ...set.map(one => `-X ${one}`)].join(' '),
+    ['-s -w', ...(cgo ? ['-extldflags=-static'] : []), ...linkerVariables.map(one => `-X ${one}`)].join(' '),
   ]
   return {
     name: `go-${name.replaceAll('.', '-')}`,
@@ -63,7 +63,7 @@ export function goStep(module: GoModule): MirrorStep {
       return ['revision 1', ...files, ...texts, ...programs.flatMap(one => [one.name, one.package, ...flags])]
     },
     build: work => {
-      const tags = omit ? ['-tags', [...goTags, ...omit].join(',')] : []
+      const tags = omitTags ? ['-tags', [...goTags, ...omitTags].join(',')] : []
       return compile(work, module, pathOf(sources), [...flags, ...tags])
     },
   }

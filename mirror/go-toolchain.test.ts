@@ -7,7 +7,7 @@ import { writeProgram } from '../engine/testing/files.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import type { DebianSuite } from './debian-archive.ts'
-import { debianGo, fetchGo, findGo, isNewEnough, oldestGo, unpackGo } from './go-toolchain.ts'
+import { debianGo, fetchGo, findGo, isNewEnough, minGoVersion, unpackGo } from './go-toolchain.ts'
 import { kernel } from './kernel.ts'
 import { everyStep } from './steps.ts'
 import { buildOptions } from './testing/fixtures.ts'
@@ -63,7 +63,7 @@ test('no module of the mirror or of an image asks for a newer Go', () => {
       .map(path => readFileSync(join(import.meta.dirname, folder, path), 'utf8')),
   )
   const asked = modules.map(text => /^go (\S+)/m.exec(text)?.[1] ?? '')
-  expect(asked.sort((one, other) => one.localeCompare(other, 'en', { numeric: true })).at(-1)).toBe(oldestGo)
+  expect(asked.sort((one, other) => one.localeCompare(other, 'en', { numeric: true })).at(-1)).toBe(minGoVersion)
 })
 
 test('only Go programs and the base image golang use Go, and no key depends on it', () => {
@@ -88,7 +88,7 @@ test('skips a suite that cannot be read, and a patch that is too old', async () 
 })
 
 test('a failed download names the version that is needed, and the one that is installed', async () => {
-  const failure = { code: 'go-missing', message: expect.stringContaining(oldestGo), cause: 'apt-get update failed' }
+  const failure = { code: 'go-missing', message: expect.stringContaining(minGoVersion), cause: 'apt-get update failed' }
   await expect(fetchFrom({})).rejects.toMatchObject({ failure })
   install('go1.26.3')
   await expect(fetchFrom({})).rejects.toMatchObject({

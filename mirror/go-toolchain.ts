@@ -10,7 +10,7 @@ import type { MirrorStep, StepWork } from './step.ts'
 import { folderOf, isBuilt } from './step-key.ts'
 
 /** The highest version that a go.mod of the mirror or of an image asks for. */
-export const oldestGo = '1.26.8'
+export const minGoVersion = '1.26.8'
 
 /** Debian suites with recent versions of Go. Their programs are static, so they run on older releases too. */
 const suites = ['stable-backports', 'testing', 'sid']
@@ -20,7 +20,7 @@ const compareVersions = (one: string, other: string): number => one.localeCompar
 /** Takes what `go env GOVERSION` prints: `go1.26.8`, `go1.27rc1`. */
 export function isNewEnough(printed: string): boolean {
   const [, version] = /^go(\d+(?:\.\d+)+)/.exec(printed) ?? []
-  return version !== undefined && compareVersions(version, oldestGo) >= 0
+  return version !== undefined && compareVersions(version, minGoVersion) >= 0
 }
 
 /**
@@ -29,17 +29,17 @@ export function isNewEnough(printed: string): boolean {
  */
 export const debianGo: MirrorStep = {
   name: 'go',
-  summary: `Go ${oldestGo} or later from Debian, because this machine has none`,
+  summary: `Go ${minGoVersion} or later from Debian, because this machine has none`,
   needs: [],
   debianPackages: ['debian-archive-keyring'],
   coldSeconds: 10,
-  inputs: async () => ['revision 1', oldestGo],
+  inputs: async () => ['revision 1', minGoVersion],
   build: work => unpackGo(work),
 }
 
 /** Takes the lowest version that is new enough, from the first suite that has one. */
 export async function unpackGo(work: StepWork, open = openSuite): Promise<void> {
-  const oldestMinor = oldestGo.replace(/\.\d+$/, '')
+  const oldestMinor = minGoVersion.replace(/\.\d+$/, '')
   let failure: unknown
   for (const name of suites) {
     try {
@@ -74,7 +74,7 @@ async function readInstalledVersion(): Promise<string> {
 }
 
 /** Sets GOROOT too: the user's own would select the compiler of another Go installation. */
-const select = (folder: string): GoVariables => ({
+const goVariablesFor = (folder: string): GoVariables => ({
   GOROOT: join(folder, 'go'),
   PATH: [join(folder, 'go/bin'), process.env.PATH].join(delimiter),
 })
@@ -82,20 +82,20 @@ const select = (folder: string): GoVariables => ({
 /** A Go that is new enough and needs no download. Reads only. */
 export async function findGo(cacheFolder: string): Promise<GoVariables | undefined> {
   if (isNewEnough(await readInstalledVersion())) return {}
-  return (await isBuilt(cacheFolder, debianGo)) ? select(await folderOf(cacheFolder, debianGo)) : undefined
+  return (await isBuilt(cacheFolder, debianGo)) ? goVariablesFor(await folderOf(cacheFolder, debianGo)) : undefined
 }
 
 /** Downloads Debian's Go into the cache. Throws `go-missing` or `go-too-old` if that fails. */
 export async function fetchGo(options: BuildOptions, step = debianGo): Promise<GoVariables> {
   try {
-    return select(await buildStep(step, options))
+    return goVariablesFor(await buildStep(step, options))
   } catch (error) {
     if (!(error instanceof AndamioError) || options.signal.aborted) throw error
     const installed = await readInstalledVersion()
     throw new AndamioError({
       ...error.failure,
       code: installed === '' ? 'go-missing' : 'go-too-old',
-      message: `Go ${oldestGo} or later is needed: this machine has ${installed || 'none'}, and the download from Debian failed`,
+      message: `Go ${minGoVersion} or later is needed: this machine has ${installed || 'none'}, and the download from Debian failed`,
       cause: error.message,
       next: 'Check the network and the free disk space, and run the same command again. Or install Go (https://go.dev/dl) where PATH finds it.',
     })

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import type { InventoryHost, LabHosts } from '../engine/inventory/lab.ts'
-import type { SizeOf } from '../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf } from '../engine/inventory/provider-fields.ts'
 import { type DebianRelease, debianReleases, releaseOf } from '../engine/provider/apt-sources.ts'
 import { apt, aptKeys, localRepositories } from './apt.ts'
 import { buildImage, type DebianImage, imageInputs, imagePackages } from './debian-image.ts'
@@ -61,7 +61,7 @@ const packagedGroups = ['cluster', 'etcd', 'storage', 'registry']
 
 /** An inventory can set `base` or `cloud`. With packages from upstream, the mirror's own must not be there already. */
 export function flavourOf({ source }: Pick<LabHosts, 'source'>, { groups, size }: InventoryHost): ImageFlavour {
-  const { image } = size as SizeOf<'local'>
+  const { image } = size as HostFieldsOf<'local'>
   const packaged = source === 'mirror' && groups.some(group => packagedGroups.includes(group))
   return image ?? (packaged ? 'lab' : 'base')
 }

@@ -3,15 +3,15 @@ import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { write } from '../engine/testing/files.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { neededBy, sharedLibraries } from './image-programs.ts'
+import { parseNeededLibraries, sharedLibraries } from './image-programs.ts'
 
 const root = useEmptyFolder()
 const needs = (...names: string[]) => names.map(name => ` 0x1 (NEEDED)  Shared library: [${name}]\n`).join('')
 
 test('reads libraries and the loader from the output of readelf', () => {
   const text = `      [Requesting program interpreter: /lib64/ld-linux-x86-64.so.2]\n${needs('libm.so.6', 'libc.so.6')}`
-  expect(neededBy(text)).toEqual(['libm.so.6', 'libc.so.6', 'ld-linux-x86-64.so.2'])
-  expect(neededBy('There is no dynamic section in this file.')).toEqual([])
+  expect(parseNeededLibraries(text)).toEqual(['libm.so.6', 'libc.so.6', 'ld-linux-x86-64.so.2'])
+  expect(parseNeededLibraries('There is no dynamic section in this file.')).toEqual([])
 })
 
 test('finds libraries of libraries, and follows links within the root', async () => {

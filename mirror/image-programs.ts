@@ -28,10 +28,10 @@ export const imagePrograms: MirrorStep = {
     for (const file of await debian.fetch(packages, { withDependencies: true }))
       await work.run('dpkg-deb', ['-x', file, root])
 
-    await slimRoot(work, root, join(work.out, 'copy'), ['bin/cp'])
+    await buildMinimalRoot(work, root, join(work.out, 'copy'), ['bin/cp'])
     const netfilter = join(work.out, 'netfilter')
     const extensions = (await readdir(join(root, xtables))).filter(name => name.endsWith('.so'))
-    await slimRoot(work, root, netfilter, [
+    await buildMinimalRoot(work, root, netfilter, [
       ...['usr/sbin/xtables-nft-multi', 'usr/sbin/nft', 'bin/cp'],
       ...extensions.map(name => join(xtables, name)),
     ])
@@ -42,7 +42,12 @@ export const imagePrograms: MirrorStep = {
 }
 
 /** A root file system with these programs, their libraries, and the links of a merged /usr. */
-export async function slimRoot(work: StepWork, root: string, to: string, programs: readonly string[]): Promise<void> {
+export async function buildMinimalRoot(
+  work: StepWork,
+  root: string,
+  to: string,
+  programs: readonly string[],
+): Promise<void> {
   work.progress(`gathering ${basename(to)}`)
   const readElf = (file: string) => work.run('readelf', ['--dynamic', '--program-headers', '--wide', file])
   for (const program of programs) await copyFileInto(root, to, program, program.replace(/^bin\//, 'usr/bin/'))
@@ -105,7 +110,7 @@ type ReadElf = (file: string) => Promise<string>
 const folders = ['usr/lib/x86_64-linux-gnu', 'lib/x86_64-linux-gnu', 'usr/lib', 'lib', 'usr/lib64', 'lib64']
 
 /** Libraries and loader that a program needs, from the output of `readelf --dynamic --program-headers --wide`. */
-export function neededBy(readelf: string): readonly string[] {
+export function parseNeededLibraries(readelf: string): readonly string[] {
   const libraries = [...readelf.matchAll(/\(NEEDED\).*\[(.+?)\]/g)].map(match => match[1] ?? '')
   const interpreter = /program interpreter: (.+?)\]/.exec(readelf)?.[1]
   return interpreter ? [...libraries, interpreter.replace(/.*\//, '')] : libraries
@@ -125,7 +130,7 @@ export async function sharedLibraries(
   const found = new Map<string, string>()
   const queue = [...programs]
   for (let program = queue.pop(); program !== undefined; program = queue.pop()) {
-    for (const name of neededBy(await readElf(join(root, program)))) {
+    for (const name of parseNeededLibraries(await readElf(join(root, program)))) {
       if (found.has(name)) continue
       const file = await find(root, name)
       if (!file) throw new Error(`${program} needs ${name}, which is in none of the packages`)

@@ -8,8 +8,8 @@ import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { versions } from '../kube/versions.ts'
 import { runCommand } from './command.ts'
 import { kernel } from './kernel.ts'
-import { chooseSource, type Debian, sourceInputs, unpackedSource } from './kernel-source.ts'
-import type { ChoiceWork } from './step.ts'
+import { chooseSource, type Debian, sourceInputs, unpackSource } from './kernel-source.ts'
+import type { SourceContext } from './step.ts'
 import { keyOf } from './step-key.ts'
 
 suiteNeeds('dpkg-deb')
@@ -18,7 +18,7 @@ const cache = useEmptyFolder()
 const tested = versions.linux.version
 let reported: string[]
 let fetched: string[]
-let work: ChoiceWork
+let work: SourceContext
 
 beforeEach(async () => {
   reported = []
@@ -33,7 +33,7 @@ beforeEach(async () => {
     signal,
     run: (program, args, options) => runCommand(program, args, place, options),
     progress: () => undefined,
-    say: (text, level = 'info') => void reported.push(`${level}: ${text}`),
+    notify: (text, level = 'info') => void reported.push(`${level}: ${text}`),
   }
 })
 
@@ -92,7 +92,7 @@ const needed = 'arch/um/kernel/irq.c'
 const building = (version: string) =>
   `info: Building the kernel of local hosts from Debian's source of Linux ${version}.5-1`
 const substituted = 'warning: Cannot download it: 404. Using another source that Debian has signed.'
-const unpack = () => unpackedSource({ ...work, out: '', of: () => '' })
+const unpack = () => unpackSource({ ...work, out: '', outputOf: () => '' })
 
 test('takes the pinned package, which has the tested version, and reads no suite', async () => {
   const before = await keyOf(kernel, cache)

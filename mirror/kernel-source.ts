@@ -8,7 +8,7 @@ import { readJson, writeFileAtomically } from '../engine/state/atomic.ts'
 import { hashOf } from '../engine/state/hash.ts'
 import { versions } from '../kube/versions.ts'
 import { type DebianSuite, fetchPinned, openSuite, type PinnedPackage } from './debian-archive.ts'
-import type { ChoiceWork, StepWork } from './step.ts'
+import type { SourceContext, StepWork } from './step.ts'
 
 /** Fixes for this kernel as a guest under load; each patch describes its symptom. */
 const patchFolder = fileURLToPath(new URL('./kernel/patches/', import.meta.url))
@@ -33,7 +33,7 @@ interface Patch {
 const isOptional = ({ text }: Patch): boolean => /^Optional: /m.test(text)
 
 /** All fields are strings, as the manifest of a mirror archive requires. */
-interface Choice {
+interface SourceChoice {
   /** `7.2`. */
   readonly version: string
   /** File of the package, which is deleted after the kernel is built. */
@@ -44,7 +44,7 @@ interface Choice {
   readonly omitted?: string
 }
 
-export const choiceFile = (cacheFolder: string) => join(cacheFolder, 'mirror', 'kernel', 'source.json')
+export const kernelChoiceFile = (cacheFolder: string) => join(cacheFolder, 'mirror', 'kernel', 'source.json')
 
 async function readPatches(): Promise<readonly Patch[]> {
   const names = (await readdir(patchFolder)).filter(name => name.endsWith('.patch')).sort()
@@ -54,9 +54,9 @@ async function readPatches(): Promise<readonly Patch[]> {
 const hashPatches = (patches: readonly Patch[]): string => hashOf([tested, ...patches.map(({ text }) => text)])
 
 /** The choice that is recorded for this cache, if any, and the patches that apply to it. */
-async function readChoice(cacheFolder: string): Promise<{ choice?: Choice; patches: readonly Patch[] }> {
+async function readChoice(cacheFolder: string): Promise<{ choice?: SourceChoice; patches: readonly Patch[] }> {
   const patches = await readPatches()
-  const choice = readJson<Choice>(choiceFile(cacheFolder))
+  const choice = readJson<SourceChoice>(kernelChoiceFile(cacheFolder))
   if (choice?.patches !== hashPatches(patches)) return { patches }
   return { choice, patches: patches.filter(({ name }) => !choice.omitted?.includes(name)) }
 }
@@ -77,7 +77,7 @@ export interface Debian {
  * Downloads a source package and records the choice. If the pinned one is unavailable, uses the closest version
  * in Debian's suites to which the patches apply. Throws `mirror-step-failed` if there is none.
  */
-export async function chooseSource(work: ChoiceWork, debian: Debian = { fetchPinned, openSuite }): Promise<void> {
+export async function chooseSource(work: SourceContext, debian: Debian = { fetchPinned, openSuite }): Promise<void> {
   const earlier = (await readChoice(work.cacheFolder)).choice
   if (earlier && existsSync(earlier.archive)) return
   const patches = await readPatches()
@@ -87,23 +87,26 @@ export async function chooseSource(work: ChoiceWork, debian: Debian = { fetchPin
       work.signal.throwIfAborted()
       if (!(error instanceof AndamioError)) throw error
       const substitute = await findSubstitute(work, debian, patches)
-      work.say(`${error.message}: ${error.failure.cause}. Using another source that Debian has signed.`, 'warning')
+      work.notify(`${error.message}: ${error.failure.cause}. Using another source that Debian has signed.`, 'warning')
       return substitute
     },
   )
-  const choice: Choice = { ...source, patches: hashPatches(patches) }
-  writeFileAtomically(choiceFile(work.cacheFolder), JSON.stringify(choice))
+  const choice: SourceChoice = { ...source, patches: hashPatches(patches) }
+  writeFileAtomically(kernelChoiceFile(work.cacheFolder), JSON.stringify(choice))
   const exact = basename(choice.archive).split('_')[1] ?? choice.version
-  work.say(`Building the kernel of local hosts from Debian's source of Linux ${exact}`)
+  work.notify(`Building the kernel of local hosts from Debian's source of Linux ${exact}`)
   if (choice.omitted)
-    work.say(`Local hosts will be slower: these patches do not apply to Linux ${exact}: ${choice.omitted}`, 'warning')
+    work.notify(
+      `Local hosts will be slower: these patches do not apply to Linux ${exact}: ${choice.omitted}`,
+      'warning',
+    )
 }
 
 async function findSubstitute(
-  work: ChoiceWork,
+  work: SourceContext,
   debian: Debian,
   patches: readonly Patch[],
-): Promise<Omit<Choice, 'patches'>> {
+): Promise<Omit<SourceChoice, 'patches'>> {
   let failure: unknown
   /** If a suite cannot be read, or a download fails, another suite may have the package. */
   function skip(error: unknown): undefined {
@@ -147,7 +150,7 @@ function compareCloseness(one: string, other: string): number {
  * faster than ptrace.
  */
 async function tryPatches(
-  work: ChoiceWork,
+  work: SourceContext,
   archive: string,
   version: string,
   patches: readonly Patch[],
@@ -170,7 +173,7 @@ async function tryPatches(
   }
 }
 
-const applies = (work: ChoiceWork, tree: string, patch: Patch): Promise<boolean> =>
+const applies = (work: SourceContext, tree: string, patch: Patch): Promise<boolean> =>
   applyPatch(work, tree, patch, '--dry-run').then(
     () => true,
     (error: unknown) => {
@@ -189,7 +192,7 @@ const excluded = [
 ]
 
 /** Returns the chosen tree. It is unpacked and patched under a temporary name, so an existing tree is complete. */
-export async function unpackedSource(work: StepWork): Promise<string> {
+export async function unpackSource(work: StepWork): Promise<string> {
   const { choice, patches } = await readChoice(work.cacheFolder)
   if (!choice) throw new Error('no kernel source has been chosen')
   const { version, archive } = choice

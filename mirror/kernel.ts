@@ -2,7 +2,7 @@ import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { versions } from '../kube/versions.ts'
-import { chooseSource, sourceInputs, unpackedSource } from './kernel-source.ts'
+import { chooseSource, sourceInputs, unpackSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 const labConfig = new URL('./kernel/lab.config', import.meta.url)
@@ -27,14 +27,14 @@ export const kernel: MirrorStep = {
   ],
   needsPlainPath: true,
   coldSeconds: 385,
-  choose: work => chooseSource(work),
+  chooseSource: work => chooseSource(work),
   inputs: async cacheFolder => {
     const { version, patches } = await sourceInputs(cacheFolder)
     return ['revision 1', version, await readFile(labConfig, 'utf8'), ...patches]
   },
   build: async work => {
-    const tree = await unpackedSource(work)
-    const isPrecompiled = await suitsPrecompiledHeaders(work, tree)
+    const tree = await unpackSource(work)
+    const isPrecompiled = await canPrecompileHeaders(work, tree)
     if (isPrecompiled) await cp(precompiledHeaders, join(tree, 'pch'), { recursive: true })
     const compiler = isPrecompiled ? [`CC=sh ${join(tree, 'pch', 'cc')}`] : []
     const make = (targets: readonly string[], onLine?: (line: string) => void) =>
@@ -74,7 +74,7 @@ export const kernel: MirrorStep = {
 export const isTestedWithPrecompiledHeaders = (linux: string, gcc: string): boolean =>
   /^7\.2\./.test(linux) && /^12\./.test(gcc)
 
-async function suitsPrecompiledHeaders(work: StepWork, tree: string): Promise<boolean> {
+async function canPrecompileHeaders(work: StepWork, tree: string): Promise<boolean> {
   const linux = await work.run('make', ['--silent', 'kernelversion'], { cwd: tree })
   return isTestedWithPrecompiledHeaders(linux, await work.run('gcc', ['-dumpfullversion']))
 }

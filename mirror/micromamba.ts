@@ -11,10 +11,10 @@ const release = {
   digest: 'sha256:366cd9cd8be14df1ab8ed50352a82111082a36686b2d389fdb79a92c3fafb3e3',
 }
 
-type Work = Pick<StepWork, 'run' | 'cacheFolder' | 'signal' | 'progress'>
+type DownloadContext = Pick<StepWork, 'run' | 'cacheFolder' | 'signal' | 'progress'>
 
 /** The path of micromamba, the client of conda-forge: this machine's, or else a download of the pinned release. */
-export async function findMicromamba(work: Work, { url, digest } = release): Promise<string> {
+export async function findMicromamba(work: DownloadContext, { url, digest } = release): Promise<string> {
   const installed = (await work.run('sh', ['-c', 'command -v micromamba || :'])).trim()
   if (installed !== '') return installed
   const file = join(work.cacheFolder, 'micromamba')

@@ -4,7 +4,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { removeParts, staleParts } from './prune.ts'
+import { findStaleParts, removeParts } from './prune.ts'
 import { folderOf } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
 import { stepOf } from './testing/fixtures.ts'
@@ -24,7 +24,7 @@ async function put(path: string, bytes = 10_000): Promise<string> {
   await writeFile(file, Buffer.alloc(bytes, 1))
   return file
 }
-const parts = () => staleParts(cache, [step])
+const parts = () => findStaleParts(cache, [step])
 const left = async (name: string) => (await readdir(join(cache, 'mirror', name))).sort()
 
 /** A process that has the file in its command line, as a host's kernel does. */

@@ -18,16 +18,16 @@ export interface StalePart {
 }
 
 /** Suffixes of a step's files beside `KEY` itself. Not the lock: it is empty, and a process may be waiting for it. */
-const madeByStep = /^([0-9a-f]{16})(\.out|\.scratch|\.log)?$/
+const stepFilePattern = /^([0-9a-f]{16})(\.out|\.scratch|\.log)?$/
 
 /** Everything under `<cache>/mirror` that no current step would make. Reads only; unknown files are left out. */
-export async function staleParts(cacheFolder: string, steps: readonly MirrorStep[]): Promise<readonly StalePart[]> {
+export async function findStaleParts(cacheFolder: string, steps: readonly MirrorStep[]): Promise<readonly StalePart[]> {
   const root = join(cacheFolder, 'mirror')
   const current = new Set(await Promise.all(steps.map(async step => `${step.name}/${await keyOf(step, cacheFolder)}`)))
   const stale = new Map<string, string[]>()
   for (const step of await foldersIn(root)) {
     for (const entry of await readdir(join(root, step))) {
-      const [, key] = madeByStep.exec(entry) ?? []
+      const [, key] = stepFilePattern.exec(entry) ?? []
       const name = `${step}/${key}`
       if (key === undefined || current.has(name)) continue
       stale.set(name, [...(stale.get(name) ?? []), join(root, step, entry)])
@@ -91,7 +91,7 @@ async function foldersInUse(folders: readonly string[]): Promise<ReadonlyMap<str
   const processes = (await readdir('/proc')).filter(name => /^\d+$/.test(name) && name !== String(process.pid))
   await Promise.all(
     processes.map(async pid => {
-      const { program, texts } = await tracesOf(pid)
+      const { program, texts } = await readProcessReferences(pid)
       for (const folder of folders) {
         if (texts.some(text => mentions(text, folder))) users.set(folder, `${program} (${pid})`)
       }
@@ -107,7 +107,9 @@ const mentions = (text: string, folder: string): boolean =>
     .slice(1)
     .some(rest => !/^[\w.-]/.test(rest))
 
-async function tracesOf(pid: string): Promise<{ readonly program: string; readonly texts: readonly string[] }> {
+async function readProcessReferences(
+  pid: string,
+): Promise<{ readonly program: string; readonly texts: readonly string[] }> {
   const folder = `/proc/${pid}`
   const link = (name: string) => readOr(readlink(join(folder, name)), '')
   const [exe, cwd, line, open] = await Promise.all([

@@ -2,8 +2,8 @@ import { join } from 'node:path'
 import { images, kubernetesImages, versions } from '../kube/versions.ts'
 import { corednsProgram, etcdPrograms, flannelCniProgram, flannelProgram, kubernetesPrograms } from './go-modules.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
-import { pushImage, withRegistry } from './images/filling-registry.ts'
 import { type Image, type LayerContent, packLayer } from './images/image.ts'
+import { pushImage, withRegistry } from './images/temporary-registry.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 /** Store of a docker-registry (its `rootdirectory`) with all images of a cluster under their upstream names. */
@@ -22,7 +22,7 @@ export const registry: MirrorStep = {
 
 /** Adds images to the store in `work.out`. */
 export async function pushImages(work: StepWork, all: readonly Image[]): Promise<void> {
-  const program = join(work.of(registryProgram), 'docker-registry')
+  const program = join(work.outputOf(registryProgram), 'docker-registry')
   await withRegistry(work, program, work.out, async client => {
     for (const [done, image] of all.entries()) {
       work.progress(`packing ${image.reference}`, { done, total: all.length, unit: 'images' })
@@ -35,25 +35,27 @@ export async function pushImages(work: StepWork, all: readonly Image[]): Promise
 
 /** Images of static programs contain only these; others also the few programs that they call. */
 const imagesFrom = (work: StepWork): readonly Image[] => [
-  programImage(images.pause, { '/pause': join(work.of(pauseProgram), 'pause') }),
+  programImage(images.pause, { '/pause': join(work.outputOf(pauseProgram), 'pause') }),
   ...kubernetesImagesFrom(work, versions.kubernetes.version, kubernetesPrograms),
-  etcdImageFrom(images.etcd, work.of(etcdPrograms)),
-  corednsImageFrom(images.coredns, work.of(corednsProgram)),
-  programImage(images.flannel, { '/opt/bin/flanneld': join(work.of(flannelProgram), 'flanneld') }, [netfilter(work)]),
+  etcdImageFrom(images.etcd, work.outputOf(etcdPrograms)),
+  corednsImageFrom(images.coredns, work.outputOf(corednsProgram)),
+  programImage(images.flannel, { '/opt/bin/flanneld': join(work.outputOf(flannelProgram), 'flanneld') }, [
+    netfilter(work),
+  ]),
   // Its manifest runs `cp -f /flannel /opt/cni/bin/flannel` in it.
-  programImage(images.flannelCniPlugin, { '/flannel': join(work.of(flannelCniProgram), 'flannel') }, [
-    { root: join(work.of(imagePrograms), 'copy') },
+  programImage(images.flannelCniPlugin, { '/flannel': join(work.outputOf(flannelCniProgram), 'flannel') }, [
+    { root: join(work.outputOf(imagePrograms), 'copy') },
   ]),
 ]
 
-const netfilter = (work: StepWork): LayerContent => ({ root: join(work.of(imagePrograms), 'netfilter') })
+const netfilter = (work: StepWork): LayerContent => ({ root: join(work.outputOf(imagePrograms), 'netfilter') })
 
 const inPath = (folder: string, ...names: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(names.map(name => [`/usr/local/bin/${name}`, join(folder, name)]))
 
 export function kubernetesImagesFrom(work: StepWork, version: string, programs: MirrorStep): readonly Image[] {
   const { apiServer, controllerManager, scheduler, proxy } = kubernetesImages(version)
-  const folder = work.of(programs)
+  const folder = work.outputOf(programs)
   return [
     programImage(apiServer, inPath(folder, 'kube-apiserver')),
     programImage(controllerManager, inPath(folder, 'kube-controller-manager')),

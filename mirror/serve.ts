@@ -1,7 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Authority } from '../engine/pki/authority.ts'
+import type { CertificateAuthority } from '../engine/pki/authority.ts'
 import {
   type Daemon,
   type DaemonState,
@@ -19,8 +19,8 @@ import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
 import { images } from '../kube/versions.ts'
 import type { Vendor } from './apt.ts'
 import { aptKey, mirrorArtifacts } from './artifacts.ts'
-import { partsOf } from './images/image.ts'
-import { servedSteps } from './other-kubernetes.ts'
+import { parseImageReference } from './images/image.ts'
+import { servedSteps } from './kubernetes-versions.ts'
 import { isBuilt } from './step-key.ts'
 
 export interface ServeOptions {
@@ -30,7 +30,7 @@ export interface ServeOptions {
   readonly stateFolder: string
   readonly cacheFolder: string
   /** Signs the registry's certificate, kept under the name `mirror`. */
-  readonly authority: Authority
+  readonly authority: CertificateAuthority
   readonly ports?: MirrorPorts
   /** The network namespace that has `address`, for a rootless lab. */
   readonly namespace?: Namespace | undefined
@@ -65,13 +65,13 @@ export async function mirrorState(options: ServeOptions): Promise<{ apt: DaemonS
   return { apt: first, registry: second }
 }
 
-const served = ['apt', 'registry'] as const
+const serverNames = ['apt', 'registry'] as const
 const mirrorFolder = (stateFolder: string): string => join(stateFolder, 'mirror')
 
 /** Which servers run for this lab, whatever they serve and whatever the current source is. */
-export async function servedState(stateFolder: string): Promise<Readonly<Record<string, 'running' | 'stopped'>>> {
+export async function readServerStates(stateFolder: string): Promise<Readonly<Record<string, 'running' | 'stopped'>>> {
   const folder = mirrorFolder(stateFolder)
-  const states = served.map(
+  const states = serverNames.map(
     async name => [name, (await isDaemonRunning({ name, folder })) ? 'running' : 'stopped'] as const,
   )
   return Object.fromEntries(await Promise.all(states))
@@ -80,12 +80,14 @@ export async function servedState(stateFolder: string): Promise<Readonly<Record<
 /** Stops the servers that `startMirror` has started for this lab, even if the mirror was rebuilt since. */
 export async function stopMirror(stateFolder: string): Promise<void> {
   const folder = mirrorFolder(stateFolder)
-  await Promise.all(served.map(name => stopDaemon({ name, folder })))
+  await Promise.all(serverNames.map(name => stopDaemon({ name, folder })))
 }
 
 /** Lets `stopMirror` find the servers of a state folder that has been deleted. */
 export async function recoverMirror(stateFolder: string, lost: string): Promise<void> {
-  await Promise.all(served.map(name => recoverDaemon({ name, folder: mirrorFolder(stateFolder) }, mirrorFolder(lost))))
+  await Promise.all(
+    serverNames.map(name => recoverDaemon({ name, folder: mirrorFolder(stateFolder) }, mirrorFolder(lost))),
+  )
 }
 
 async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry: Daemon; configuration: string }> {
@@ -122,14 +124,14 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
   const { namespace } = options
   if (!namespace) return { apt, registry, configuration }
   return {
-    apt: moveInto(namespace, apt, ports.apt),
-    registry: moveInto(namespace, registry, ports.registry),
+    apt: inNamespace(namespace, apt, ports.apt),
+    registry: inNamespace(namespace, registry, ports.registry),
     configuration,
   }
 }
 
 /** This process cannot connect to a server in another network namespace, so it checks that the server listens. */
-function moveInto({ enter, id }: Namespace, daemon: Daemon, port: number): Daemon {
+function inNamespace({ enter, id }: Namespace, daemon: Daemon, port: number): Daemon {
   const [program = '', ...args] = [...enter, 'ss', '--no-header', '--listening', '--tcp', `sport = :${port}`]
   return {
     ...daemon,
@@ -141,7 +143,7 @@ function moveInto({ enter, id }: Namespace, daemon: Daemon, port: number): Daemo
 
 const configurationFile = (stateFolder: string): string => join(mirrorFolder(stateFolder), 'registry.json')
 
-interface RegistryPlace {
+interface RegistrySettings {
   readonly address: string
   readonly port: number
   /** `rootdirectory`. */
@@ -151,7 +153,7 @@ interface RegistryPlace {
 }
 
 /** Configuration of docker-registry, in JSON, which is valid YAML. Read-only, so that no password is needed. */
-function registryConfiguration({ address, port, store, certificateFile, keyFile }: RegistryPlace): string {
+function registryConfiguration({ address, port, store, certificateFile, keyFile }: RegistrySettings): string {
   return JSON.stringify({
     version: '0.1',
     log: { level: 'error', accesslog: { disabled: true } },
@@ -178,7 +180,7 @@ export async function mirrorSource(options: ServeOptions): Promise<Source> {
     ...(await aptKey(aptRoot, vendor)),
   })
   const mirror: RegistryMirror = { url: `https://${address}:${ports.registry}`, ca: authority.certificate }
-  const hosts = new Set(Object.values(images).map(reference => partsOf(reference).host))
+  const hosts = new Set(Object.values(images).map(reference => parseImageReference(reference).host))
   return {
     kubernetes: await origin('kubernetes', 'pkgs.k8s.io'),
     docker: await origin('docker', 'download.docker.com'),

@@ -34,7 +34,7 @@ export async function lockStep(
     while (!(await tryFlock(file))) {
       const now = await options.progress?.()
       if (now !== seen) [since, seen] = [performance.now(), now]
-      if (performance.now() > since + options.limitSeconds * 1000) throw heldTooLong(path, options.limitSeconds)
+      if (performance.now() > since + options.limitSeconds * 1000) throw lockTimeoutError(path, options.limitSeconds)
       options.waiting()
       await pause(pollMilliseconds, undefined, { signal: options.signal })
     }
@@ -52,7 +52,7 @@ async function tryFlock(file: FileHandle): Promise<boolean> {
   return code === 0
 }
 
-function heldTooLong(path: string, seconds: number): AndamioError {
+function lockTimeoutError(path: string, seconds: number): AndamioError {
   return new AndamioError(
     {
       code: 'mirror-step-locked',

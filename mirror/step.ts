@@ -27,7 +27,7 @@ export interface MirrorStep {
    * choice in the cache, where `inputs` reads it. Called before a build. Keeps its downloads in `work.scratch`, which
    * is deleted once the step is built.
    */
-  choose?(work: ChoiceWork): Promise<void>
+  chooseSource?(work: SourceContext): Promise<void>
   /**
    * Everything that affects the content, as text: versions, configuration files, and a revision that must be increased
    * if `build` itself produces something else. Must take less than 10 ms, run nothing and need no root.
@@ -37,7 +37,7 @@ export interface MirrorStep {
   build(work: StepWork): Promise<void>
 }
 
-export type ChoiceWork = Omit<StepWork, 'out' | 'of'>
+export type SourceContext = Omit<StepWork, 'out' | 'outputOf'>
 
 export interface StepWork {
   /** Empty at the start; renamed to the step's folder after `build`. */
@@ -50,14 +50,14 @@ export interface StepWork {
   readonly cacheFolder: string
   readonly signal: AbortSignal
   /** Finished folder of a step in `needs`. */
-  of(step: MirrorStep): string
+  outputOf(step: MirrorStep): string
   /**
    * Runs a program with its output in the step's log. Returns its stdout. Throws `mirror-step-failed` with its last
    * lines.
    */
   run(program: string, args: readonly string[], options?: CommandOptions): Promise<string>
   /** Prints a message once. */
-  say(text: string, level?: 'info' | 'warning'): void
+  notify(text: string, level?: 'info' | 'warning'): void
   /** `detail` describes the current task: `linking kubelet`. */
   progress(detail: string, count?: { readonly done: number; readonly total?: number; readonly unit: string }): void
 }

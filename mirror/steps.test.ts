@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { imageContext } from '../kube/images/context.ts'
 import { versions } from '../kube/versions.ts'
-import { patchSteps } from './other-kubernetes.ts'
+import { extraStepsForVersion } from './kubernetes-versions.ts'
 import { keyOf } from './step-key.ts'
 import { everyStep } from './steps.ts'
 
@@ -38,7 +38,7 @@ test.each([
 })
 
 test('another version of Kubernetes adds only the programs that differ', () => {
-  const names = (version: string) => patchSteps(version).map(({ name }) => name)
+  const names = (version: string) => extraStepsForVersion(version).map(({ name }) => name)
   expect(names(versions.kubernetes.version)).toEqual([])
   expect(names('1.36.8')).toEqual(['go-kubernetes-1-36-8', 'apt-1-36-8', 'registry-1-36-8'])
   expect(names('1.37.3')).toContain('go-etcd-3-7-0')

@@ -8,7 +8,7 @@ import { haproxySteps } from './haproxy.ts'
 import { hostImages } from './host-image.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
-import { patchSteps } from './other-kubernetes.ts'
+import { extraStepsForVersion } from './kubernetes-versions.ts'
 import { registry } from './registry.ts'
 import type { MirrorStep } from './step.ts'
 
@@ -37,6 +37,6 @@ export const everyStep: readonly MirrorStep[] = [
     debianGo,
     go.crictlProgram,
     gatewayCrds,
-    ...mirroredPatches.flatMap(patchSteps),
+    ...mirroredPatches.flatMap(extraStepsForVersion),
   ]),
 ]

@@ -5,13 +5,13 @@ import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { type Ended, inProcess } from '../lab/testing/in-process.ts'
+import { type PlaybookResult, runInProcess } from '../lab/testing/in-process.ts'
 import { findNetworkBlocker } from '../providers/local/network.ts'
 
 suiteNeeds('linux')
 
 const foreignLab = vi.hoisted(() => vi.fn<() => Promise<unknown>>(async () => undefined))
-vi.mock('../providers/local/lab-of-another.ts', async original => ({
+vi.mock('../providers/local/discovery.ts', async original => ({
   ...(await original<object>()),
   findNameConflict: foreignLab,
 }))
@@ -39,13 +39,13 @@ groups:
 `,
   )
 
-const look = (playbook: string, ...args: readonly string[]): Promise<Ended> =>
-  inProcess(playbook, [...args, ...(playbook === 'ssh' ? [] : ['--json']), '--inventory', inventory], {
+const look = (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
+  runInProcess(playbook, [...args, ...(playbook === 'ssh' ? [] : ['--json']), '--inventory', inventory], {
     XDG_STATE_HOME: join(home, 'state'),
     XDG_CACHE_HOME: join(home, 'cache'),
   })
 
-const events = ({ stdout }: Ended) => eventsOf(stdout)
+const events = ({ stdout }: PlaybookResult) => eventsOf(stdout)
 
 describe('a subnet that this machine routes to', () => {
   beforeEach(() => inventoryWith('local: { subnet: 127.0.0.0/24 }'))

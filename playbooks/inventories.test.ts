@@ -6,8 +6,8 @@ import type { Provider, ProviderContext } from '../engine/provider/provider.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { inProcess } from '../lab/testing/in-process.ts'
-import { pristineAnswer } from '../providers/local/pristine.ts'
+import { runInProcess } from '../lab/testing/in-process.ts'
+import { predictFirstBootProbe } from '../providers/local/pristine.ts'
 
 suiteNeeds('linux')
 
@@ -19,7 +19,7 @@ const blankHosts = ({ lab }: ProviderContext): Provider => ({
   operatorAddress: () => undefined,
   create: () => ({ shared: [], hosts: new Map() }),
   destroy: () => ({ shared: [], hosts: new Map() }),
-  pristine: (host, kind, id) => pristineAnswer(host, kind, id),
+  pristine: (host, kind, id) => predictFirstBootProbe(host, kind, id),
 })
 
 vi.mock('../lab/inventory/providers.ts', async original => ({
@@ -44,7 +44,7 @@ const shipped = readdirSync(new URL('../inventory', import.meta.url))
 const env = { HOME: home, XDG_STATE_HOME: home, XDG_CACHE_HOME: home, XDG_CONFIG_HOME: home }
 
 it.each(shipped)('the shipped inventory %s is planned up to its applications', { timeout: 120_000 }, async name => {
-  const { exit, stdout, stderr } = await inProcess('up', ['--check', '--json', '--inventory', name], env)
+  const { exit, stdout, stderr } = await runInProcess('up', ['--check', '--json', '--inventory', name], env)
   const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
   const planned = ends.filter(({ outcome }) => outcome === 'would-change')
   expect(exit, stderr).toBe(2)
@@ -54,7 +54,7 @@ it.each(shipped)('the shipped inventory %s is planned up to its applications', {
 
 it.each(['mirror', 'upstream'])('manualCluster: true plans the hosts and no cluster, from %s', async source => {
   const args = ['--check', '--json', '--inventory', 'kubeadm', '--source', source]
-  const { exit, stdout, stderr } = await inProcess('up', args, env)
+  const { exit, stdout, stderr } = await runInProcess('up', args, env)
   const ends = eventsOf(stdout).filter(event => event.type === 'resource.end')
   expect(exit, stderr).toBeOneOf([2, 3])
   expect(ends.filter(({ id }) => /crictl$|cri-tools|etcdutl|flannel.yaml/.test(id))).toHaveLength(5)
@@ -64,7 +64,7 @@ it.each(['mirror', 'upstream'])('manualCluster: true plans the hosts and no clus
 it('manualCluster: true names the Service range for kubeadm if the hosts are in its default', async () => {
   const shipped = readFileSync(new URL('../inventory/kubeadm.yaml', import.meta.url), 'utf8')
   const folder = writeFolder({ 'lab.yaml': `${shipped}local: { subnet: 10.97.0.0/24 }\n` })
-  const { exit, stdout } = await inProcess('up', ['--check', '--inventory', join(folder, 'lab.yaml')], env)
+  const { exit, stdout } = await runInProcess('up', ['--check', '--inventory', join(folder, 'lab.yaml')], env)
   expect(stdout).toMatch(/--service-cidr\s+10\.245\.0\.0\/16/)
   expect(exit).toBeOneOf([2, 3])
 })
@@ -78,6 +78,6 @@ it.each([
 ])('manualCluster: true refuses %s %s %s', async (playbook, args, more, message) => {
   const inventory = join(home, 'manual.yaml')
   await writeFile(inventory, readFileSync(new URL('../inventory/kubeadm.yaml', import.meta.url), 'utf8') + more)
-  const { exit, stdout, stderr } = await inProcess(playbook, [...args, '--inventory', inventory], env)
+  const { exit, stdout, stderr } = await runInProcess(playbook, [...args, '--inventory', inventory], env)
   expect([exit === 0, stdout + stderr]).toEqual([false, expect.stringContaining(message)])
 })

@@ -9,8 +9,8 @@ import type { ResourceEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { inProcess } from '../lab/testing/in-process.ts'
-import { runHere } from '../providers/local/command.ts'
+import { runInProcess } from '../lab/testing/in-process.ts'
+import { runLocalScript } from '../providers/local/command.ts'
 
 suiteNeeds('gpg')
 
@@ -21,8 +21,11 @@ beforeAll(async () => {
   const gpg = `gpg --homedir '${folder}/gpg' --batch --quiet --passphrase ''`
   const make = `mkdir -m 0700 '${folder}/gpg'; ${gpg} --quick-gen-key lab@example.org future-default 2>/dev/null
 ${gpg} --list-keys --with-colons | sed -n 's/^fpr:*\\([^:]*\\):$/\\1/p' | head -n 1`
-  fingerprint = (await runHere('making a key', make)).trim()
-  const key = await runHere('showing it', `${gpg} --armor --export; gpgconf --homedir '${folder}/gpg' --kill all`)
+  fingerprint = (await runLocalScript('making a key', make)).trim()
+  const key = await runLocalScript(
+    'showing it',
+    `${gpg} --armor --export; gpgconf --homedir '${folder}/gpg' --kill all`,
+  )
   const keys = createServer((_, response) => response.end(key))
   keyUrl = `http://127.0.0.1:${await bindPort(keys)}/key`
   return () => keys.close()
@@ -83,7 +86,7 @@ it.each(
   const home = join(folder, `${provider}-${playbook}-${args.length}`)
   const inventory = await inventoryOf(provider, home)
   const before = await sumsOf(home)
-  const { exit, stdout, stderr } = await inProcess(playbook, [...args, '--json', '--inventory', inventory], {
+  const { exit, stdout, stderr } = await runInProcess(playbook, [...args, '--json', '--inventory', inventory], {
     HOME: home,
     XDG_STATE_HOME: join(home, 'state'),
     XDG_CACHE_HOME: join(home, 'cache'),

@@ -5,7 +5,7 @@ import { lockLab } from '../engine/play/lab-lock.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { type Ended, inProcess } from '../lab/testing/in-process.ts'
+import { type PlaybookResult, runInProcess } from '../lab/testing/in-process.ts'
 
 const text = `lab: seen
 provider: local
@@ -23,15 +23,15 @@ beforeEach(async () => {
 })
 
 /** Runs a playbook on this inventory. */
-const look = (playbook: string, ...args: readonly string[]): Promise<Ended> =>
-  inProcess(playbook, [...args, '--inventory', inventory], {
+const look = (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
+  runInProcess(playbook, [...args, '--inventory', inventory], {
     XDG_STATE_HOME: join(home, 'state'),
     XDG_CACHE_HOME: join(home, 'cache'),
   })
 
-const events = ({ stdout }: Ended) => eventsOf(stdout)
+const events = ({ stdout }: PlaybookResult) => eventsOf(stdout)
 
-const failureOf = (ended: Ended) => (events(ended).at(-1) as RunEnd).failure
+const failureOf = (ended: PlaybookResult) => (events(ended).at(-1) as RunEnd).failure
 
 /** Creates the disk of a host, so that the provider reports it as stopped. */
 async function createStopped(host: string): Promise<void> {

@@ -5,8 +5,8 @@ import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { type Ended, inProcess } from '../lab/testing/in-process.ts'
-import { ownInventory } from '../lab/testing/own-inventory.ts'
+import { type PlaybookResult, runInProcess } from '../lab/testing/in-process.ts'
+import { writeUniqueInventory } from '../lab/testing/own-inventory.ts'
 
 suiteNeeds('linux')
 
@@ -14,13 +14,13 @@ const home = useSharedFolder()
 
 /** The same with an inventory whose lab does not exist. */
 const bareOf = async (playbook: string, ...args: readonly string[]) =>
-  bare(playbook, '--inventory', (await ownInventory()).file, ...args)
+  bare(playbook, '--inventory', (await writeUniqueInventory()).file, ...args)
 
 /** Runs a playbook as on a bare machine: no root, no programs in the PATH, no cache, no state. */
-async function bare(playbook: string, ...args: readonly string[]): Promise<Ended> {
+async function bare(playbook: string, ...args: readonly string[]): Promise<PlaybookResult> {
   const user = vi.spyOn(process, 'getuid').mockReturnValue(65534)
   try {
-    return await inProcess(playbook, args, {
+    return await runInProcess(playbook, args, {
       PATH: dirname(process.execPath),
       HOME: home,
       XDG_CACHE_HOME: join(home, 'cache'),
@@ -113,7 +113,7 @@ describe('refuses invalid input before anything is done', () => {
 
 describe('without a lab', () => {
   it.each([[[]], [['--check']], [['--yes']]])('down does not ask, and reports that there is none: %s', async args => {
-    const { lab, file } = await ownInventory()
+    const { lab, file } = await writeUniqueInventory()
     const { exit, stdout } = await bare('down', '--inventory', file, ...args)
     expect(stdout).toContain(`There is no lab ${lab} on this machine.`)
     expect(exit).toBe(0)
@@ -121,7 +121,7 @@ describe('without a lab', () => {
   })
 
   it('up needs root to admit other machines, and creates nothing without it', async () => {
-    const { file } = await ownInventory()
+    const { file } = await writeUniqueInventory()
     await appendFile(file, 'local: { clients: [192.0.2.0/24] }\n')
     const { exit, stdout } = await bare('up', '--inventory', file)
     expect([exit, stdout]).toEqual([70, expect.stringContaining('local.clients admits other machines')])

@@ -7,7 +7,7 @@ import type { RunEnd, RunStart } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
-import { ownInventory } from '../lab/testing/own-inventory.ts'
+import { writeUniqueInventory } from '../lab/testing/own-inventory.ts'
 
 suiteNeeds('linux')
 
@@ -52,7 +52,13 @@ function node(more: Record<string, string>, ...args: readonly string[]): Promise
 
 describe('the first run on a bare machine', () => {
   it('--check shows a complete plan without unknowns, and creates nothing', async () => {
-    const { exit, stdout, stderr } = await bare('up', '--check', '--json', '--inventory', (await ownInventory()).file)
+    const { exit, stdout, stderr } = await bare(
+      'up',
+      '--check',
+      '--json',
+      '--inventory',
+      (await writeUniqueInventory()).file,
+    )
     const events = eventsOf(stdout)
     const [start, end] = [events[0] as RunStart, events.at(-1) as RunEnd]
     expect(start.startup?.every(({ seconds }) => seconds > 0)).toBe(true)

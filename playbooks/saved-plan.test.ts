@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { writeFolder } from '../engine/testing/scratch.ts'
 import type { Steps } from '../lab/program/steps.ts'
-import { inProcess } from '../lab/testing/in-process.ts'
+import { runInProcess } from '../lab/testing/in-process.ts'
 
 // Each release saved its plan in /tmp/course, with a key for its digests that was made for this test.
 test.each([
@@ -33,7 +33,7 @@ test.each([
         }),
       ]
     }
-    return inProcess('up', ['--plan', at('plan.json')], { XDG_STATE_HOME: at('state'), HOME: folder }, steps)
+    return runInProcess('up', ['--plan', at('plan.json')], { XDG_STATE_HOME: at('state'), HOME: folder }, steps)
   }
 
   expect(await apply('another content')).toMatchObject({ exit: 70, stderr: expect.stringContaining('plan-outdated') })

@@ -8,7 +8,7 @@ import { Sink } from '../engine/report/samples/sink.ts'
 import { writeFolder } from '../engine/testing/scratch.ts'
 import { refusal, ScriptedServer } from '../kube/api/testing/scripted-server.ts'
 import { parseRubric } from '../lab/commands/grade/rubric.ts'
-import { ownInventory } from '../lab/testing/own-inventory.ts'
+import { writeUniqueInventory } from '../lab/testing/own-inventory.ts'
 import { gradeProgram } from './grade-program.ts'
 // Loaded here, so that no test spends its time limit on them.
 import '../lab/commands/grade/lab.ts'
@@ -45,7 +45,7 @@ async function grade(...args: string[]) {
 
 test('a lab that does not exist is not graded', async () => {
   vi.stubEnv('XDG_STATE_HOME', at('state'))
-  const { exit, stdout } = await grade('file-manager', '--yes', '--inventory', (await ownInventory()).file)
+  const { exit, stdout } = await grade('file-manager', '--yes', '--inventory', (await writeUniqueInventory()).file)
   expect([exit, stdout]).toEqual([
     3,
     expect.stringMatching(/0 of 10 points; 10 not graded \(self-reported\)\nnext: Start it: .*up.*\n$/),
@@ -149,7 +149,7 @@ describe('--kubeconfig', () => {
   test('an API that accepts a request and stays silent is not graded', async () => {
     const limit = new AbortController()
     vi.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(limit.signal)
-    server.script.push({ ...ready, instead: () => limit.abort() })
+    server.script.push({ ...ready, handler: () => limit.abort() })
     const { exit, stdout } = await gradeWith({})
     expect([exit, stdout]).toEqual([3, expect.stringContaining('does not answer within 20 s')])
   })
@@ -168,7 +168,7 @@ describe('--kubeconfig', () => {
         },
       }).pipe(stream)
     }
-    server.script.push(ready, { request, instead })
+    server.script.push(ready, { request, handler: instead })
     expect((await gradeWith({})).stdout.replace(/\s+/g, ' ')).toMatch(/web not graded: .* larger than 100 MB/)
   })
 

@@ -15,7 +15,7 @@ import { listShippedRubrics, loadRubric, namespacePattern, type Rubric } from '.
 import type { About } from '../lab/program/about.ts'
 import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors, statusOf } from '../lab/program/playbook.ts'
-import type { ProgramSurroundings } from '../lab/program/run-playbook.ts'
+import type { ProgramEnvironment } from '../lab/program/run-playbook.ts'
 
 const defaultMinutes = 30
 
@@ -57,27 +57,24 @@ const about: About = {
 }
 
 /** Main program of scripts/grade.mjs. Returns its exit status. It is no playbook, because it may work without a lab. */
-export async function gradeProgram(
-  args: readonly string[],
-  surroundings: ProgramSurroundings = process,
-): Promise<ExitCode> {
+export async function gradeProgram(args: readonly string[], io: ProgramEnvironment = process): Promise<ExitCode> {
   const read = readOptions('grade', args, about)
   if ('help' in read) {
-    surroundings.stdout.write(read.help)
+    io.stdout.write(read.help)
     return exitCode.done
   }
   return reportErrors(async () => {
     const options = optionsOf('grade', read, about)
-    refuseContradictions(read)
+    validateFlags(read)
     const rubric = options.args.rubric ? await loadRubric(options.args.rubric) : undefined
-    if (options.values.collect) return await collect(options.values.collect, rubric, options, surroundings)
-    if (rubric && options.values.submissions !== undefined) return await gradeSubmissions(rubric, options, surroundings)
-    if (rubric) return await grade(rubric, read, options, surroundings)
+    if (options.values.collect) return await collect(options.values.collect, rubric, options, io)
+    if (rubric && options.values.submissions !== undefined) return await gradeSubmissions(rubric, options, io)
+    if (rubric) return await grade(rubric, read, options, io)
     throw usageError({
       message: 'There is no rubric to grade',
       next: 'Name a YAML file, or a shipped rubric such as file-manager.',
     })
-  }, surroundings)
+  }, io)
 }
 
 const excluded = {
@@ -96,7 +93,7 @@ const required = [
   ['submissions', 'out'],
 ] as const
 
-function refuseContradictions(read: Read): void {
+function validateFlags(read: Read): void {
   const has = (flag: string): boolean =>
     'values' in read && flag.replace(/-(.)/, (_, letter) => letter.toUpperCase()) in read.values
   for (const [flag, others] of Object.entries(excluded)) {
@@ -117,16 +114,11 @@ function withNamespace(rubric: Rubric, namespace: string | undefined): Rubric {
   })
 }
 
-async function grade(
-  given: Rubric,
-  read: Read,
-  { values, extra }: Options,
-  surroundings: ProgramSurroundings,
-): Promise<ExitCode> {
-  const { argv, env, stdout, stderr } = surroundings
+async function grade(given: Rubric, read: Read, { values, extra }: Options, io: ProgramEnvironment): Promise<ExitCode> {
+  const { argv, env, stdout, stderr } = io
   const { namespace } = values
   const rubric = withNamespace(given, namespace)
-  await results.refuseResultFiles(values)
+  await results.requireWritableResultFiles(values)
   let graded: Graded | undefined
   if (values.kubeconfig) graded = await gradeCluster(rubric, values.kubeconfig, values.context)
   else {
@@ -152,7 +144,7 @@ async function grade(
 async function gradeSubmissions(
   rubric: Rubric,
   { values, extra, inventory, args: { rubric: rubricFile = '' } }: Options,
-  { stdout, stderr }: ProgramSurroundings,
+  { stdout, stderr }: ProgramEnvironment,
 ): Promise<ExitCode> {
   const { submissions = '', out = '', roster, column, namespace, timeLimit = defaultMinutes } = values
   const minutes = Number(timeLimit)
@@ -198,7 +190,7 @@ async function collect(
   folder: string,
   rubric: Rubric | undefined,
   { values: { out, roster: rosterFile, column }, args }: Options,
-  { stdout, stderr }: ProgramSurroundings,
+  { stdout, stderr }: ProgramEnvironment,
 ): Promise<ExitCode> {
   const roster = rosterFile === undefined ? undefined : await loadRoster(rosterFile)
   if (out && rosterFile && existsSync(out) && realpathSync(out) === realpathSync(rosterFile))

@@ -18,7 +18,13 @@ import { parseQuantity } from '../kube/manifest/quantity.ts'
 import { podSpecOf, valuesAt } from '../kube/manifest/references.ts'
 import type { Draft } from '../lab/apps/init/entries.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
-import { enlarge, findLeastSize, findWorkerSize, hasRoom, planNodes } from '../lab/inventory/lab-requests.ts'
+import {
+  enlargeWorker,
+  findSmallestSize,
+  findWorkerSize,
+  fitsOnNodes,
+  planNodes,
+} from '../lab/inventory/resource-requests.ts'
 
 const parse = (inventory: Document) => parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
 
@@ -30,14 +36,14 @@ export function sizeWorkers(inventory: Document, load: Load, byEstimate: boolean
   if (inventory.get('provider') === 'static') return ''
   const lab = parse(inventory)
   const size = byEstimate
-    ? findLeastSize(lab, (hosts, resource) => canSchedule(hosts, load, [resource]))
+    ? findSmallestSize(lab, (hosts, resource) => canSchedule(hosts, load, [resource]))
     : findWorkerSize(lab, load.objects)
   for (const [key, { groups }] of Object.entries<{ groups: readonly string[] }>(inventory.toJS().hosts)) {
     // A range such as worker[1:3] matches no host name.
     const host = lab.hosts.find(({ name }) => name === key)
     if (groups.includes('workers'))
       for (const [field, value] of Object.entries(size))
-        inventory.setIn(['hosts', key, field], host ? enlarge(host, size).size[field] : value)
+        inventory.setIn(['hosts', key, field], host ? enlargeWorker(host, size).size[field] : value)
   }
   return Object.entries(size)
     .map(field => field.join(': '))
@@ -159,6 +165,6 @@ function canSchedule(hosts: readonly InventoryHost[], { objects, hasBuilds }: Lo
   }))
   return (
     findUnplaced(estimateDemands(objects), nodes, resources, 'spread').length === 0 &&
-    hasRoom(listDemands(objects), nodes, resources)
+    fitsOnNodes(listDemands(objects), nodes, resources)
   )
 }

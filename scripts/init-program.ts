@@ -10,9 +10,9 @@ import { labsFolder, stateFolder } from '../engine/play/folders.ts'
 import { isRoot } from '../engine/process/identity.ts'
 import { counted } from '../engine/report/text.ts'
 import { isFolder } from '../kube/images/context.ts'
-import { showPath } from '../kube/manifest/read/reading.ts'
+import { showPath } from '../kube/manifest/read/parsed.ts'
 import { findDockerfiles } from '../lab/apps/dockerfiles.ts'
-import { section } from '../lab/apps/entry-text.ts'
+import { formatSection } from '../lab/apps/entry-text.ts'
 import { draftEntries } from '../lab/apps/init/entries.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
@@ -73,7 +73,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const warnings = [...draft.warnings, ...findOvercommitment(inventory, objects)]
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
-    const apps = `${section('apps', lines).join('\n')}\n`
+    const apps = `${formatSection('apps', lines).join('\n')}\n`
     writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
 
     const labOptions = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }

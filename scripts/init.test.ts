@@ -11,7 +11,7 @@ import { saveImages } from '../kube/images/testing/saved.ts'
 import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
 import { writeLabRecord } from '../lab/identity/record.ts'
-import { inProcess } from '../lab/testing/in-process.ts'
+import { runInProcess } from '../lab/testing/in-process.ts'
 import { initProgram } from './init-program.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
@@ -30,7 +30,7 @@ async function init(project: Files | string, from = 'local', ...flags: readonly 
   const exit = await initProgram([folder, ...(from ? ['--from', from] : []), '--out', file, ...flags])
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   const homes = { XDG_STATE_HOME: join(folder, '../state'), XDG_CACHE_HOME: join(folder, '../cache') }
-  const plan = () => inProcess('up', ['-i', file, '--check', '-v'], homes)
+  const plan = () => runInProcess('up', ['-i', file, '--check', '-v'], homes)
   return {
     folder,
     file,

@@ -6,7 +6,7 @@ import type { Emit, Progress } from '../engine/report/events.ts'
 import { counted, megabytes } from '../engine/report/text.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
 import { expectedTime } from '../mirror/progress.ts'
-import { removeParts, type StalePart, staleParts } from '../mirror/prune.ts'
+import { findStaleParts, removeParts, type StalePart } from '../mirror/prune.ts'
 import { everyStep, mirrorSteps } from '../mirror/steps.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -30,7 +30,7 @@ interface MirrorOptions {
   readonly inventory?: string
 }
 
-const notWithArchives = ['source', 'check', 'prune']
+const archiveConflicts = ['source', 'check', 'prune']
 
 /** Main program of scripts/mirror.mjs. Returns its exit status. */
 export function mirrorProgram(args: readonly string[]): Promise<number> {
@@ -44,12 +44,12 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     .option('--prune', 'remove parts of earlier versions that no running lab uses, instead of building')
     .addOption(
       new Option('--export <file>', 'write the mirror and the built images to an archive').conflicts([
-        ...notWithArchives,
+        ...archiveConflicts,
         'import',
       ]),
     )
     .addOption(
-      new Option('--import <file>', 'add the contents of such an archive to the cache').conflicts(notWithArchives),
+      new Option('--import <file>', 'add the contents of such an archive to the cache').conflicts(archiveConflicts),
     )
     .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: local)')
   return runScript(program, about, args, async () => {
@@ -86,7 +86,7 @@ async function reportMissing(): Promise<number> {
 }
 
 async function prune(check: boolean): Promise<number> {
-  const parts = await staleParts(cacheFolder(), everyStep)
+  const parts = await findStaleParts(cacheFolder(), everyStep)
   const unused = parts.filter(({ usedBy }) => usedBy === undefined)
   if (!check) await removeParts(cacheFolder(), unused, new AbortController().signal)
   for (const part of parts) console.log(partLine(part, check ? 'would remove' : 'removed'))

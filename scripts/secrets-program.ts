@@ -17,7 +17,7 @@ import {
   parseSecrets,
   readEncrypted,
   readIdentities,
-  secretsForm,
+  secretsFormatHint,
 } from '../engine/play/age-secrets.ts'
 import { counted } from '../engine/report/text.ts'
 import { quote } from '../engine/shell/quote.ts'
@@ -41,7 +41,7 @@ export function secretsProgram(args: readonly string[]): Promise<number> {
   })
 }
 
-const template = `# ${secretsForm}\n# db: "the password"\n`
+const template = `# ${secretsFormatHint}\n# db: "the password"\n`
 
 /** Returns a summary. An edit that cannot be saved is kept as an encrypted draft, which the next call opens. */
 async function editSecrets(file: string): Promise<string> {
@@ -60,7 +60,7 @@ async function editSecrets(file: string): Promise<string> {
   if (existsSync(draft)) process.stderr.write(`Continuing the edit in ${draft}. Delete that file to discard it.\n`)
   const { text, failure } = await runEditor(editor, existsSync(draft) ? await decryptFile(draft) : saved)
   const editCommand = `${calledAs('secrets')} edit`
-  const refuse = async (cause: string, next: string): Promise<AndamioError> => {
+  const saveDraftAndBuildError = async (cause: string, next: string): Promise<AndamioError> => {
     const isWorthKeeping = text !== saved && text.trim() !== ''
     if (isWorthKeeping) await writeEncrypted(draft, text, recipients)
     return new AndamioError({
@@ -72,17 +72,20 @@ async function editSecrets(file: string): Promise<string> {
     })
   }
 
-  if (failure) throw await refuse(failure, `To continue it: ${editCommand} ${quote(file)}`)
+  if (failure) throw await saveDraftAndBuildError(failure, `To continue it: ${editCommand} ${quote(file)}`)
   if (text === saved && (isNew || !existsSync(recipientsFile(file)))) {
     await rm(draft, { force: true })
     return 'Nothing was changed. An editor with its own window must wait, as with EDITOR="code --wait".'
   }
   if ((await versionOf(file)) !== version)
-    throw await refuse('something else has changed it meanwhile', `Copy from it: ${editCommand} ${quote(draft)}`)
+    throw await saveDraftAndBuildError(
+      'something else has changed it meanwhile',
+      `Copy from it: ${editCommand} ${quote(draft)}`,
+    )
   const warnings: string[] = []
   const values = parseSecrets(text, warning => warnings.push(warning))
   if (typeof values === 'string')
-    throw await refuse(values, `${secretsForm} To correct it: ${editCommand} ${quote(file)}`)
+    throw await saveDraftAndBuildError(values, `${secretsFormatHint} To correct it: ${editCommand} ${quote(file)}`)
   await writeEncrypted(target, text, recipients)
   await appendRecipients(file, recipients)
   await rm(draft, { force: true })
@@ -125,7 +128,7 @@ const recipientsFile = (file: string): string => `${file.replace(/\.[0-9a-f]{8}\
 /** The user's own public keys, and those of colleagues. An age file does not name its recipients, so they are listed. */
 async function recipientsOf(file: string): Promise<readonly string[]> {
   const list = recipientsFile(file)
-  if (!existsSync(list)) await refuseLockout(file)
+  if (!existsSync(list)) await assertNoOtherRecipients(file)
   const listed = existsSync(list) ? (await readFile(list, 'utf8')).split('\n').map(line => line.trim()) : []
   for (const [index, line] of listed.entries())
     if (isEntry(line) && !isRecipient(line))
@@ -170,7 +173,7 @@ async function ownRecipients(): Promise<readonly string[]> {
 }
 
 /** Throws if the file is also encrypted for keys that are not the user's, which could no longer open it. */
-async function refuseLockout(file: string): Promise<void> {
+async function assertNoOtherRecipients(file: string): Promise<void> {
   if (!existsSync(file)) return
   const content = await readEncrypted(file)
   const [header = ''] = Buffer.from(content).toString('latin1').split('\n--- ')

@@ -18,7 +18,7 @@ import { loadRole } from '../engine/play/load-role.ts'
 import type { AnyRole } from '../engine/play/role.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
-import { usableEngine } from '../providers/docker/provider.ts'
+import { requireUsableEngine } from '../providers/docker/provider.ts'
 import { runScript, scriptCommand } from './program.ts'
 
 const about = {
@@ -73,7 +73,7 @@ async function testRole(given: string, { provider: chosen, var: variables = [], 
   }
 
   // Without Docker or Podman, `down` would fail too, and leave an inventory that blocks every later test.
-  if (provider === 'docker') await usableEngine()
+  if (provider === 'docker') await requireUsableEngine()
 
   const inventory = join(cacheFolder(), 'role-tests', `${lab}.yaml`)
   const up = (title: string, ...flags: string[]) => runPlaybook(title, 'up', inventory, flags)
@@ -108,7 +108,7 @@ async function testRole(given: string, { provider: chosen, var: variables = [], 
 /** Local hosts need Linux. Elsewhere, the error of the provider docker says what to install. */
 async function defaultProvider(): Promise<string> {
   const canBeLocal = process.platform === 'linux'
-  return canBeLocal && !(await usableEngine().catch(() => undefined)) ? 'local' : 'docker'
+  return canBeLocal && !(await requireUsableEngine().catch(() => undefined)) ? 'local' : 'docker'
 }
 
 /** Takes `NAME=VALUE`, and `ROLE.NAME=VALUE` as `up` does. */
@@ -171,12 +171,12 @@ type Outcomes = readonly Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within' 
 /** Returns a summary. Throws `role-test-failed` if the check was wrong, or the second run changed something. */
 export function compareRuns(role: string, check: Outcomes, run: Outcomes, again: Outcomes): string {
   const nameOf = ({ kind, id }: Outcomes[number]) => `${kind} ${id}`
-  const having = (outcomes: Outcomes, wanted: string) => outcomes.filter(({ outcome }) => outcome === wanted)
-  const predicted = new Set(having(check, 'would-change').map(nameOf))
-  const unknown = new Set(having(check, 'unknown').map(nameOf))
+  const filterByOutcome = (outcomes: Outcomes, wanted: string) => outcomes.filter(({ outcome }) => outcome === wanted)
+  const predicted = new Set(filterByOutcome(check, 'would-change').map(nameOf))
+  const unknown = new Set(filterByOutcome(check, 'unknown').map(nameOf))
   // An unknown `read` stands for the resources within it.
   for (const end of run) if (unknown.has(end.within ?? '')) unknown.add(nameOf(end))
-  const changed = new Set(having(run, 'changed').map(nameOf))
+  const changed = new Set(filterByOutcome(run, 'changed').map(nameOf))
   // The check cannot know that an attempt will fail, nor which of its steps are then skipped.
   const hasIgnored = run.some(({ ignored }) => ignored)
   const reached = new Set(run.filter(({ ignored }) => !ignored).map(nameOf))
@@ -187,7 +187,7 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
     ...[...predicted]
       .filter(name => !changed.has(name) && (!hasIgnored || reached.has(name)))
       .map(name => `listed by --check, but did not change: ${name}`),
-    ...having(again, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
+    ...filterByOutcome(again, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
   ]
   if (problems.length > 0)
     throw new AndamioError({
@@ -196,5 +196,5 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
       cause: problems.join('\n'),
       next: 'List what a command modifies in its option alters, and keep times and random values out of content.',
     })
-  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${having(check, 'unknown').length} as unknown; the second run changed nothing${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
+  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${filterByOutcome(check, 'unknown').length} as unknown; the second run changed nothing${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
 }

@@ -2,14 +2,14 @@ import type { Run } from '../engine/play/run.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
 import type { ClusterWriter, ConditionResult } from '../kube/api/writer.ts'
-import { until, untilGone, writerOf } from '../kube/checks/cluster-reader.ts'
+import { deleteAndWait, until, writerOf } from '../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../kube/checks/namespace.ts'
-import { kubectlOf } from '../kube/checks/scene.ts'
-import { podTroubles } from '../kube/nodes/pods-ready.ts'
+import { runKubectl } from '../kube/checks/scene.ts'
+import { diagnosePods } from '../kube/nodes/pods-ready.ts'
 import type { CheckedLab } from '../kube/systems/system.ts'
 import { imageOf } from '../roles/images/role.ts'
 
-export const trialNamespace = (name: string): string => `verify-${name}`
+export const sandboxNamespace = (name: string): string => `verify-${name}`
 
 type Fields = { readonly [field: string]: Json }
 
@@ -18,7 +18,7 @@ type Fields = { readonly [field: string]: Json }
  * The system of the check must have `toolbox` among its images.
  */
 export async function inSandbox<T>(run: Run, name: string, work: (sandbox: Sandbox) => Promise<T>): Promise<T> {
-  const sandbox = new Sandbox(run, await writerOf(run), trialNamespace(name))
+  const sandbox = new Sandbox(run, await writerOf(run), sandboxNamespace(name))
   // An interrupted check may have left the namespace behind.
   await sandbox.end()
   try {
@@ -30,16 +30,19 @@ export async function inSandbox<T>(run: Run, name: string, work: (sandbox: Sandb
 }
 
 /** A namespace for several checks or scenes: the first call creates it, and the end of the run deletes it. */
-export function trialUntilEnd({ run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>, name: string): () => Promise<Sandbox> {
+export function createSharedSandbox(
+  { run, atEnd }: Pick<CheckedLab, 'run' | 'atEnd'>,
+  name: string,
+): () => Promise<Sandbox> {
   async function begin(): Promise<Sandbox> {
-    const sandbox = new Sandbox(run, await writerOf(run), trialNamespace(name))
+    const sandbox = new Sandbox(run, await writerOf(run), sandboxNamespace(name))
     atEnd(() => sandbox.end())
     await sandbox.end()
     await sandbox.begin()
     return sandbox
   }
-  let begun: Promise<Sandbox> | undefined
-  return () => (begun ??= begin())
+  let pending: Promise<Sandbox> | undefined
+  return () => (pending ??= begin())
 }
 
 /** A namespace for a check, with pods whose commands are those of images/toolbox. */
@@ -66,7 +69,7 @@ export class Sandbox {
   }
 
   end(): Promise<void> {
-    return untilGone(this.run, { ...namespaceKind, name: this.namespace })
+    return deleteAndWait(this.run, { ...namespaceKind, name: this.namespace })
   }
 
   /** Waits until `condition` returns true, and returns the seconds it took. */
@@ -83,7 +86,7 @@ export class Sandbox {
   }
 
   /** Template of a pod that runs a command of the toolbox, with the label `app`. */
-  podOf(app: string, command: readonly string[], { container = {}, ...spec }: Fields = {}) {
+  podTemplate(app: string, command: readonly string[], { container = {}, ...spec }: Fields = {}) {
     return {
       metadata: { labels: { app } },
       spec: {
@@ -103,9 +106,9 @@ export class Sandbox {
     }
   }
 
-  /** Creates an idle pod in which `inPod` can run commands. */
-  async pod(name: string, spec: Fields = {}): Promise<void> {
-    const { metadata, ...rest } = this.podOf(name, ['serve'], spec)
+  /** Creates an idle pod in which `exec` can run commands. */
+  async createPod(name: string, spec: Fields = {}): Promise<void> {
+    const { metadata, ...rest } = this.podTemplate(name, ['serve'], spec)
     await this.writer.create({
       ...podKind,
       metadata: { ...metadata, name, namespace: this.namespace },
@@ -114,7 +117,7 @@ export class Sandbox {
   }
 
   deletePod(name: string): Promise<void> {
-    return untilGone(this.run, this.ref(podKind, name))
+    return deleteAndWait(this.run, this.ref(podKind, name))
   }
 
   /** Waits until all pods that have the label run, at least one. */
@@ -122,15 +125,15 @@ export class Sandbox {
     let found: readonly Pod[] = []
     await this.until(`pods ${app}`, async () => {
       found = await this.writer.list<Pod>(podKind, { namespace: this.namespace, labelSelector: `app=${app}` })
-      const troubles = await podTroubles(this.writer, found)
-      return found.length === 0 ? `there is no pod ${app}` : troubles.join('; ') || true
+      const problems = await diagnosePods(this.writer, found)
+      return found.length === 0 ? `there is no pod ${app}` : problems.join('; ') || true
     })
     return found
   }
 
   /** Output of a command of the toolbox in a pod; the check fails if the command does. */
-  inPod(pod: string, ...command: readonly string[]): Promise<string> {
-    return kubectlOf(this.run, ['-n', this.namespace, 'exec', pod, '--', '/toolbox', ...command], 60)
+  exec(podName: string, ...command: readonly string[]): Promise<string> {
+    return runKubectl(this.run, ['-n', this.namespace, 'exec', podName, '--', '/toolbox', ...command], 60)
   }
 }
 

@@ -2,14 +2,18 @@ import { createServer } from 'node:https'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { listen } from '../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../engine/pki/x509.ts'
 import type { Run } from '../engine/play/run.ts'
 import { ingressVars } from '../roles/load-balancer/ingress-vars.ts'
 import { requestSite } from './site-address.ts'
 
 /** Returns where the request went. */
 async function requestWith(status: number): Promise<readonly string[]> {
-  const { key, certificate: cert } = await makeServer(await makeAuthority('lab', 1), ['shop.lab.test'], 1)
+  const { key, certificate: cert } = await createServerCertificate(
+    await createCaCertificate('lab', 1),
+    ['shop.lab.test'],
+    1,
+  )
   const route: string[] = []
   const port = await listen(
     createServer({ key, cert }, ({ headers, url }, response) => {

@@ -11,7 +11,7 @@ import type { Source } from '../../kube/source.ts'
 import { images, minorOf, versions } from '../../kube/versions.ts'
 import { sshConfigEntry } from '../../test/support/system-ssh.ts'
 
-export interface Given {
+export interface ScriptInputs {
   readonly hosts: ReadonlyMap<string, SshEndpoint>
   readonly workers: readonly string[]
   readonly source: Source
@@ -23,16 +23,16 @@ const [pullPort, pushPort] = [5000, 5001]
 const secret = /\/(tls\.key|htpasswd)$|^auth\.json$/
 
 /** Writes the input of the scripts, which their author would have prepared before the measurement. */
-export async function writeFiles(folder: string, given: Given): Promise<void> {
-  const address = (host: string): string => given.hosts.get(host)?.address ?? ''
+export async function writeFiles(folder: string, inputs: ScriptInputs): Promise<void> {
+  const address = (host: string): string => inputs.hosts.get(host)?.address ?? ''
   const write = async (files: Readonly<Record<string, string>>): Promise<void> => {
     for (const [path, content] of Object.entries(files)) {
       await mkdir(dirname(join(folder, path)), { recursive: true })
       await writeFile(join(folder, path), content, { mode: secret.test(path) ? 0o600 : 0o644 })
     }
   }
-  const names = `127.0.0.1 localhost\n${[...given.hosts].map(([name, { address }]) => `${address} ${name}\n`).join('')}`
-  const login = Buffer.from(`push:${given.registry.password.reveal()}`).toString('base64')
+  const names = `127.0.0.1 localhost\n${[...inputs.hosts].map(([name, { address }]) => `${address} ${name}\n`).join('')}`
+  const login = Buffer.from(`push:${inputs.registry.password.reveal()}`).toString('base64')
   const auths = { [`${address('nfs')}:${pushPort}`]: { auth: login } }
   const settings = {
     KUBERNETES: versions.kubernetes.version,
@@ -40,13 +40,13 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
     CNI: versions.cniPlugins.version,
     ADDRESS: address('nfs'),
     IMAGE: image,
-    WORKERS: given.workers.join(' '),
-    NODES: String(given.workers.length + 1),
-    CLIENTS: ['cp', ...given.workers].map(address).join(' '),
+    WORKERS: inputs.workers.join(' '),
+    NODES: String(inputs.workers.length + 1),
+    CLIENTS: ['cp', ...inputs.workers].map(address).join(' '),
     PUSH_TO: `${address('nfs')}:${pushPort}/probe:by-hand`,
   }
   await write({
-    ssh_config: [...given.hosts].map(([name, endpoint]) => sshConfigEntry(name, endpoint)).join(''),
+    ssh_config: [...inputs.hosts].map(([name, endpoint]) => sshConfigEntry(name, endpoint)).join(''),
     'settings.sh': Object.entries(settings)
       .map(([name, value]) => `${name}=${quote(value)}\n`)
       .join(''),
@@ -55,13 +55,13 @@ export async function writeFiles(folder: string, given: Given): Promise<void> {
     'probe.yaml': manifests('probe', {
       image: () => image,
       probe: { files: true },
-      workers: given.workers.length,
+      workers: inputs.workers.length,
       storage: { address: address('nfs'), path: '/mnt/nfs-share' },
     }),
-    'certs/ca.crt': given.registry.ca,
+    'certs/ca.crt': inputs.registry.ca,
     'auth.json': JSON.stringify({ auths }),
-    ...under('node', { 'etc/hosts': names, ...nodeFiles(given, address('nfs')) }),
-    ...under('storage', { 'etc/hosts': names, ...storageFiles(given.registry, address('nfs')) }),
+    ...under('node', { 'etc/hosts': names, ...nodeFiles(inputs, address('nfs')) }),
+    ...under('storage', { 'etc/hosts': names, ...storageFiles(inputs.registry, address('nfs')) }),
   })
   await cp(join(manifestsRoot, '..', 'images', 'probe'), join(folder, 'probe'), { recursive: true })
 }
@@ -95,7 +95,7 @@ function manifests(folder: string, data: object): string {
   return documents.map(({ object }) => stringify(object)).join('---\n')
 }
 
-function nodeFiles({ source, registry }: Given, storage: string): Record<string, string> {
+function nodeFiles({ source, registry }: ScriptInputs, storage: string): Record<string, string> {
   const { kubernetes, docker } = source
   const certs = Object.entries({
     ...source.mirrors,

@@ -7,7 +7,7 @@ import { closeSync, fsyncSync, mkdirSync, openSync, rmdirSync, rmSync, writeSync
  * freed inodes; a run would then measure the removal before it. Needs root for the mount; otherwise it is a normal
  * folder, and `own` is false.
  */
-export function ownFileSystem(folder: string, megabytes: number): { readonly own: boolean; close(): void } {
+export function mountScratchFileSystem(folder: string, megabytes: number): { readonly own: boolean; close(): void } {
   mkdirSync(folder)
   if (process.getuid?.() !== 0) return { own: false, close: () => rmSync(folder, { recursive: true }) }
   const image = `${folder}.img`

@@ -39,5 +39,5 @@ export async function installMesh(folder: string, { hosts, sshConfig }: NativeHo
 }
 
 /** Shell text that fails unless its host reaches all hosts through the mesh. */
-export const meshWorks = (hosts: number): string =>
+export const verifyMeshScript = (hosts: number): string =>
   reachAll(Array.from({ length: hosts }, (_, index) => addressOf(index)))

@@ -1,12 +1,12 @@
 import { sh } from '../../engine/shell/sh.ts'
 import { mountUnitFile } from './render/shell.ts'
-import type { Work } from './work.ts'
+import type { Workload } from './work.ts'
 
 /**
  * Returns a script that makes a host blank again: it removes the work and everything that a tool may leave. `before` is
  * the fingerprint of the blank host, from which kernel settings are restored.
  */
-export function undoScript({ packages, directories, files, sysctls, mounts }: Work, before: string): string {
+export function undoScript({ packages, directories, files, sysctls, mounts }: Workload, before: string): string {
   const settings = [...before.matchAll(/^sysctl (\S+) now (\S+) /gm)].map(
     ([, key, value]) => sh`sysctl -q ${`${key}=${value}`}`,
   )

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { PeersEnvironment } from './environment.ts'
 import { noDifferences } from './render/shell.ts'
-import type { Stage } from './stage.ts'
+import type { Testbed } from './testbed.ts'
 import type { Command, TimedRun } from './timed-run.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
@@ -12,19 +12,19 @@ export interface Contender {
   readonly label: string
   /** Its settings, with reasons. */
   readonly settings: string
-  command(stage: Stage, peers: PeersEnvironment): Command
+  command(testbed: Testbed, peers: PeersEnvironment): Command
   /** Throws unless its output shows that all hosts were reached, and that this many resources changed on each. */
-  refuse(run: TimedRun, stage: Stage, changed: Changed): void
+  assertValid(run: TimedRun, testbed: Testbed, changed: ExpectedChanges): void
 }
 
 /** Expected number of changes per host, or any number if the hosts were blank. */
-export type Changed = number | 'any'
+export type ExpectedChanges = number | 'any'
 
-const environment = (stage: Stage, { bin }: PeersEnvironment): NodeJS.ProcessEnv => ({
+const environment = (testbed: Testbed, { bin }: PeersEnvironment): NodeJS.ProcessEnv => ({
   ...process.env,
   PATH: `${bin}:${process.env.PATH}`,
-  HOME: join(stage.folder, 'home'),
-  XDG_STATE_HOME: join(stage.folder, 'state'),
+  HOME: join(testbed.folder, 'home'),
+  XDG_STATE_HOME: join(testbed.folder, 'state'),
   // Otherwise npx asks its registry for a newer npm, because the home folder is new.
   npm_config_update_notifier: 'false',
   // No tool uses TLS here. With this variable, every start of Node 20 first parses all its root certificates.
@@ -32,7 +32,7 @@ const environment = (stage: Stage, { bin }: PeersEnvironment): NodeJS.ProcessEnv
 })
 
 /** Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end. */
-function checkRecap({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
+function checkRecap({ output, exit }: TimedRun, { hosts }: Testbed, changed: ExpectedChanges): void {
   const lines = new Map(
     [...output.matchAll(/^(\S+)\s*: ok=\d+\s+changed=(\d+)\s+unreachable=(\d+)\s+failed=(\d+)/gm)].map(
       ([, host = '', ...counts]) => [host, counts.map(Number)],
@@ -46,7 +46,7 @@ function checkRecap({ output, exit }: TimedRun, { hosts }: Stage, changed: Chang
 }
 
 /** Reads the last row of pyinfra's table: hosts, success, error, no change. */
-function checkGrandTotal({ output, exit }: TimedRun, { hosts }: Stage, changed: Changed): void {
+function checkGrandTotal({ output, exit }: TimedRun, { hosts }: Testbed, changed: ExpectedChanges): void {
   const [, success, error] = output.match(/Grand total[^\n]*?\s+(\d+|-)\s+(\d+|-)\s+(?:\d+|-)\s*$/m) ?? []
   const expected = changed === 'any' ? success : changed === 0 ? '-' : String(changed * hosts.length)
   const reached = [...output.matchAll(/^\s*\[\S+\] Connected$/gm)].length
@@ -54,53 +54,53 @@ function checkGrandTotal({ output, exit }: TimedRun, { hosts }: Stage, changed: 
     throw invalid(output, `exit ${exit}, ${reached} hosts reached, ${success} changed, ${error} failed`)
 }
 
-function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Stage): void {
+function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Testbed): void {
   const good = output.split('\n').filter(line => line === noDifferences).length
   if (exit !== 0 || good !== hosts.length) throw invalid(output, `exit ${exit}, no differences on ${good} hosts`)
 }
 
-const names = (hosts: Stage['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
+const names = (hosts: Testbed['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
 const invalid = (output: string, why: string): Error => new Error(`${why}:\n${output.slice(-3000)}`)
 
-const ours = (playbook: string, program: string, ...before: readonly string[]): Contender['command'] => {
-  return (stage, peers) => ({
+const andamioCommand = (playbook: string, program: string, ...before: readonly string[]): Contender['command'] => {
+  return (testbed, peers) => ({
     program,
     args: [
       ...before,
-      join(stage.folder, 'andamio', playbook),
+      join(testbed.folder, 'andamio', playbook),
       '--inventory',
-      join(stage.folder, 'andamio/lab.yaml'),
-      `--forks=${stage.hosts.length}`,
+      join(testbed.folder, 'andamio/lab.yaml'),
+      `--forks=${testbed.hosts.length}`,
     ],
     cwd: project,
-    env: environment(stage, peers),
+    env: environment(testbed, peers),
   })
 }
 
 const installedIn = (folder: string): Contender['command'] => {
-  return (stage, peers) => ({
+  return (testbed, peers) => ({
     program: 'node_modules/.bin/andamio',
     args: ['up', '--inventory', 'lab.yaml'],
-    cwd: join(stage.folder, folder),
-    env: environment(stage, peers),
+    cwd: join(testbed.folder, folder),
+    env: environment(testbed, peers),
   })
 }
 
 const ansible = (config: string): Contender['command'] => {
-  return (stage, peers) => ({
+  return (testbed, peers) => ({
     program: 'ansible-playbook',
     args: ['work.yaml'],
-    cwd: join(stage.folder, 'ansible'),
-    env: { ...environment(stage, peers), ANSIBLE_CONFIG: join(stage.folder, 'ansible', `${config}.cfg`) },
+    cwd: join(testbed.folder, 'ansible'),
+    env: { ...environment(testbed, peers), ANSIBLE_CONFIG: join(testbed.folder, 'ansible', `${config}.cfg`) },
   })
 }
 
 const bareSsh = (script: string): Contender['command'] => {
-  return (stage, peers) => ({
+  return (testbed, peers) => ({
     program: 'sh',
     args: [`limit/${script}.sh`],
-    cwd: stage.folder,
-    env: environment(stage, peers),
+    cwd: testbed.folder,
+    env: environment(testbed, peers),
   })
 }
 
@@ -111,86 +111,86 @@ export const contenders = {
     settings:
       '`andamio up` of the installed package, without npx, and without `NODE_EXTRA_CA_CERTS`, with which Node 20 parses all its root certificates at every start',
     command: installedIn('project'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   'release-installed': {
     label: 'the last release, with the five roles',
     settings: 'the same, installed from the checkout that `--release` names',
     command: installedIn('release'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   andamio: {
     label: 'andamio, by `npx zx`',
     settings: 'the same playbook, after the start of npx and zx',
-    command: ours('work.mjs', 'npx', 'zx'),
-    refuse: checkRecap,
+    command: andamioCommand('work.mjs', 'npx', 'zx'),
+    assertValid: checkRecap,
   },
   'andamio-node': {
     label: 'andamio, otherwise',
     settings: 'a playbook run by `node`, on all hosts at once',
-    command: ours('work.mjs', 'node'),
-    refuse: checkRecap,
+    command: andamioCommand('work.mjs', 'node'),
+    assertValid: checkRecap,
   },
   release: {
     label: 'the last release, otherwise',
     settings: 'the same playbook, run by `node` with the checkout that `--release` names',
-    command: ours('release.mjs', 'node'),
-    refuse: checkRecap,
+    command: andamioCommand('release.mjs', 'node'),
+    assertValid: checkRecap,
   },
   ansible: {
     label: 'ansible-core, pipelined',
     settings:
       'pipelining, ControlPersist, forks for all hosts, no facts, an explicit interpreter, the default strategy',
     command: ansible('pipelined'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   'ansible-free': {
     label: 'ansible-core, pipelined, `free`',
     settings: 'the same, but no host waits for others between two tasks',
     command: ansible('free'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   'ansible-not-pipelined': {
     label: 'ansible-core, not pipelined',
     settings: 'the same without pipelining, which is the default',
     command: ansible('not-pipelined'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   mitogen: {
     label: 'ansible-core with Mitogen',
     settings: "Mitogen's linear strategy, which keeps one interpreter per host for all tasks; otherwise as pipelined",
     command: ansible('mitogen'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   'mitogen-free': {
     label: 'ansible-core with Mitogen, `free`',
     settings: 'the same, but no host waits for others between two tasks',
     command: ansible('mitogen-free'),
-    refuse: checkRecap,
+    assertValid: checkRecap,
   },
   pyinfra: {
     label: 'pyinfra',
     settings: 'all hosts at once, with `-y`, which skips its dry run',
-    command: (stage, peers) => ({
+    command: (testbed, peers) => ({
       program: 'pyinfra',
       args: ['-y', '--sudo', 'inventory.py', 'deploy.py'],
-      cwd: join(stage.folder, 'pyinfra'),
-      env: environment(stage, peers),
+      cwd: join(testbed.folder, 'pyinfra'),
+      env: environment(testbed, peers),
     }),
-    refuse: checkGrandTotal,
+    assertValid: checkGrandTotal,
   },
   limit: {
     label: 'bare `ssh`, converged',
     settings: 'OpenSSH, one new connection per host, all at once; a script that checks exactly this work',
     command: bareSsh('look'),
-    refuse: checkProbeOutput,
+    assertValid: checkProbeOutput,
   },
   'limit-blank': {
     label: 'bare `ssh`, from blank',
     settings:
       'OpenSSH, one new connection per host, all at once; apt-get and other commands, with few processes and no checks',
     command: bareSsh('apply'),
-    refuse: ({ exit, output }) => {
+    assertValid: ({ exit, output }) => {
       if (exit !== 0) throw invalid(output, `exit ${exit}`)
     },
   },

@@ -27,8 +27,8 @@ export async function peersEnvironment(): Promise<PeersEnvironment> {
   const folder = await pythonEnvironment({
     name: 'bench-peers',
     packages: text.trim().split('\n'),
-    besides: Object.values(collections),
-    async finish(folder, bin) {
+    extraCacheKeys: Object.values(collections),
+    async postInstall(folder, bin) {
       await run(join(bin, 'pip'), ['download', '--quiet', '--no-deps', '--dest', folder, collections.requirement])
       await run(join(bin, 'python'), ['-c', unpack, folder, collections.only])
     },

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto'
 import { sh } from '../../engine/shell/sh.ts'
-import { mountOptions, type Work } from './work.ts'
+import { mountOptions, type Workload } from './work.ts'
 
 /**
  * Returns a shell script that prints the state of everything in the work, one line each. It is independent of all
  * contenders, and knows both ways to mount at boot: fstab and an enabled unit.
  */
-export function fingerprintScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
+export function fingerprintScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
   return sh`set -u; LC_ALL=C; export LC_ALL
 for package in ${packages}; do
   echo "package $package $(dpkg-query -W -f '\${db:Status-Status}' "$package" 2>/dev/null || echo not-installed)"
@@ -43,7 +43,7 @@ done
 }
 
 /** Returns the expected output of the script after the work. */
-export function expectedFingerprint({ packages, directories, files, units, sysctls, mounts }: Work): string {
+export function expectedFingerprint({ packages, directories, files, units, sysctls, mounts }: Workload): string {
   const mode = (text: string): string => text.replace(/^0/, '')
   return [
     ...packages.map(name => `package ${name} installed`),
@@ -65,7 +65,7 @@ export function expectedFingerprint({ packages, directories, files, units, sysct
 }
 
 /** Returns the lines of a fingerprint that differ, with the expected ones; empty if the work is done. */
-export function differences(work: Work, found: string): readonly string[] {
+export function differences(work: Workload, found: string): readonly string[] {
   const lines = found.split('\n')
   return expectedFingerprint(work)
     .split('\n')

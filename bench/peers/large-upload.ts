@@ -11,7 +11,7 @@ import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { startSshd } from '../../engine/connection/testing/sshd.ts'
 import { upload } from '../../engine/connection/upload.ts'
 import { say } from '../../test/support/log.ts'
-import { machineSeconds, processorSeconds, withoutChildren } from '../processor.ts'
+import { processCpuSeconds, systemCpuSeconds, waitForChildren } from '../cpu-time.ts'
 import type { Sample } from '../results.ts'
 import { describeSample, rotate } from './rounds.ts'
 
@@ -91,14 +91,14 @@ export async function largeUpload(rounds: number, mebibytes: number): Promise<Re
 
 async function takeSample(act: () => Promise<unknown>, sshd: number): Promise<Sample> {
   const host = new Set([sshd])
-  const [machineBefore, ownBefore, hostBefore] = [machineSeconds(), ownSeconds(), processorSeconds(host)]
+  const [machineBefore, ownBefore, hostBefore] = [systemCpuSeconds(), ownSeconds(), processCpuSeconds(host)]
   const began = performance.now()
   await act()
   const seconds = (performance.now() - began) / 1000
-  const machineCpuSeconds = machineSeconds() - machineBefore
+  const machineCpuSeconds = systemCpuSeconds() - machineBefore
   const cpuSeconds = ownSeconds() - ownBefore
-  await withoutChildren(sshd)
-  const hostCpuSeconds = processorSeconds(host) - hostBefore
+  await waitForChildren(sshd)
+  const hostCpuSeconds = processCpuSeconds(host) - hostBefore
   const othersCpuSeconds = Math.max(0, machineCpuSeconds - cpuSeconds - hostCpuSeconds)
   return { seconds, cpuSeconds, hostCpuSeconds, othersCpuSeconds }
 }
@@ -106,5 +106,5 @@ async function takeSample(act: () => Promise<unknown>, sshd: number): Promise<Sa
 /** CPU seconds of this process and of all its ended children. */
 function ownSeconds(): number {
   const { user, system } = process.cpuUsage()
-  return (user + system) / 1e6 + processorSeconds(new Set([process.pid]))
+  return (user + system) / 1e6 + processCpuSeconds(new Set([process.pid]))
 }

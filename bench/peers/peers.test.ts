@@ -13,12 +13,12 @@ import { differences, expectedFingerprint, fingerprintScript } from './fingerpri
 import { largeUpload } from './large-upload.ts'
 import { renderAndamio } from './render/andamio.ts'
 import { renderAnsible } from './render/ansible.ts'
-import { renderLimit } from './render/limit.ts'
+import { renderBareSsh } from './render/bare-ssh.ts'
 import { renderPyinfra } from './render/pyinfra.ts'
 import { applyScript, checkScript } from './render/shell.ts'
-import type { Stage } from './stage.ts'
-import { childrensSeconds, timedRun } from './timed-run.ts'
-import { countOf, spoiled, type Work, workOf } from './work.ts'
+import type { Testbed } from './testbed.ts'
+import { parseChildCpuSeconds, timedRun } from './timed-run.ts'
+import { countOf, createWorkload, driftedFile, type Workload } from './work.ts'
 
 suiteNeeds('ssh-keygen')
 
@@ -31,13 +31,13 @@ const hosts: readonly BenchHost[] = ['h1', 'h2'].map((name, index) => ({
 
 describe('the work', () => {
   it('has the given number of resources, and the larger one contains the smaller', () => {
-    expect([countOf(workOf(20)), countOf(workOf(100))]).toEqual([20, 100])
-    const paths = ({ files, directories }: Work) => [...files, ...directories].map(({ path }) => path)
-    expect(paths(workOf(100))).toEqual(expect.arrayContaining(paths(workOf(20))))
+    expect([countOf(createWorkload(20)), countOf(createWorkload(100))]).toEqual([20, 100])
+    const paths = ({ files, directories }: Workload) => [...files, ...directories].map(({ path }) => path)
+    expect(paths(createWorkload(100))).toEqual(expect.arrayContaining(paths(createWorkload(20))))
   })
 
   it('is rendered completely for every contender', () => {
-    for (const work of [workOf(20), workOf(100)]) {
+    for (const work of [createWorkload(20), createWorkload(100)]) {
       const { 'andamio/role.mjs': role = '', 'andamio/lab.yaml': lab = '' } = renderAndamio(work, hosts, '/key')
       expect(role.match(/^ {6}(aptPackages|directory|file|systemdUnit|sysctl|mount)\(/gm)).toHaveLength(countOf(work))
       expect(parseInventory('lab.yaml', lab, { roleVars: {} }).hosts.map(({ name }) => name)).toEqual(['h1', 'h2'])
@@ -56,8 +56,8 @@ describe('the work', () => {
   })
 
   it('is rendered as valid shell scripts', () => {
-    const work = workOf(100)
-    const limit = renderLimit(work, hosts, { key: '/key', folder: '/stage' })
+    const work = createWorkload(100)
+    const limit = renderBareSsh(work, hosts, { key: '/key', folder: '/stage' })
     for (const script of [
       checkScript(work),
       applyScript(work),
@@ -71,7 +71,7 @@ describe('the work', () => {
 
 describe('the fingerprint', () => {
   const group = execFileSync('id', ['-gn'], { encoding: 'utf8' }).trim()
-  const here: Work = {
+  const here: Workload = {
     packages: [],
     units: [],
     sysctls: [],
@@ -94,9 +94,9 @@ describe('the fingerprint', () => {
       chmodSync(path, 0o640)
     }
     expect(differences(here, look())).toEqual([])
-    appendFileSync(spoiled(here).path, 'spoiled\n')
-    expect(differences(here, look())).toEqual([expect.stringContaining(`expected "file ${spoiled(here).path} `)])
-    rmSync(spoiled(here).path)
+    appendFileSync(driftedFile(here).path, 'spoiled\n')
+    expect(differences(here, look())).toEqual([expect.stringContaining(`expected "file ${driftedFile(here).path} `)])
+    rmSync(driftedFile(here).path)
     expect(differences(here, look())).toHaveLength(1)
     chmodSync(join(folder, 'a b'), 0o755)
     expect(differences(here, look())).toHaveLength(2)
@@ -105,43 +105,43 @@ describe('the fingerprint', () => {
 })
 
 describe('a run', () => {
-  const stage = { hosts } as unknown as Stage
+  const stage = { hosts } as unknown as Testbed
   const ran = (output: string, exit = 0) => ({ output, exit, seconds: 1, cpuSeconds: 1 })
   const recap = (...counts: readonly string[]) =>
     counts.map((count, index) => `h${index + 1}   : ok=20   changed=${count}\n`).join('')
   const good = 'unreachable=0    failed=0    unknown=0'
 
   it('of Ansible or andamio is valid only if every host was reached and has the expected changes', () => {
-    const { refuse } = contenders.ansible
+    const { assertValid } = contenders.ansible
     const refuseRecap =
       (...counts: readonly string[]) =>
       () =>
-        refuse(ran(recap(...counts)), stage, 0)
+        assertValid(ran(recap(...counts)), stage, 0)
     expect(refuseRecap(`0 ${good}`, `0 ${good}`)).not.toThrow()
     expect(refuseRecap(`0 ${good}`)).toThrow('unexpected result on h2')
     expect(refuseRecap(`0 ${good}`, `1 ${good}`)).toThrow('h2')
     expect(refuseRecap('0 unreachable=1 failed=0', `0 ${good}`)).toThrow('h1')
-    expect(() => refuse(ran(recap(`3 ${good}`, `4 ${good}`)), stage, 'any')).not.toThrow()
-    expect(() => refuse(ran(recap(`0 ${good}`, `0 ${good}`), 2), stage, 0)).toThrow('exit 2')
+    expect(() => assertValid(ran(recap(`3 ${good}`, `4 ${good}`)), stage, 'any')).not.toThrow()
+    expect(() => assertValid(ran(recap(`0 ${good}`, `0 ${good}`), 2), stage, 0)).toThrow('exit 2')
   })
 
   it('of pyinfra is valid only if its total is as expected', () => {
-    const { refuse } = contenders.pyinfra
+    const { assertValid } = contenders.pyinfra
     const table = (reached: number, sum: string) =>
       ran(`${'    [192.0.2.1] Connected\n'.repeat(reached)}--> Results:\n    Grand total      44      ${sum}\n`)
-    expect(() => refuse(table(2, '-    -    44'), stage, 0)).not.toThrow()
-    expect(() => refuse(table(1, '-    -    22'), stage, 0)).toThrow('1 hosts reached')
-    expect(() => refuse(table(2, '2    -    42'), stage, 1)).not.toThrow()
-    expect(() => refuse(table(2, '2    -    42'), stage, 0)).toThrow('2 changed')
-    expect(() => refuse(table(2, '43   1     -'), stage, 'any')).toThrow('1 failed')
-    expect(() => refuse(ran(''), stage, 0)).toThrow('0 hosts reached')
-    expect(() => refuse(ran('    [192.0.2.1] Connected\n'.repeat(2)), stage, 0)).toThrow('undefined changed')
+    expect(() => assertValid(table(2, '-    -    44'), stage, 0)).not.toThrow()
+    expect(() => assertValid(table(1, '-    -    22'), stage, 0)).toThrow('1 hosts reached')
+    expect(() => assertValid(table(2, '2    -    42'), stage, 1)).not.toThrow()
+    expect(() => assertValid(table(2, '2    -    42'), stage, 0)).toThrow('2 changed')
+    expect(() => assertValid(table(2, '43   1     -'), stage, 'any')).toThrow('1 failed')
+    expect(() => assertValid(ran(''), stage, 0)).toThrow('0 hosts reached')
+    expect(() => assertValid(ran('    [192.0.2.1] Connected\n'.repeat(2)), stage, 0)).toThrow('undefined changed')
   })
 
   it('of the limit is valid only if all hosts match', () => {
-    const { refuse } = contenders.limit
-    expect(() => refuse(ran('all as wished\nall as wished\n'), stage)).not.toThrow()
-    expect(() => refuse(ran('differs: paths\nall as wished\n'), stage)).toThrow('on 1 hosts')
+    const { assertValid } = contenders.limit
+    expect(() => assertValid(ran('all as wished\nall as wished\n'), stage)).not.toThrow()
+    expect(() => assertValid(ran('differs: paths\nall as wished\n'), stage)).toThrow('on 1 hosts')
   })
 
   it('is measured with its processor time', async () => {
@@ -149,7 +149,7 @@ describe('a run', () => {
     const run = await timedRun({ ...busy, cwd: folder, env: process.env }, folder)
     expect([run.exit, run.output]).toEqual([3, 'done\n'])
     expect(run.cpuSeconds).toBeGreaterThan(0.02)
-    expect(childrensSeconds('0m0.001s 0m0.002s\n1m2.500s 0m0.250s\n')).toBe(62.75)
+    expect(parseChildCpuSeconds('0m0.001s 0m0.002s\n1m2.500s 0m0.250s\n')).toBe(62.75)
   })
 
   it('ends with all its child processes at an interrupt', async () => {

@@ -61,13 +61,13 @@ export async function timedRun(
   return {
     exit,
     seconds,
-    cpuSeconds: childrensSeconds(times),
+    cpuSeconds: parseChildCpuSeconds(times),
     output: printed,
   }
 }
 
 /** Reads the second line of `times`: user and system time of children, `0m1.234s 0m0.567s`. */
-export function childrensSeconds(times: string): number {
+export function parseChildCpuSeconds(times: string): number {
   const fields = times.trim().split('\n')[1]?.split(' ') ?? []
   return fields.reduce((sum, field) => {
     const [, minutes, seconds] = field.match(/^(\d+)m([\d.,]+)s$/) ?? []

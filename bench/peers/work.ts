@@ -1,5 +1,5 @@
 /** The desired state that every contender has to reach on every host. */
-export interface Work {
+export interface Workload {
   /** Installed with one request, which is the fastest way for each tool. */
   readonly packages: readonly string[]
   readonly directories: readonly Directory[]
@@ -43,7 +43,7 @@ export const sizes = {
   100: { packages: 5, directories: 20, files: 65, units: 4, sysctls: 6, mounts: 4 },
 } as const
 
-export type Resources = keyof typeof sizes
+export type ResourceCount = keyof typeof sizes
 
 const packages = ['cron', 'logrotate', 'tree', 'at', 'rsyslog']
 const units = ['cron.service', 'logrotate.timer', 'atd.service', 'rsyslog.service']
@@ -57,7 +57,7 @@ const sysctls = [
   ['kernel.panic', 13],
 ] as const
 
-export function workOf(resources: Resources): Work {
+export function createWorkload(resources: ResourceCount): Workload {
   const counts = sizes[resources]
   const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
   const mounts = numbers(counts.mounts).map(index => ({
@@ -95,11 +95,11 @@ const contentOf = (file: number): string =>
 /** As the kernel prints them, so that no tool sees a difference in notation only. */
 export const mountOptions = ({ mebibytes }: Mount): readonly string[] => [`size=${mebibytes * 1024}k`, 'mode=755']
 
-export const countOf = ({ packages, directories, files, units, sysctls, mounts }: Work): number =>
+export const countOf = ({ packages, directories, files, units, sysctls, mounts }: Workload): number =>
   Math.min(1, packages.length) + directories.length + files.length + units.length + sysctls.length + mounts.length
 
 /** The file that is changed on every host in the scenario with one changed file. */
-export const spoiled = ({ files }: Work): WorkFile => {
+export const driftedFile = ({ files }: Workload): WorkFile => {
   const file = files[Math.floor(files.length / 2)]
   if (!file) throw new Error('this work has no files')
   return file

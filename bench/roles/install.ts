@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { stringify } from 'yaml'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { say } from '../../test/support/log.ts'
 import { type NativeHost, type NativeHosts, serveFolder } from '../../test/support/native-host.ts'
 import { project as checkout } from '../../test/support/run-playbook.ts'
@@ -42,7 +42,7 @@ export async function installRelease(folder: string, release: string): Promise<v
 export function installPackage(project: string, from: string): Promise<string> {
   const install = sh`cd ${project}; echo '{ "private": true }' >package.json
 npm install --silent --prefer-offline --ignore-scripts --no-audit "./$(npm pack --silent ${from})"`
-  return runHere('npm install', install, { timeoutSeconds: 600 })
+  return runLocalScript('npm install', install, { timeoutSeconds: 600 })
 }
 
 /** The hosts have no internet, so each serves Debian's build of the exporter as a release archive, the same on all. */
@@ -55,7 +55,7 @@ tar --mtime=@1 -czf node-exporter.tgz node-exporter`)
 }
 
 /** Shell text that fails unless each service answers with the declared settings. */
-export const servicesWork = `set -eux
+export const verifyServicesScript = `set -eux
 curl -fsS http://127.0.0.1/ | grep 'It works'
 runuser -u debian -- docker info --format '{{.LoggingDriver}}' | grep -x local
 runuser -u postgres -- psql -At app -c 'show max_connections' | grep -x 50

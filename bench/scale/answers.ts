@@ -1,5 +1,5 @@
 /** Output of a real converged host for one script; both are stored without the nonce that frames the output. */
-export interface Answer {
+export interface RecordedResponse {
   readonly script: string
   readonly stdout: string
   readonly stderr: string
@@ -16,7 +16,7 @@ export const nonceOf = (script: string): string | undefined => firstFrame.exec(s
 export const withoutNonce = (text: string, nonce: string): string => text.replaceAll(nonce, placeholder)
 
 /** Returns the recorded answer to a script, with its nonce; undefined if there is none. */
-export function answerTo(script: string, answers: readonly Answer[]): Answer | undefined {
+export function findResponse(script: string, answers: readonly RecordedResponse[]): RecordedResponse | undefined {
   const nonce = nonceOf(script)
   if (nonce === undefined) return undefined
   const recorded = withoutNonce(script, nonce)

@@ -2,14 +2,14 @@
  * A process that simulates many hosts: `host-process.ts COUNT`. Its parent sends the recorded answers and gets the
  * ports. Ends with its parent.
  */
-import { type Answer, answerTo } from './answers.ts'
+import { findResponse, type RecordedResponse } from './answers.ts'
 import { startSshServer } from './ssh-server.ts'
 
 export interface HostsSpec {
   readonly hostKey: string
   readonly userKey: string
   readonly count: number
-  readonly answers: readonly Answer[]
+  readonly answers: readonly RecordedResponse[]
 }
 
 process.once('disconnect', () => process.exit())
@@ -19,7 +19,7 @@ process.once('message', async (spec: HostsSpec) => {
     const { port } = await startSshServer({
       ...spec,
       answer: (_command, stdin) => {
-        const found = answerTo(stdin, spec.answers)
+        const found = findResponse(stdin, spec.answers)
         // A missing record must fail the run with a clear reason.
         if (!found)
           return {

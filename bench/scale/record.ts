@@ -2,12 +2,12 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { contenders } from '../peers/contenders.ts'
 import { peersEnvironment } from '../peers/environment.ts'
-import { Stage } from '../peers/stage.ts'
+import { Testbed } from '../peers/testbed.ts'
 import { timedRun } from '../peers/timed-run.ts'
-import { workOf } from '../peers/work.ts'
-import { type Answer, nonceOf, withoutNonce } from './answers.ts'
+import { createWorkload } from '../peers/work.ts'
+import { nonceOf, type RecordedResponse, withoutNonce } from './answers.ts'
 import { runWork } from './run-work.ts'
-import { describe, makeKeys } from './simulated-hosts.ts'
+import { makeKeys, writeInventory } from './simulated-hosts.ts'
 import { startSshServer } from './ssh-server.ts'
 
 /**
@@ -16,12 +16,12 @@ import { startSshServer } from './ssh-server.ts'
  */
 export async function record(file: string): Promise<void> {
   const peers = await peersEnvironment()
-  const stage = await Stage.open({ work: workOf(20), hosts: 1, delayMilliseconds: 0, native: true }, peers)
+  const testbed = await Testbed.open({ work: createWorkload(20), hosts: 1, delayMilliseconds: 0, native: true }, peers)
   try {
     const { andamio } = contenders
-    andamio.refuse(await timedRun(andamio.command(stage, peers), stage.folder), stage, 'any')
-    const answers: Answer[] = []
-    const home = join(stage.folder, 'recording')
+    andamio.assertValid(await timedRun(andamio.command(testbed, peers), testbed.folder), testbed, 'any')
+    const answers: RecordedResponse[] = []
+    const home = join(testbed.folder, 'recording')
     const { hostKey, userKey, identity } = makeKeys(home)
     const server = await startSshServer({
       hostKey,
@@ -29,7 +29,7 @@ export async function record(file: string): Promise<void> {
       answer: async (_command, script) => {
         const nonce = nonceOf(script)
         if (nonce === undefined) throw new Error(`a converged host got a command that changes something: ${script}`)
-        const output = await stage.runScript(script)
+        const output = await testbed.runScript(script)
         answers.push({
           script: withoutNonce(script, nonce),
           stdout: withoutNonce(output.stdout, nonce),
@@ -38,10 +38,13 @@ export async function record(file: string): Promise<void> {
         return { status: 0, ...output }
       },
     })
-    await runWork(describe([server.port], identity, home), { home, playbook: join(stage.folder, 'andamio/work.mjs') })
+    await runWork(writeInventory([server.port], identity, home), {
+      home,
+      playbook: join(testbed.folder, 'andamio/work.mjs'),
+    })
     server.close()
     await writeFile(file, `${JSON.stringify(answers, null, 2)}\n`)
   } finally {
-    await stage.close()
+    await testbed.close()
   }
 }

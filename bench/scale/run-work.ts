@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Event, RunEnd } from '../../engine/report/events.ts'
-import { processorSeconds } from '../processor.ts'
+import { processCpuSeconds } from '../cpu-time.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -24,7 +24,7 @@ export async function runWork(
   { home, playbook }: { home: string; playbook: string },
 ): Promise<WorkRun> {
   const pids = new Set([process.pid])
-  const [began, before] = [performance.now(), processorSeconds(pids)]
+  const [began, before] = [performance.now(), processCpuSeconds(pids)]
   const child = spawn(process.execPath, [playbook, '--json', '--inventory', inventory], {
     cwd: project,
     env: { ...process.env, HOME: home, XDG_STATE_HOME: join(home, 'state') },
@@ -45,7 +45,7 @@ export async function runWork(
   }, 100)
   const [status] = (await once(child, 'close')) as [number | null]
   const seconds = (performance.now() - began) / 1000
-  const cpuSeconds = processorSeconds(pids) - before
+  const cpuSeconds = processCpuSeconds(pids) - before
   clearInterval(sampler)
   const counts = Object.values(end?.hosts ?? {})
   const wrong = counts.filter(({ changed, failed, unreachable }) => changed + failed + unreachable > 0)

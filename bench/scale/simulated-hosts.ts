@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
-import type { Answer } from './answers.ts'
+import type { RecordedResponse } from './answers.ts'
 import type { HostsSpec } from './host-process.ts'
 
 /** Several processes, so that the run never waits for a single one. */
@@ -33,7 +33,7 @@ export function makeKeys(folder: string): {
 /** Starts hosts with recorded answers in separate processes, and writes what a run needs to `folder`. */
 export async function simulateHosts(
   count: number,
-  answers: readonly Answer[],
+  answers: readonly RecordedResponse[],
   folder: string,
 ): Promise<SimulatedHosts> {
   const { hostKey, userKey, identity } = makeKeys(folder)
@@ -47,11 +47,11 @@ export async function simulateHosts(
     return ports
   })
   const ports = (await Promise.all(parts)).flat()
-  return { inventory: describe(ports, identity, folder), close: () => stopAll(children) }
+  return { inventory: writeInventory(ports, identity, folder), close: () => stopAll(children) }
 }
 
 /** Writes an inventory and known_hosts for hosts on these ports, with root as user; returns the inventory's path. */
-export function describe(ports: readonly number[], identity: string, folder: string): string {
+export function writeInventory(ports: readonly number[], identity: string, folder: string): string {
   const [, type, key] = readFileSync(join(folder, '.ssh/host.pub'), 'utf8').match(/^(\S+) (\S+)/) ?? []
   const known = ports.map(port => `[127.0.0.1]:${port} ${type} ${key}\n`)
   writeFileSync(join(folder, '.ssh/known_hosts'), known.join(''))

@@ -1,5 +1,5 @@
 import ssh2 from 'ssh2'
-import { loginEnd } from '../../engine/connection/ssh-channel.ts'
+import { loginEndMarker } from '../../engine/connection/ssh-channel.ts'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 
 /** Result of a command. */
@@ -38,10 +38,10 @@ export async function startSshServer({ hostKey, userKey, answer }: SshServerOpti
   })
   const perform = async (channel: ssh2.ServerChannel, line: string): Promise<void> => {
     channel.on('error', () => undefined)
-    const command = line.replace(`echo ${loginEnd}; exec `, '')
+    const command = line.replace(`echo ${loginEndMarker}; exec `, '')
     const { status, stdout, stderr } = await answer(command, await inputOf(channel))
     channel.stderr.write(stderr)
-    channel.write(`${loginEnd}\n`)
+    channel.write(`${loginEndMarker}\n`)
     channel.write(stdout)
     channel.exit(status)
     channel.end()

@@ -8,7 +8,7 @@ export async function hashOfFile(
   encoding: 'hex' | 'base64',
 ): Promise<string> {
   const hash = createHash(algorithm)
-  for await (const chunk of piecesOfFile(file)) hash.update(chunk)
+  for await (const chunk of readChunks(file)) hash.update(chunk)
   return hash.digest(encoding)
 }
 
@@ -16,7 +16,7 @@ export async function hashOfFile(
  * Reads a file in chunks that share one buffer, so each is valid only until the next. Packages and layers exceed the
  * memory that `up` may use, and so would separate chunks awaiting garbage collection. Throws ENOENT.
  */
-export async function* piecesOfFile(file: string): AsyncGenerator<Buffer> {
+export async function* readChunks(file: string): AsyncGenerator<Buffer> {
   const buffer = Buffer.allocUnsafe(256 * 1024)
   const handle = await open(file)
   try {

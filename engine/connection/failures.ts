@@ -17,7 +17,7 @@ export function unreachable(host: string, cause: string, options?: { place?: str
 }
 
 /** An `unreachable` error whose cause is known, and is the same for all hosts. */
-export class LockedOut extends AndamioError {
+export class LockedOutError extends AndamioError {
   constructor(host: string, place: string, { cause, next }: Lockout) {
     super(unreachable(host, cause, { place, next }).failure, exitCode.unreachable)
   }

@@ -10,7 +10,7 @@ import {
   keysOf,
   keyType,
   knownHostLine,
-  knownName,
+  knownHostsName,
   readKnownHosts,
 } from './known-hosts.ts'
 
@@ -69,8 +69,8 @@ export class HostKeyCheck {
 
   static async read(host: string, endpoint: SshEndpoint, acceptNew = false): Promise<HostKeyCheck> {
     const { address, port, hostKeyAlias, knownHostsFile, otherKnownHosts = [] } = endpoint
-    const name = hostKeyAlias ?? knownName(address, port)
-    const nameWithoutPort = hostKeyAlias ?? knownName(address, 22)
+    const name = hostKeyAlias ?? knownHostsName(address, port)
+    const nameWithoutPort = hostKeyAlias ?? knownHostsName(address, 22)
     const files = await Promise.all(
       [knownHostsFile, ...otherKnownHosts].map(async file => ({ file, known: await readKnownHosts(file) })),
     )
@@ -98,7 +98,7 @@ export class HostKeyCheck {
     const revokedIn = this.#sources.find(({ revoked }) => revoked.some(same))
     if (revokedIn) throw this.#refusal('revoked', key, `marked @revoked in ${revokedIn.file} under ${this.#name}`)
     for (const file of this.#revokedHostKeys) {
-      const why = await whyRevoked(key, file)
+      const why = await findRevocationReason(key, file)
       if (why !== undefined) throw this.#refusal('revoked', key, why)
     }
     if (this.#trusted.some(same)) return
@@ -109,7 +109,7 @@ export class HostKeyCheck {
   }
 
   /** The host supports none of the offered algorithms, so it no longer has the known key. */
-  noneOffered(): AndamioError {
+  noCommonAlgorithmError(): AndamioError {
     return this.#refusal('changed')
   }
 
@@ -149,7 +149,7 @@ export class HostKeyCheck {
 }
 
 /** Returns undefined if the key is not in a RevokedHostKeys file. As with ssh, an unreadable file revokes all keys. */
-async function whyRevoked(key: Buffer, file: string): Promise<string | undefined> {
+async function findRevocationReason(key: Buffer, file: string): Promise<string | undefined> {
   const content = await readFile(file).catch((error: Error) => error)
   if (content instanceof Error) return `the list of revoked keys cannot be read: ${content.message}`
   const revoked = `revoked by ${file}`

@@ -8,7 +8,7 @@ import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { knownHostLine } from './known-hosts.ts'
-import { reconnecting } from './reconnect.ts'
+import { connectWithReconnect } from './reconnect.ts'
 import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { startFakeHost } from './testing/fake-host.ts'
@@ -63,7 +63,7 @@ test('ends the wait for a new connection after a break, without waiting for its 
       async () => broken,
       () => connectSsh('fake', endpoint(port), { signal: interrupt.signal, handshakeSeconds: 600 }),
     ]
-    const connection = await reconnecting(async () =>
+    const connection = await connectWithReconnect(async () =>
       (ways.shift() ?? (() => Promise.reject(new Error('unexpected connection'))))(),
     )
     const reading = connection.exec('cat /etc/hostname', { reads: true, timeoutSeconds: 600 })

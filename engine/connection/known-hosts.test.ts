@@ -7,7 +7,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
 import type { SshEndpoint } from './connection.ts'
 import { HostKeyCheck } from './host-key.ts'
-import { addKnownHost, knownHostLine, knownName, readKnownHosts } from './known-hosts.ts'
+import { addKnownHost, knownHostLine, knownHostsName, readKnownHosts } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, startFakeHost } from './testing/fake-host.ts'
@@ -142,7 +142,7 @@ describe('a host is accepted only with its key in known_hosts', () => {
   })
 
   test('an IPv6 address in any notation', () => {
-    expect(['2001:DB8:0::9', '2001:db8::9'].map(address => knownName(address, 2222))).toEqual(
+    expect(['2001:DB8:0::9', '2001:db8::9'].map(address => knownHostsName(address, 2222))).toEqual(
       Array(2).fill('[2001:db8::9]:2222'),
     )
   })

@@ -99,7 +99,7 @@ function matchesHash(hashed: string, name: string): boolean {
 }
 
 /** Returns the name under which OpenSSH lists an address; IPv6 addresses in their shortest form. */
-export function knownName(address: string, port: number): string {
+export function knownHostsName(address: string, port: number): string {
   const isPlainIpv6 = isIP(address) === 6 && !address.includes('%')
   const plain = isPlainIpv6 ? new URL(`ssh://[${address}]`).hostname.slice(1, -1) : address
   return port === 22 ? plain : `[${plain}]:${port}`
@@ -109,7 +109,7 @@ export const knownHostLine = (name: string, key: Buffer): string =>
   `${name} ${keyType(key)} ${key.toString('base64')}\n`
 
 interface CacheEntry {
-  readonly state: string
+  readonly fileVersion: string
   readonly known: KnownHosts
 }
 
@@ -123,10 +123,10 @@ export async function readKnownHosts(file: string): Promise<KnownHosts> {
   const settled = found !== undefined && BigInt(Date.now()) - found.ctimeMs > recentMilliseconds
   const state = settled ? [found.dev, found.ino, found.size, found.ctimeNs].join(' ') : undefined
   const before = cache.get(file)
-  if (before && before.state === state) return before.known
+  if (before && before.fileVersion === state) return before.known
   const known = parseKnownHosts(await readOrEmpty(file))
   if (state === undefined) cache.delete(file)
-  else cache.set(file, { state, known })
+  else cache.set(file, { fileVersion: state, known })
   return known
 }
 

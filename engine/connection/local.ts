@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { type ProgramResult, startProgram } from '../process/run.ts'
 import type { Connection, ExecOptions, ExecResult } from './connection.ts'
 import { unreachable } from './failures.ts'
-import { asRoot, type Running, refuseWithoutSudo, superviseCommand, withTimeLimit } from './running-command.ts'
+import { asRoot, type RunningCommand, superviseCommand, throwIfSudoRefused, withTimeLimit } from './running-command.ts'
 
 interface LocalOptions {
   /** Prefix of every command: `['chroot', '/srv/root']`, or an `unshare` with a private root. */
@@ -24,7 +24,7 @@ export function connectLocal(host: string, options: LocalOptions = {}): Connecti
 class LocalConnection implements Connection {
   readonly host: string
   readonly #options: LocalOptions
-  readonly #running = new Set<Running>()
+  readonly #running = new Set<RunningCommand>()
   #roundTrips = 0
 
   constructor(host: string, options: LocalOptions) {
@@ -42,7 +42,7 @@ class LocalConnection implements Connection {
     this.#running.add(running)
     try {
       const result = await superviseCommand(running, options, { host: this.host, command })
-      if (user.uid !== 0) refuseWithoutSudo(result, this.host, user.username)
+      if (user.uid !== 0) throwIfSudoRefused(result, this.host, user.username)
       this.#roundTrips++
       return result
     } finally {
@@ -50,9 +50,9 @@ class LocalConnection implements Connection {
     }
   }
 
-  #start(command: string): Running {
+  #start(command: string): RunningCommand {
     const [program = 'sh', ...args] = [...(this.#options.wrapper ?? []), 'sh', '-c', command]
-    return startHere(this.host, program, args, {
+    return startLocalCommand(this.host, program, args, {
       PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
       HOME: homedir(),
       ...this.#options.env,
@@ -71,20 +71,25 @@ class LocalConnection implements Connection {
 }
 
 /** Starts a program of this machine as a connection would start a command. `host` names the machine in errors. */
-export function startHere(host: string, program: string, args: readonly string[], env: NodeJS.ProcessEnv): Running {
+export function startLocalCommand(
+  host: string,
+  program: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+): RunningCommand {
   const { ended, kill, ...child } = startProgram(program, args, { env, cwd: '/', ownGroup: true })
   return {
     ...child,
     abandon: kill,
     ended: ended.then(
-      ([code, signal]) => exitOf({ code, signal }),
+      ([code, signal]) => toExitStatus({ code, signal }),
       error => Promise.reject(unreachable(host, `commands cannot be started: ${error.message}`)),
     ),
   }
 }
 
 /** The exit status of a local program, with the signal named as in SSH: `TERM`. */
-export const exitOf = ({
+export const toExitStatus = ({
   code,
   signal,
 }: Pick<ProgramResult, 'code' | 'signal'>): Pick<ExecResult, 'code' | 'signal'> => ({

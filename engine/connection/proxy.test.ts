@@ -1,18 +1,18 @@
 import { createServer, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { beforeEach, expect, test } from 'vitest'
-import { makeAuthority, makeServer } from '../pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../pki/x509.ts'
 import { redact } from '../shell/redact.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { withTimeout } from './failures.ts'
 import { httpGet } from './http-get.ts'
-import { explainRequestError, findProxy, reportProxiesTo } from './proxy.ts'
+import { explainRequestError, findProxy, initProxyReporting } from './proxy.ts'
 import { listen, proxyPassword, serve, startProxy, useProxy } from './testing/http.ts'
 import { findFreePort } from './testing/port.ts'
 
 suiteNeeds('tinyproxy')
 
-const authority = await makeAuthority('campus', 2)
-const pair = await makeServer(authority, ['keys.test'], 2)
+const authority = await createCaCertificate('campus', 2)
+const pair = await createServerCertificate(authority, ['keys.test'], 2)
 const start = () => startProxy((_, response) => response.end('a key'), pair)
 const get = async (url: string, ca = authority.certificate, limitMs = 10_000) =>
   (await httpGet(url, withTimeout(undefined, limitMs), { ca })).body.toString()
@@ -20,7 +20,7 @@ const get = async (url: string, ca = authority.certificate, limitMs = 10_000) =>
 let warnings: string[]
 beforeEach(() => {
   warnings = []
-  reportProxiesTo(text => warnings.push(text))
+  initProxyReporting(text => warnings.push(text))
 })
 
 test.each([
@@ -65,7 +65,7 @@ test.each(['http', 'socks5'])('an unusable %s proxy is bypassed, with one warnin
 
 test.each(['2004#Xy', 'pa/ss'])('the password %s is masked, although it is not percent-encoded', async password => {
   useProxy(`http://localhost:${password}@127.0.0.1:${await findFreePort()}`)
-  reportProxiesTo(text => warnings.push(text))
+  initProxyReporting(text => warnings.push(text))
   expect(redact(password)).toBe('***')
   expect(await findProxy(new URL('https://keys.test'))).toBeUndefined()
   expect(warnings).toEqual([expect.stringContaining('percent-encoded')])

@@ -19,10 +19,10 @@ let warn = (text: string): unknown => process.stderr.write(`${text}\n`)
 const proxies = new Map<string, Promise<URL | undefined>>()
 
 /** Call at the start of a run: sets the receiver of warnings, clears earlier probes, and masks the passwords. */
-export function reportProxiesTo(receiver: (text: string) => void): void {
+export function initProxyReporting(receiver: (text: string) => void): void {
   warn = receiver
   proxies.clear()
-  for (const text of configured()) maskPassword(text)
+  for (const text of configuredProxies()) maskPassword(text)
 }
 
 /** Revealing a secret masks it in all output. Other programs print the proxy URL, even one we cannot parse. */
@@ -31,14 +31,14 @@ export function maskPassword(url: string): void {
   if (password) for (const form of [password, decode(password)]) new Secret(form).reveal()
 }
 
-const configured = (): readonly string[] =>
+const configuredProxies = (): readonly string[] =>
   Object.entries(process.env).flatMap(([name, value]) => (/^(https?|all)_proxy$/i.test(name) && value) || [])
 
 export const isLoopback = ({ hostname }: URL): boolean => /^((.+\.)?localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
 
 /** Returns an agent that chooses the proxy for each request, or undefined if the environment names none. */
 export async function createProxyAgent(options: AgentOptions = {}): Promise<Agent | undefined> {
-  if (configured().length === 0) return undefined
+  if (configuredProxies().length === 0) return undefined
   const [base, { HttpProxyAgent }, http, https] = await Promise.all([
     import('agent-base'),
     import('http-proxy-agent'),
@@ -62,7 +62,7 @@ export async function findProxy(url: URL): Promise<URL | undefined> {
   const found = isLoopback(url) ? '' : getProxyForUrl(url.href)
   if (found === '') return undefined
   // The library completes `proxy:3128` with the scheme of the request; curl and Go take http.
-  const text = configured().includes(found) ? found : found.replace(/^https:/, 'http:')
+  const text = configuredProxies().includes(found) ? found : found.replace(/^https:/, 'http:')
   if (!proxies.has(text)) proxies.set(text, probeProxy(text))
   return proxies.get(text)
 }
@@ -133,7 +133,7 @@ const isUntrusted = (error: unknown): boolean =>
   /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test((error as NodeJS.ErrnoException).code ?? '')
 
 /** Whether the request fails until the user changes a setting. */
-export const needsSetting = (error: unknown): boolean =>
+export const isConfigurationError = (error: unknown): boolean =>
   isUntrusted(error) || (error instanceof ProxyRefused && error.status < 500)
 
 /** Cause of a failed request, and what to do about it. */

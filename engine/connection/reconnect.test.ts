@@ -4,7 +4,7 @@ import { needs } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
 import { connectLocal } from './local.ts'
-import { ReadOnlyConnection, reconnecting } from './reconnect.ts'
+import { connectWithReconnect, ReadOnlyConnection } from './reconnect.ts'
 import { type Entry, ScriptedConnection } from './testing/scripted-connection.ts'
 
 const lost = unreachable('cp', 'the connection broke')
@@ -17,7 +17,7 @@ async function over(...hosts: readonly (readonly Entry[])[]) {
   const ledgers = hosts.map(entries => new ScriptedConnection('cp', entries))
   const connect = vi.fn(async () => ledgers[connect.mock.calls.length - 1] ?? Promise.reject(lost))
   return {
-    connection: await reconnecting(connect),
+    connection: await connectWithReconnect(connect),
     connect,
     settled: () => Promise.all(ledgers.map(ledger => ledger.close())),
   }
@@ -80,7 +80,7 @@ describe('after a break', () => {
       Object.assign(first, { forward: () => Promise.reject(lost) }),
       Object.assign(second, { forward: async () => stream }),
     ]
-    const connection = await reconnecting(async () => connections.shift() as Connection)
+    const connection = await connectWithReconnect(async () => connections.shift() as Connection)
     expect(await connection.forward('127.0.0.1', 6443)).toBe(stream)
     expect(await connection.forward('127.0.0.1', 6443)).toBe(stream)
     expect(connections).toEqual([])
@@ -90,7 +90,7 @@ describe('after a break', () => {
     const refused = new Error('(SSH) Channel open failure: administratively prohibited')
     const only = Object.assign(new ScriptedConnection('cp', []), { forward: () => Promise.reject(refused) })
     const connect = vi.fn(async () => only)
-    await expect((await reconnecting(connect)).forward('127.0.0.1', 1)).rejects.toBe(refused)
+    await expect((await connectWithReconnect(connect)).forward('127.0.0.1', 1)).rejects.toBe(refused)
     expect(connect).toHaveBeenCalledTimes(1)
   })
 
@@ -133,7 +133,7 @@ test('a read that was cut off by `close` is not repeated, because a new connecti
     close: async () => cutOff(lost),
   }
   const connect = vi.fn(async () => first)
-  const connection = await reconnecting(connect)
+  const connection = await connectWithReconnect(connect)
   const reading = connection.exec('sh -s', ask)
   await Promise.all([connection.close(), expect(reading).rejects.toBe(lost)])
   expect(connect).toHaveBeenCalledTimes(1)

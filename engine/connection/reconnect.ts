@@ -7,7 +7,7 @@ import { isUnreachable } from './failures.ts'
  * Opens a connection that is renewed when it breaks. Commands marked `reads` are repeated once. Others reject with
  * `unreachable`, because they may have run in part; the next command uses the new connection.
  */
-export async function reconnecting(connect: () => Promise<Connection>): Promise<Connection> {
+export async function connectWithReconnect(connect: () => Promise<Connection>): Promise<Connection> {
   return new ReconnectingConnection(connect, await connect())
 }
 
@@ -34,7 +34,7 @@ class ReconnectingConnection implements Connection {
   exec(command: string, options: ExecOptions): Promise<ExecResult> {
     return this.#withConnection(
       connection => connection.exec(command, options),
-      () => !options.signal?.aborted && mayRepeat(options),
+      () => !options.signal?.aborted && isRetryable(options),
     )
   }
 
@@ -84,7 +84,7 @@ class ReconnectingConnection implements Connection {
 }
 
 /** A stream cannot be replayed: it is partly consumed by then. */
-const mayRepeat = ({ reads, stdin, stdout }: ExecOptions): boolean =>
+const isRetryable = ({ reads, stdin, stdout }: ExecOptions): boolean =>
   reads === true && !(stdin instanceof Readable) && !stdout
 
 /** Enforces check mode: refuses every command that is not marked as a read, with `check-mode-write`. */

@@ -4,25 +4,25 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import type { ExecResult } from './connection.ts'
-import { startHere } from './local.ts'
+import { startLocalCommand } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
-import { type Running, superviseCommand, withTimeLimit } from './running-command.ts'
+import { type RunningCommand, superviseCommand, withTimeLimit } from './running-command.ts'
 
 suiteNeeds('linux')
 
 const folder = useEmptyFolder()
-const opened: Running[] = []
+const opened: RunningCommand[] = []
 afterEach(() => {
   for (const way of opened.splice(0)) way.abandon()
 })
 
-const open = (): Running => {
-  const way = startHere('here', 'sh', ['-c', `exec ${rootShellCommand}`], process.env)
+const open = (): RunningCommand => {
+  const way = startLocalCommand('here', 'sh', ['-c', `exec ${rootShellCommand}`], process.env)
   opened.push(way)
   return way
 }
 const broken = (cause: string): Error => new Error(cause)
-const answer = (running: Running, timeoutSeconds = 20): Promise<ExecResult> =>
+const answer = (running: RunningCommand, timeoutSeconds = 20): Promise<ExecResult> =>
   superviseCommand(running, { timeoutSeconds }, { host: 'here', command: 'it' })
 const shell = (): RootShell => new RootShell(open(), broken)
 const run = (in_: RootShell, command: string, input?: string): Promise<ExecResult> =>

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { PassThrough, Writable } from 'node:stream'
 import { quote } from '../shell/quote.ts'
-import type { Running } from './running-command.ts'
+import type { RunningCommand } from './running-command.ts'
 
 /**
  * The loop of a persistent shell: reads the lengths of a command and of its input, then both, runs the command, and
@@ -33,14 +33,14 @@ export const rootShellCommand = `sh -c ${quote(loop)}`
  * and writes three lines to the journal, and a login shell is started for it. This does it once.
  */
 export class RootShell {
-  readonly #session: Running
+  readonly #session: RunningCommand
   readonly #broken: (cause: string) => Error
   readonly #mark = randomBytes(16).toString('hex')
   #current: { readonly stdout: DelimitedOutput; readonly stderr: DelimitedOutput } | undefined
   #ended = false
 
   /** `session` runs `rootShellCommand`; `broken` creates the error for a command that got no response. */
-  constructor(session: Running, broken: (cause: string) => Error) {
+  constructor(session: RunningCommand, broken: (cause: string) => Error) {
     this.#session = session
     this.#broken = broken
     session.stdout.on('data', (chunk: Buffer) => this.#current?.stdout.push(chunk))
@@ -61,7 +61,7 @@ export class RootShell {
   }
 
   /** Runs a command with `input` on stdin; without it, end-of-file. */
-  start(simpleCommand: string, input: Uint8Array = new Uint8Array()): Running {
+  start(simpleCommand: string, input: Uint8Array = new Uint8Array()): RunningCommand {
     if (!this.isFree) throw new Error('a shell runs one command at a time')
     const [stdout, stderr] = [new DelimitedOutput(this.#mark), new DelimitedOutput(this.#mark)]
     this.#current = { stdout, stderr }
@@ -78,7 +78,7 @@ export class RootShell {
     }
   }
 
-  async #waitForExit(stdout: DelimitedOutput, stderr: DelimitedOutput): ReturnType<() => Running['ended']> {
+  async #waitForExit(stdout: DelimitedOutput, stderr: DelimitedOutput): ReturnType<() => RunningCommand['ended']> {
     const [status] = await Promise.all([stdout.end, stderr.end])
     this.#current = undefined
     if (status !== undefined) return { code: Number(status) }
@@ -142,18 +142,18 @@ class DelimitedOutput {
 
 /** The root shells of a connection: one per concurrent command, started when needed. */
 export class RootShells {
-  readonly #open: (milliseconds: number) => Promise<Running>
+  readonly #open: (milliseconds: number) => Promise<RunningCommand>
   readonly #broken: (cause: string) => Error
   #shells: readonly RootShell[] = []
 
   /** `open` starts `rootShellCommand` as root. */
-  constructor(open: (milliseconds: number) => Promise<Running>, broken: (cause: string) => Error) {
+  constructor(open: (milliseconds: number) => Promise<RunningCommand>, broken: (cause: string) => Error) {
     this.#open = open
     this.#broken = broken
   }
 
   /** Runs a simple command in a free shell, or in a new one, which must start within `milliseconds`. */
-  async start(simpleCommand: string, input: Uint8Array | undefined, milliseconds: number): Promise<Running> {
+  async start(simpleCommand: string, input: Uint8Array | undefined, milliseconds: number): Promise<RunningCommand> {
     const free = this.#shells.find(shell => shell.isFree)
     if (free) return free.start(simpleCommand, input)
     const shell = new RootShell(await this.#open(milliseconds), this.#broken)

@@ -5,7 +5,7 @@ import type { ExecOptions, ExecResult } from './connection.ts'
 import { commandTimeout, findSudoRefusal, noSudo } from './failures.ts'
 
 /** A started command, local or remote. */
-export interface Running {
+export interface RunningCommand {
   readonly stdin: NodeJS.WritableStream
   readonly stdout: NodeJS.ReadableStream
   readonly stderr: NodeJS.ReadableStream
@@ -22,7 +22,7 @@ const graceMilliseconds = 1000
 
 /** Writes a command's stdin, reads its output up to the limit, and ends it on a timeout or an interrupt. */
 export async function superviseCommand(
-  running: Running,
+  running: RunningCommand,
   options: ExecOptions,
   place: { readonly host: string; readonly command: string },
 ): Promise<ExecResult> {
@@ -36,7 +36,7 @@ export async function superviseCommand(
     lines?.push(chunk)
   })
   writeInput(running.stdin, options.stdin)
-  const end = await withinLimits(running, options, () => ({ ...place, stderr: stderr.read().toString('utf8') }))
+  const end = await waitWithTimeout(running, options, () => ({ ...place, stderr: stderr.read().toString('utf8') }))
   lines?.end()
   return {
     code: end.code,
@@ -56,11 +56,11 @@ function writeInput(stdin: NodeJS.WritableStream, input: ExecOptions['stdin']): 
   else stdin.end(typeof input === 'string' ? Buffer.from(input) : input)
 }
 
-async function withinLimits(
-  running: Running,
+async function waitWithTimeout(
+  running: RunningCommand,
   { timeoutSeconds, signal }: ExecOptions,
   describe: () => { host: string; command: string; stderr: string },
-): Promise<Awaited<Running['ended']>> {
+): Promise<Awaited<RunningCommand['ended']>> {
   let stop: (reason: unknown) => void = () => undefined
   const stopped = new Promise<never>((_, reject) => {
     stop = reject
@@ -84,7 +84,7 @@ async function withinLimits(
   }
 }
 
-async function terminateAndAbandon(running: Running, ended: Promise<unknown>): Promise<void> {
+async function terminateAndAbandon(running: RunningCommand, ended: Promise<unknown>): Promise<void> {
   running.terminate()
   let timer: NodeJS.Timeout | undefined
   const grace = new Promise(resolve => {
@@ -106,7 +106,7 @@ export const withTimeLimit = (command: string, seconds: number): string =>
   `timeout -k 2 ${seconds} ${plainCommand.test(command) ? command : `sh -c ${quote(command)}`}`
 
 /** Exit status of `timeout` if it had to end the command. */
-export const statusOfTimeout = 124
+export const timeoutExitStatus = 124
 
 /**
  * Runs a simple command as root for another login user. Never asks for a password, because there is no input for one.
@@ -114,7 +114,7 @@ export const statusOfTimeout = 124
 export const asRoot = (simpleCommand: string): string => `sudo -n -H -- ${simpleCommand}`
 
 /** Throws `no-sudo` if a result is sudo's own refusal, with status 1, or that of a login shell without sudo, with 127. */
-export function refuseWithoutSudo(result: ExecResult, host: string, user: string): void {
+export function throwIfSudoRefused(result: ExecResult, host: string, user: string): void {
   if (result.code !== 1 && result.code !== 127) return
   const refusal = result.stdout.length === 0 && findSudoRefusal(result.stderr)
   if (refusal) throw noSudo(host, user, refusal)

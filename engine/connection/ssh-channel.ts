@@ -2,18 +2,24 @@ import { Duplex, Transform } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { Client, ClientChannel } from 'ssh2'
 import { unreachable } from './failures.ts'
-import type { Running } from './running-command.ts'
+import type { RunningCommand } from './running-command.ts'
 
 /** Sentinel error: no session was opened in time. The caller then checks its own deadline. */
 const noSession = new Error('no session within the time left')
 
 /** Separates the command's output from what the login has printed, such as an `echo` in .bashrc. */
-export const loginEnd = 'andamio-logged-in'
-const longestLoginText = 64 * 1024
+export const loginEndMarker = 'andamio-logged-in'
+const maxLoginTextBytes = 64 * 1024
 
 /** Starts a simple command in a new session. Rejects if none is opened within `milliseconds`. */
-export async function startOn(link: SshLink, command: string, milliseconds: number): Promise<Running> {
-  const opening = link.open(`echo ${loginEnd}; exec ${forAnyShell(command)}`, channel => runningOn(channel, link))
+export async function startRemoteCommand(
+  link: SshLink,
+  command: string,
+  milliseconds: number,
+): Promise<RunningCommand> {
+  const opening = link.open(`echo ${loginEndMarker}; exec ${quoteForLoginShell(command)}`, channel =>
+    toRunningCommand(channel, link),
+  )
   let timer: NodeJS.Timeout | undefined
   const limit = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(noSession), milliseconds)
@@ -35,7 +41,7 @@ const isPortable = (command: string): boolean => !/[\\!\n]/.test(command)
 const joinAndRun = `sh -c 'IFS=\${IFS#??}; eval "exec $*"' sh`
 
 /** sshd passes a command to the user's login shell, which may not be a POSIX shell. */
-function forAnyShell(command: string): string {
+function quoteForLoginShell(command: string): string {
   if (isPortable(command)) return command
   const quoteLine = (line: string) => `'${line.replace(/['\\!]+/g, run => `'${run.replace(/./g, '\\$&')}'`)}'`
   return [joinAndRun, ...command.split('\n').map(quoteLine)].join(' ')
@@ -47,7 +53,7 @@ function forAnyShell(command: string): string {
 export const isRefusedSession = (error: unknown): boolean =>
   error === noSession || (error instanceof Error && error.message.startsWith('(SSH) Channel open failure'))
 
-function runningOn(channel: ClientChannel, link: SshLink): Running {
+function toRunningCommand(channel: ClientChannel, link: SshLink): RunningCommand {
   channel.on('error', ignore)
   const stdout = channel.pipe(withoutLoginText())
   const ended = Promise.all([waitForExit(channel, link), finished(stdout)]).then(([end]) => end)
@@ -62,29 +68,29 @@ function runningOn(channel: ClientChannel, link: SshLink): Running {
   }
 }
 
-/** Drops everything up to the line `loginEnd`. Without that line, as after a forced command, it drops nothing. */
+/** Drops everything up to the line `loginEndMarker`. Without that line, as after a forced command, it drops nothing. */
 function withoutLoginText(): Transform {
   let buffered: Buffer | undefined = Buffer.alloc(0)
   return new Transform({
     transform(chunk: Buffer, _, done) {
       if (!buffered) return done(null, chunk)
       const text = Buffer.concat([buffered, chunk])
-      const at = text.indexOf(`${loginEnd}\n`)
-      buffered = at < 0 && text.length < longestLoginText ? text : undefined
-      done(null, buffered ? undefined : text.subarray(at < 0 ? 0 : at + loginEnd.length + 1))
+      const at = text.indexOf(`${loginEndMarker}\n`)
+      buffered = at < 0 && text.length < maxLoginTextBytes ? text : undefined
+      done(null, buffered ? undefined : text.subarray(at < 0 ? 0 : at + loginEndMarker.length + 1))
     },
     flush: done => done(null, buffered),
   })
 }
 
-function waitForExit(channel: ClientChannel, link: SshLink): Running['ended'] {
-  return link.untilLost((resolve, reject) => {
-    let end: Awaited<Running['ended']> | undefined
+function waitForExit(channel: ClientChannel, link: SshLink): RunningCommand['ended'] {
+  return link.rejectOnDisconnect((resolve, reject) => {
+    let end: Awaited<RunningCommand['ended']> | undefined
     channel.on('exit', (code: number | null, signal?: string) => {
       end = { code, ...(signal ? { signal: signal.replace(/^SIG/, '') } : {}) }
     })
     // A session that closes without an exit status was interrupted, so its result is unknown.
-    channel.on('close', () => (end ? resolve(end) : reject(link.broken('its session ended without a status'))))
+    channel.on('close', () => (end ? resolve(end) : reject(link.connectionError('its session ended without a status'))))
   })
 }
 
@@ -108,7 +114,7 @@ export class SshLink {
   }
 
   /** Returns the error of a lost connection, or of a command that has to be treated like one. */
-  broken(cause: string): Error {
+  connectionError(cause: string): Error {
     return this.#lost ?? unreachable(this.host, cause)
   }
 
@@ -121,7 +127,7 @@ export class SshLink {
   }
 
   /** Settles as `make` does, but rejects if the connection is lost first. */
-  untilLost<T>(make: (resolve: (value: T) => void, reject: (error: Error) => void) => void): Promise<T> {
+  rejectOnDisconnect<T>(make: (resolve: (value: T) => void, reject: (error: Error) => void) => void): Promise<T> {
     let unsubscribe = (): unknown => undefined
     const settled = new Promise<T>((resolve, reject) => {
       if (this.#lost) return reject(this.#lost)
@@ -134,14 +140,14 @@ export class SshLink {
 
   /** `attach` receives the session before any of its events, because status and output may come in the same packet. */
   open<T>(command: string, attach: (channel: ClientChannel) => T): Promise<T> {
-    return this.untilLost((resolve, reject) =>
+    return this.rejectOnDisconnect((resolve, reject) =>
       this.#client.exec(command, (error, channel) => (error ? reject(error) : resolve(attach(channel)))),
     )
   }
 
   /** Opens a stream to an address that only the host can reach. */
   forward(address: string, port: number): Promise<Duplex> {
-    return this.untilLost((resolve, reject) =>
+    return this.rejectOnDisconnect((resolve, reject) =>
       this.#client.forwardOut('127.0.0.1', 0, address, port, (error, stream) =>
         error ? reject(error) : resolve(asSocket(stream)),
       ),

@@ -25,7 +25,7 @@ interface ResolveContext {
   /** The inventory's keys for the target host: tried on a jump host after its own keys. */
   readonly keys: readonly string[]
   /** Hosts that are reached through this one, as `nameOf` identifies them. */
-  readonly beyond: readonly string[]
+  readonly downstreamHosts: readonly string[]
 }
 
 /** Default key files that are supported, in ssh's order. */
@@ -38,7 +38,7 @@ const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2
  * local user. StrictHostKeyChecking is ignored: host keys are always verified. Throws `ssh-config-invalid` (exit 64).
  */
 export const endpointOf = (explicit: LoginOverrides, config: SshConfig | undefined, user: string): SshEndpoint =>
-  resolve(explicit, { config, user, keys: [], beyond: [] })
+  resolve(explicit, { config, user, keys: [], downstreamHosts: [] })
 
 function resolve(explicit: LoginOverrides, context: ResolveContext): SshEndpoint {
   const values = context.config?.valuesFor(explicit.host, { ...explicit, fallback: context.user }) ?? new Map()
@@ -46,15 +46,15 @@ function resolve(explicit: LoginOverrides, context: ResolveContext): SshEndpoint
   const address = addressOf(explicit.host, settings.first('hostname'))
   const port = explicit.port ?? portOf(settings.first('port')) ?? 22
   const alias = validatedWord('a name', settings.first('hostkeyalias'))?.toLowerCase()
-  const ofHost = {
+  const hostTokens = {
     h: address.toLowerCase(),
     n: explicit.host,
     p: String(port),
     k: alias ?? explicit.host,
     j: lastJump(values),
   }
-  const user = explicit.user ?? userOf(settings.first('user'), ofHost) ?? context.user
-  const tokens: Tokens = { ...ofHost, r: user }
+  const user = explicit.user ?? userOf(settings.first('user'), hostTokens) ?? context.user
+  const tokens: Tokens = { ...hostTokens, r: user }
   const jump = explicit.jump?.map(hop => ({ hop, place: explicit.host })) ?? jumpOf(settings, tokens)
   return {
     address,
@@ -67,13 +67,14 @@ function resolve(explicit: LoginOverrides, context: ResolveContext): SshEndpoint
     ...revokedIn(settings, tokens),
     ...(alias ? { hostKeyAlias: alias } : {}),
     jump: jump.map(({ hop, place }, i) => {
-      const beyond = [...context.beyond, nameOf(explicit.host, explicit)]
-      if (beyond.includes(nameOf(hop.address, hop))) throw sshConfigError(place, `${hop.address} is its own jump host`)
+      const downstreamHosts = [...context.downstreamHosts, nameOf(explicit.host, explicit)]
+      if (downstreamHosts.includes(nameOf(hop.address, hop)))
+        throw sshConfigError(place, `${hop.address} is its own jump host`)
       // Only the outermost jump host's own ProxyJump applies: the others are reached through the hosts before them.
       const { address: host, ...login } = hop
       const through = { host, agent: explicit.agent, ...login, ...(i === 0 ? {} : { jump: [] }) }
       const keys = [...context.keys, ...(explicit.identityFiles ?? [])]
-      return resolve(through, { config: context.config, user: userInfo().username, keys, beyond })
+      return resolve(through, { config: context.config, user: userInfo().username, keys, downstreamHosts })
     }),
     ...(settings.places.length > 0 ? { configLocations: settings.places } : {}),
   }

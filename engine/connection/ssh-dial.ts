@@ -6,7 +6,7 @@ import { AbortError } from 'p-retry'
 import type { AnyAuthMethod, ConnectConfig, ParsedKey, SignCallback, SigningRequestOptions } from 'ssh2'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { SshEndpoint } from './connection.ts'
-import { firstLine, LockedOut, openWithTimeout, unreachable } from './failures.ts'
+import { firstLine, LockedOutError, openWithTimeout, unreachable } from './failures.ts'
 import { HostKeyCheck } from './host-key.ts'
 import { SshLink } from './ssh-channel.ts'
 import { findUnsupportedKeys, KeyLocked, KeyRing } from './ssh-keys.ts'
@@ -51,7 +51,7 @@ const algorithms = {
  */
 export async function dial(host: string, endpoint: SshEndpoint, options: DialOptions, via?: SshLink): Promise<SshLink> {
   const keys = options.keys ?? new KeyRing()
-  const { ready, lockedFiles, notes } = await keys.logins(endpoint)
+  const { ready, lockedFiles, notes } = await keys.authMethodsFor(endpoint)
   const logInWith = (methods: readonly AnyAuthMethod[]) =>
     throttleLogin(endpoint, () => logIn(host, endpoint, methods, options, via))
   if (ready.length > 0) {
@@ -220,7 +220,7 @@ function watchForLockout(socket: Socket, host: string, endpoint: SshEndpoint): v
   if (!endpoint.findLockout) return
   const check = async (): Promise<void> => {
     const lockout = socket.connecting && (await endpoint.findLockout?.())
-    if (lockout && socket.connecting) socket.destroy(new LockedOut(host, placeOf(host, endpoint), lockout))
+    if (lockout && socket.connecting) socket.destroy(new LockedOutError(host, placeOf(host, endpoint), lockout))
   }
   setTimeout(check, lockoutSeconds * 1000).unref()
 }
@@ -307,7 +307,7 @@ export function dialFailure(error: unknown, host: string, endpoint: SshEndpoint,
   if (reason !== undefined) return unreachable(host, `${reason} (${code})`, { place })
   if (level === 'client-timeout') return unreachable(host, 'it does not answer: no ssh handshake in time', { place })
   if (level === 'handshake' && check && /host key (format|algorithm)/i.test(message))
-    return new AbortError(check.noneOffered())
+    return new AbortError(check.noCommonAlgorithmError())
   if (code === 'ENOTFOUND') return new AbortError(unreachable(host, unknownName(endpoint), { place, next: dnsAdvice }))
   if (level === 'handshake') return new AbortError(unreachable(host, message, { place, ...adviseOnAlgorithm(message) }))
   return unreachable(host, message, { place })
@@ -341,7 +341,7 @@ function placeOf(host: string, { user, address, port, configLocations = [] }: Ss
   return `${host} (${user}@${address}:${port}${by})`
 }
 
-interface Refused {
+interface RefusalDetails {
   /** The available keys, and those that could not be used. */
   readonly notes: readonly string[]
   /** Number of keys that the host allowed, if it closed the connection before it had seen all. */
@@ -352,7 +352,7 @@ interface Refused {
   readonly hadNoKey?: boolean
 }
 
-async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refused): Promise<Error> {
+async function loginRefused(host: string, endpoint: SshEndpoint, refused: RefusalDetails): Promise<Error> {
   const failure = { code: 'login-refused', place: placeOf(host, endpoint), ...describeRefusal(host, endpoint, refused) }
   const isExplained = refused.signFailure ?? refused.keysTried
   const unsupported = isExplained ? [] : await findUnsupportedKeys(endpoint)
@@ -370,7 +370,7 @@ async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refuse
 function describeRefusal(
   host: string,
   { user }: SshEndpoint,
-  { notes, keysTried, locked, signFailure, hadNoKey }: Refused,
+  { notes, keysTried, locked, signFailure, hadNoKey }: RefusalDetails,
 ) {
   if (signFailure && !locked)
     return {

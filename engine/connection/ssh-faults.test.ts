@@ -6,7 +6,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../testing/scratch.ts'
 import type { Connection, SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
-import { reconnecting } from './reconnect.ts'
+import { connectWithReconnect } from './reconnect.ts'
 import { connectSsh, type SshOptions } from './ssh.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
 import { type FakeHost, type FakeHostOptions, startFakeHost } from './testing/fake-host.ts'
@@ -160,7 +160,7 @@ describe('a connection that fails', () => {
   test('a peer that accepts the connection but stays silent times out', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
     const wire = await startFaultyProxy(host.port)
-    wire.fallSilent()
+    wire.dropAllTraffic()
     const run = connectSsh('fake', endpoint(wire.port), { handshakeSeconds: 0.3, retrySeconds: 0.2 })
     const cause = 'it does not answer: no ssh handshake in time'
     await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause } })
@@ -169,7 +169,7 @@ describe('a connection that fails', () => {
   })
 
   test('an address behind a jump host that drops all packets times out as fast as a handshake', () =>
-    withFake({ swallowsForwards: true }, async ({ port }) => {
+    withFake({ ignoresForwards: true }, async ({ port }) => {
       const behind = { ...endpoint(22), jump: [endpoint(port)] }
       // Enough time for the jump host's own handshake on a busy machine.
       const run = connectSsh('fake', behind, { handshakeSeconds: 3, retrySeconds: 0.2 })
@@ -182,12 +182,12 @@ describe('a connection that fails', () => {
     const connection = await connectSsh('fake', endpoint(wire.port), { keepaliveSeconds: 0.3 })
     const runs = Array.from({ length: 8 }, () => connection.exec('sleep 3', { timeoutSeconds: 600 }))
     await vi.waitUntil(() => host.mostSessions === 5, { timeout: 30_000, interval: 10 })
-    wire.fallSilent()
+    wire.dropAllTraffic()
     for (const end of await Promise.allSettled(runs))
       expect(end).toMatchObject({ reason: { exit: 69, failure: { cause: 'it has stopped answering' } } })
     // Two keepalives, because the third one finds both unanswered, and at most one command that was under way.
-    expect(wire.swallowed).toBeGreaterThan(0)
-    expect(wire.swallowed).toBeLessThanOrEqual(3)
+    expect(wire.droppedPackets).toBeGreaterThan(0)
+    expect(wire.droppedPackets).toBeLessThanOrEqual(3)
     await connection.close()
     await wire.close()
     await host.close()
@@ -197,12 +197,12 @@ describe('a connection that fails', () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
     const wire = await startFaultyProxy(host.port)
     const connection = await connectSsh('fake', endpoint(wire.port))
-    wire.fallSilent()
+    wire.dropAllTraffic()
     // A timer gives up a message that cannot be sent. With that timer stopped, a wait for an answer would never end.
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     await connection.close()
     vi.useRealTimers()
-    await vi.waitUntil(() => wire.swallowed > 0, { timeout: 30_000, interval: 5 })
+    await vi.waitUntil(() => wire.droppedPackets > 0, { timeout: 30_000, interval: 5 })
     await wire.close()
     await host.close()
   })
@@ -248,7 +248,7 @@ describe('a connection that fails', () => {
   })
 
   test('a session that ends without a status counts as no answer, even with output', () =>
-    withFake({ keepsStatus: true }, async (_, connect) => {
+    withFake({ omitsExitStatus: true }, async (_, connect) => {
       const run = (await connect()).exec('echo half', { timeoutSeconds: 5 })
       await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause: 'its session ended without a status' } })
     }))
@@ -256,7 +256,7 @@ describe('a connection that fails', () => {
   test('a read that was cut off is repeated on a new connection', async () => {
     const host = await startFakeHost({ hostKeys: [hostKey] })
     const wire = await startFaultyProxy(host.port)
-    const connection = await reconnecting(() => connectSsh('fake', endpoint(wire.port)))
+    const connection = await connectWithReconnect(() => connectSsh('fake', endpoint(wire.port)))
     wire.cutAfter(3000)
     const run = connection.exec('seq 20000', { reads: true, timeoutSeconds: 20 })
     await vi.waitUntil(() => wire.cuts > 0, { timeout: 30_000, interval: 5 })

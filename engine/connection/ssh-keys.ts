@@ -24,7 +24,7 @@ const passphraseTries = 3
 const agentSeconds = 5
 
 /** Keys for a login, in ssh's order. */
-export interface Logins {
+export interface AuthMethods {
   readonly ready: readonly AnyAuthMethod[]
   /** For the error if none is accepted: the keys that were tried and those that could not be used. */
   readonly notes: readonly string[]
@@ -51,13 +51,17 @@ export class KeyRing {
    * in `pubkey_prepare` of OpenSSH's sshconnect2.c; but files that the inventory sets come before the agent's others.
    * Does not ask for passphrases.
    */
-  async logins(endpoint: SshEndpoint): Promise<Logins> {
+  async authMethodsFor(endpoint: SshEndpoint): Promise<AuthMethods> {
     const { user: username, identityFiles, identitiesOnly, identityFilesFirst, borrowedFiles = [] } = endpoint
     const files = await Promise.all(identityFiles.map(path => this.#read(path)))
     const agent = await this.#agent(endpoint)
     const isIn = (some: readonly KeyFile[]) => (key: ParsedKey) => some.some(({ publicKey }) => isSame(publicKey, key))
     const isNamed = isIn(files.filter(({ path }) => !borrowedFiles.includes(path)))
-    const ofAgent = (key: ParsedKey): AgentAuthMethod => ({ type: 'agent', username, agent: agent.withOnlyKey(key) })
+    const toAgentMethod = (key: ParsedKey): AgentAuthMethod => ({
+      type: 'agent',
+      username,
+      agent: agent.withOnlyKey(key),
+    })
     const named = agent.keys.filter(isNamed)
     const others = agent.keys.filter(key => !isNamed(key) && (!identitiesOnly || isIn(files)(key)))
     const notInAgent = files.filter(({ publicKey }) => ![...named, ...others].some(key => isSame(publicKey, key)))
@@ -70,15 +74,15 @@ export class KeyRing {
     const hasUnlocked = named.length + others.length + notInAgent.filter(({ private: key }) => key).length > 0
     const ready =
       identityFilesFirst || identitiesOnly
-        ? [...named.map(ofAgent), ...fromFiles, ...others.map(ofAgent)]
-        : [...named.map(ofAgent), ...others.map(ofAgent), ...fromFiles]
+        ? [...named.map(toAgentMethod), ...fromFiles, ...others.map(toAgentMethod)]
+        : [...named.map(toAgentMethod), ...others.map(toAgentMethod), ...fromFiles]
     return {
       // Without an unlocked key, a first login would only waste one of the host's login attempts.
       ready: hasUnlocked ? ready : [],
       notes: [
         ...agent.notes,
         ...(others.length > 0 ? [`${named.length > 0 ? 'other ' : ''}keys of the agent: ${others.length}`] : []),
-        ...files.map(file => noteOf(file, !notInAgent.includes(file))),
+        ...files.map(file => describeKeyFile(file, !notInAgent.includes(file))),
       ],
       lockedFiles: () =>
         locked
@@ -127,7 +131,7 @@ export class KeyRing {
 const isSame = (one: ParsedKey | undefined, other: ParsedKey): boolean =>
   one?.getPublicSSH().equals(other.getPublicSSH()) ?? false
 
-function noteOf({ path, why, isLocked }: KeyFile, isInAgent: boolean): string {
+function describeKeyFile({ path, why, isLocked }: KeyFile, isInAgent: boolean): string {
   if (isInAgent) return `${path} (in the agent)`
   return isLocked ? `${path} (encrypted)` : why ? `${path}: ${why}` : path
 }

@@ -55,7 +55,7 @@ describe('an agent that asks for approval', () => {
     const first = logIn(agent, options)
     await expect.poll(() => existsSync(at('prompts')), { timeout: 20_000 }).toBe(true)
     vi.advanceTimersByTime(60_000)
-    expect((await options.keys.logins(sshEndpoint(agent))).ready).toHaveLength(1)
+    expect((await options.keys.authMethodsFor(sshEndpoint(agent))).ready).toHaveLength(1)
     writeFileSync(at('approved'), '')
     expect([await first, countPrompts()]).toEqual(['root', 1])
   })

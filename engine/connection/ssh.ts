@@ -8,13 +8,13 @@ import { commandTimeout, unlessAborted, unreachable } from './failures.ts'
 import { RootShells, rootShellCommand } from './root-shell.ts'
 import {
   asRoot,
-  type Running,
-  refuseWithoutSudo,
-  statusOfTimeout,
+  type RunningCommand,
   superviseCommand,
+  throwIfSudoRefused,
+  timeoutExitStatus,
   withTimeLimit,
 } from './running-command.ts'
-import { isRefusedSession, type SshLink, startOn } from './ssh-channel.ts'
+import { isRefusedSession, type SshLink, startRemoteCommand } from './ssh-channel.ts'
 import { type DialOptions, dial, jumpHostLabel } from './ssh-dial.ts'
 import { PasswordSudo } from './sudo.ts'
 
@@ -99,7 +99,7 @@ class SshConnection implements Connection {
     this.#link = chain.at(-1) as SshLink
     this.#shells = new RootShells(
       milliseconds => this.#startAsRoot(rootShellCommand, milliseconds),
-      cause => this.#link.broken(cause),
+      cause => this.#link.connectionError(cause),
     )
   }
 
@@ -115,11 +115,11 @@ class SshConnection implements Connection {
       this.#inFlight++
       try {
         const result = await superviseCommand(running, remainingOptions, { host: this.host, command })
-        if (this.#user !== 'root') refuseWithoutSudo(result, this.host, this.#user)
+        if (this.#user !== 'root') throwIfSudoRefused(result, this.host, this.#user)
         this.#roundTrips++
         // The host's own time limit may end the command before the local one does.
         const timeIsUp = performance.now() - began >= options.timeoutSeconds * 1000
-        if (result.code === statusOfTimeout && timeIsUp)
+        if (result.code === timeoutExitStatus && timeIsUp)
           throw commandTimeout({ host: this.host, command, stderr: result.stderr }, options.timeoutSeconds)
         return result
       } finally {
@@ -148,7 +148,7 @@ class SshConnection implements Connection {
   async #startOnce(command: string, options: ExecOptions, milliseconds: number): Promise<Started> {
     const simple = withTimeLimit(command, options.timeoutSeconds)
     if (this.#user === 'root')
-      return { running: await startOn(this.#link, simple, milliseconds), remainingOptions: options }
+      return { running: await startRemoteCommand(this.#link, simple, milliseconds), remainingOptions: options }
     const { stdin, ...remainingOptions } = options
     if (!(stdin instanceof Readable) && !options.stdout) {
       const input = typeof stdin === 'string' ? Buffer.from(stdin) : stdin
@@ -159,8 +159,8 @@ class SshConnection implements Connection {
     return { running: await this.#startAsRoot(simple, milliseconds), remainingOptions: options }
   }
 
-  #startAsRoot(simpleCommand: string, milliseconds: number): Promise<Running> {
-    const open = (line: string) => startOn(this.#link, line, milliseconds)
+  #startAsRoot(simpleCommand: string, milliseconds: number): Promise<RunningCommand> {
+    const open = (line: string) => startRemoteCommand(this.#link, line, milliseconds)
     return this.#sudo ? this.#sudo.start(simpleCommand, open) : open(asRoot(simpleCommand))
   }
 
@@ -174,7 +174,7 @@ class SshConnection implements Connection {
 }
 
 interface Started {
-  readonly running: Running
+  readonly running: RunningCommand
   /** Options that remain for `superviseCommand`. */
   readonly remainingOptions: ExecOptions
 }

@@ -4,7 +4,7 @@ import { AndamioError, exitCode } from '../errors.ts'
 import type { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import { adviseOnTerminal, findSudoRefusal, lastLines, unlessAborted } from './failures.ts'
-import type { Running } from './running-command.ts'
+import type { RunningCommand } from './running-command.ts'
 
 const timeoutSeconds = 30
 
@@ -27,13 +27,13 @@ export class PasswordSudo {
   }
 
   /** `open` starts a command line as the login user. Throws `sudo-refused` (exit 69). */
-  start(simpleCommand: string, open: (line: string) => Promise<Running>): Promise<Running> {
+  start(simpleCommand: string, open: (line: string) => Promise<RunningCommand>): Promise<RunningCommand> {
     const starting = this.#queue.then(() => this.#start(simpleCommand, open))
     this.#queue = starting.catch(() => undefined)
     return starting
   }
 
-  async #start(simpleCommand: string, open: (line: string) => Promise<Running>): Promise<Running> {
+  async #start(simpleCommand: string, open: (line: string) => Promise<RunningCommand>): Promise<RunningCommand> {
     if (this.#refusal) throw this.#refusal
     const nonce = randomBytes(8).toString('hex')
     const [prompt, ready] = [`password-${nonce}`, `root-${nonce}`]
@@ -53,7 +53,7 @@ export class PasswordSudo {
   }
 
   /** Answers the prompt, and resolves to the command's own stderr. */
-  #authenticate({ stdin, stderr, ended }: Running, prompt: string, ready: string): Promise<PassThrough> {
+  #authenticate({ stdin, stderr, ended }: RunningCommand, prompt: string, ready: string): Promise<PassThrough> {
     return new Promise((resolve, reject) => {
       let text = ''
       let hasAnswered = false

@@ -48,13 +48,13 @@ keep_attributes() { [ ! -f "$1" ] || [ -L "$1" ] || copy_attributes -- "$1" "$2"
 /** Lists the files to which a secret was written, one a line, so that later runs do not show their text. */
 export const secretFiles: string = '/var/lib/andamio/secret-files'
 
-export const listAsSecret = (path: string): string => sh`grep -qsxF -- ${path} ${secretFiles} ||
+export const markSecretScript = (path: string): string => sh`grep -qsxF -- ${path} ${secretFiles} ||
   (umask 077; mkdir -p -m 0755 ${dirname(secretFiles)}; printf '%s\n' ${path} >>${secretFiles})`
 
 const destinationOf = ({ path, destination = path }: UploadFile): string => destination
 
 const listSecrets = (files: readonly UploadFile[]): string =>
-  files.flatMap(file => (file.isSecret ? listAsSecret(destinationOf(file)) : [])).join('\n')
+  files.flatMap(file => (file.isSecret ? markSecretScript(destinationOf(file)) : [])).join('\n')
 
 /** Shell text that runs before a file is written; if it exits, nothing is written. */
 interface UploadGuard {
@@ -81,7 +81,7 @@ export async function sendEntries(
   return connection.exec(argv.map(quote).join(' '), {
     ...(stdin && { stdin }),
     files,
-    timeoutSeconds: guard.seconds + secondsFor(files),
+    timeoutSeconds: guard.seconds + uploadTimeoutSeconds(files),
   })
 }
 
@@ -99,11 +99,11 @@ export async function sendAndRun(
   guard: UploadGuard = noGuard,
 ): Promise<ExecResult & { readonly isInPlace: boolean }> {
   checkModes([file])
-  const result = await connection.exec(`sh -c ${quote(unpackThen([file], guard.script, script))}`, {
+  const result = await connection.exec(`sh -c ${quote(unpackAndRunScript([file], guard.script, script))}`, {
     ...options,
     stdin: archive([file]),
     files: [file],
-    timeoutSeconds: timeoutSeconds + guard.seconds + secondsFor([file]),
+    timeoutSeconds: timeoutSeconds + guard.seconds + uploadTimeoutSeconds([file]),
   })
   const isMarked = result.stdout.subarray(0, inPlaceMarker.length).equals(Buffer.from(inPlaceMarker))
   const stdout = isMarked ? result.stdout.subarray(inPlaceMarker.length) : result.stdout
@@ -115,7 +115,7 @@ function checkModes(entries: readonly UploadEntry[]): void {
   for (const { mode } of entries) if (!/^0?[0-7]{3,4}$/.test(mode)) throw new TypeError(`not an octal mode: ${mode}`)
 }
 
-function secondsFor(files: readonly UploadFile[]): number {
+function uploadTimeoutSeconds(files: readonly UploadFile[]): number {
   const bytes = files.reduce((sum, { content }) => sum + Buffer.byteLength(content), 0)
   return 60 + Math.ceil(bytes / bytesPerSecond)
 }
@@ -251,11 +251,11 @@ ${raw(directories.length > 0 ? makeDirectories(directories) : '')}
 ${raw(files.map(({ path }, number) => sh`mv -fT ${String(number)} ${path}`).join('\n'))}`
 }
 
-/** First line of the output of `unpackThen` when all files are in place. */
+/** First line of the output of `unpackAndRunScript` when all files are in place. */
 const inPlaceMarker = 'andamio: in place\n'
 
 /** Like `unpack`, then runs `script` with the traps and working directory reset, and without stdin. */
-const unpackThen = (files: readonly UploadFile[], guard: string, script: string): string =>
+const unpackAndRunScript = (files: readonly UploadFile[], guard: string, script: string): string =>
   sh`${raw(unpack(files, guard))}
 trap - EXIT HUP INT TERM PIPE; rm -rf "$stage"; cd "$OLDPWD"; exec </dev/null; printf %s ${inPlaceMarker}
 ${raw(script)}`

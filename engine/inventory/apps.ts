@@ -6,10 +6,10 @@ const text = (what: string) => z.string({ error: what }).min(1, { error: what })
 const path = text('a path, such as ../shop')
 
 /** Accepts a string in place of the long form. */
-const orText = <T extends z.ZodType>(expand: (text: string) => unknown, schema: T) =>
+const withShorthand = <T extends z.ZodType>(expand: (text: string) => unknown, schema: T) =>
   z.preprocess(value => (typeof value === 'string' && value !== '' ? expand(value) : value), schema)
 
-const paths = orText(one => [one], listOf('paths', path).min(1, { error: 'at least one path' }))
+const paths = withShorthand(one => [one], listOf('paths', path).min(1, { error: 'at least one path' }))
 
 /** YAML reads 3.10 as 3.1, so only whole numbers may go without quotes. */
 const argument = z
@@ -18,7 +18,7 @@ const argument = z
   })
   .transform(String)
 
-const image = orText(
+const image = withShorthand(
   context => ({ context }),
   strictObject('a build context, { context, dockerfile, target, args }, or { archive }', {
     archive: path.exactOptional(),
@@ -45,7 +45,7 @@ const dataFields = {
 const dataEntries = <Shape extends z.ZodRawShape>(fields: Shape) =>
   z.record(
     z.string(),
-    orText(envFile => ({ envFile }), strictObject('an env file, or { envFile, files }', fields)),
+    withShorthand(envFile => ({ envFile }), strictObject('an env file, or { envFile, files }', fields)),
     { error: 'objects, each as `name: env file`' },
   )
 
@@ -64,13 +64,13 @@ const app = strictObject('a folder, or { manifests, images, ... }', {
   requires: listOf('systems or apps', text('a name')).optional(),
   secrets: dataEntries({ ...dataFields, type: text('the type of a Secret').optional() }).optional(),
   configMaps: dataEntries(dataFields).optional(),
-  omit: orText(one => [one], listOf('kinds or objects', text('Kind or Kind/name'))).optional(),
+  omit: withShorthand(one => [one], listOf('kinds or objects', text('Kind or Kind/name'))).optional(),
   ingress: oneOf(['nginx', 'traefik']).optional(),
 })
 
 /** The key `apps` of an inventory. Its paths are relative to the inventory. */
 export const apps = z.record(
   z.string(),
-  orText(folder => ({ folder }), app),
+  withShorthand(folder => ({ folder }), app),
   { error: 'applications, each as `name: folder`' },
 )

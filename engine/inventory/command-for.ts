@@ -6,7 +6,7 @@ import { calledAs } from './called-as.mjs'
 export const defaultInventory = 'local'
 
 /** Options of a command that select the lab and a part of it. */
-export interface Asked {
+export interface LabSelection {
   readonly inventory?: string | undefined
   readonly limit?: string | undefined
   readonly only?: string | undefined
@@ -18,7 +18,7 @@ export interface Asked {
 }
 
 /** Converts the options to arguments: `['--inventory', 'my.yaml', '--limit', 'workers']`. */
-export function flagsOf(options: Asked): string[] {
+export function flagsOf(options: LabSelection): string[] {
   const { inventory, limit, only, skip, var: variables = [], source, takeOver = [], pruneData } = options
   return [
     ...(inventory === undefined ? [] : ['--inventory', inventory]),
@@ -37,7 +37,7 @@ export function flagsOf(options: Asked): string[] {
  * inventory it would work on another lab. Every command that andamio suggests for a lab comes from here.
  */
 export function commandFor(
-  { asked = {} }: { readonly asked?: Asked },
+  { asked = {} }: { readonly asked?: LabSelection },
   playbook: string,
   ...extraArgs: readonly string[]
 ): string {
@@ -49,7 +49,7 @@ export function commandFor(
 
 /** A line of advice with the command that restores what is lost. Volumes that are intact are newer than any backup. */
 export function adviseRestore(
-  lab: { readonly asked?: Asked; readonly backup?: NewestBackup | undefined },
+  lab: { readonly asked?: LabSelection; readonly backup?: NewestBackup | undefined },
   lost: 'objects' | 'volumes',
 ): string {
   const backup = (lost === 'volumes' && lab.backup?.withVolumes) || lab.backup

@@ -81,7 +81,7 @@ export class InventoryDocument {
   }
 
   /** Returns warnings about numbers under these keys that YAML parsing changes, such as `1.10`. */
-  changedNumbers(keys: readonly string[]): readonly string[] {
+  listNumberWarnings(keys: readonly string[]): readonly string[] {
     return describeChangedNumbers(this.#document, keys).map(({ offset, message }) => `${this.#at(offset)}: ${message}`)
   }
 
@@ -286,9 +286,9 @@ const pathOf = (nodes: readonly unknown[]): Path =>
     return isSeq(node) ? [node.items.indexOf(nodes[i + 1])] : []
   })
 
-const plainStep = /^[^.:\s[\]"]*(\[\d+:\d+\][^.:\s[\]"]*)?$/
+const unquotedSegment = /^[^.:\s[\]"]*(\[\d+:\d+\][^.:\s[\]"]*)?$/
 /** One part of a path, in quotes if its end would be ambiguous. */
-const shown = (step: string | number): string => (plainStep.test(`${step}`) ? `${step}` : JSON.stringify(step))
+const shown = (step: string | number): string => (unquotedSegment.test(`${step}`) ? `${step}` : JSON.stringify(step))
 
 const ansibleAdvice = (file: string): Problem => ({
   message: 'this is an inventory of Ansible',

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { limitTo } from './groups.ts'
+import { applyLimit } from './groups.ts'
 
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const groups = new Map([
@@ -7,7 +7,7 @@ const groups = new Map([
   ['workers', ['worker1', 'worker2', 'worker3']],
   ['storage', ['nfs', 'worker3']],
 ])
-const limit = (pattern: string) => limitTo(pattern, hosts, groups)
+const limit = (pattern: string) => applyLimit(pattern, hosts, groups)
 
 describe('--limit', () => {
   it.each([

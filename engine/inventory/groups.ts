@@ -2,8 +2,8 @@ import { usageError } from '../errors.ts'
 import { quote } from '../shell/quote.ts'
 import { didYouMean } from '../suggest.ts'
 import type { InventoryDocument } from './document.ts'
-import { allowedName, expandRange, groupName } from './names.ts'
-import type { ParsedValues } from './shape.ts'
+import { expandRange, groupName, suggestValidName } from './names.ts'
+import type { ParsedValues } from './schema.ts'
 
 interface Membership {
   /** Hosts by group, in the inventory's order; `all` first. */
@@ -16,7 +16,7 @@ interface Membership {
  * Resolves the members of all groups, including child groups. A group exists if `groups:` declares it, if a play uses
  * it (`known`), or, if plays use none (`any`), if a host lists it.
  */
-export function membership(
+export function resolveMembership(
   document: InventoryDocument,
   declared: ParsedValues['groups'],
   direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
@@ -60,7 +60,7 @@ function checkNames(
 ): void {
   for (const [group, { children }] of Object.entries(declared)) {
     if (!groupName.pattern.test(group))
-      document.problem(['groups', group], `expected ${groupName.what}`, allowedName(group, groupName), 'key')
+      document.problem(['groups', group], `expected ${groupName.what}`, suggestValidName(group, groupName), 'key')
     if (direct.has(group))
       document.problem(['groups', group], 'is also the name of a host', 'rename one of them', 'key')
     children.forEach((child, i) => {
@@ -74,7 +74,7 @@ function checkNames(
     groups.forEach((group, i) => {
       const path = ['hosts', writtenAs, 'groups', i]
       if (!groupName.pattern.test(group))
-        document.problem(path, `expected ${groupName.what}`, allowedName(group, groupName))
+        document.problem(path, `expected ${groupName.what}`, suggestValidName(group, groupName))
       else if (direct.has(group)) document.problem(path, `${group} is also the name of a host`, 'rename one of them')
       else if (!groupNames.has(group)) reportUnknownGroup(document, path, group, groupNames)
     })
@@ -134,7 +134,7 @@ const termPattern = /(?:\[[^\]]*\]|[^,\s:[\]]|[[\]])+/g
  * `~` and a regular expression, `workers[0:1]` for the first two of a group, a list of these; `&` intersects, `!`
  * excludes. Exclusions are applied last, wherever they are. A range of hosts may be written as in the inventory.
  */
-export function limitTo(pattern: string, hosts: readonly string[], groups: Groups): readonly string[] {
+export function applyLimit(pattern: string, hosts: readonly string[], groups: Groups): readonly string[] {
   const terms = pattern.match(termPattern) ?? []
   const plain = terms.filter(term => !/^[!&]/.test(term))
   const marked = (mark: string) => terms.filter(term => term.startsWith(mark)).map(term => term.slice(1))
@@ -166,7 +166,7 @@ function findMatchingHosts(term: string, hosts: readonly string[], groups: Group
     if (last !== undefined) return found.slice(from, last === ':' ? undefined : Number(last.slice(1)) + 1)
     return found.slice(from, from === -1 ? undefined : from + 1)
   }
-  const matches = matcher(term)
+  const matches = createMatcher(term)
   const byGroup = [...groups].filter(([group]) => matches(group)).flatMap(([, members]) => members)
   const byName = hosts.filter(matches)
   if (byName.length > 0 || [...groups.keys()].some(matches)) return [...byName, ...byGroup]
@@ -182,7 +182,7 @@ const unknownLimitError = (term: string, next: string) =>
   })
 
 /** `*` matches any text, `?` any character, `[ab]` one of these, everything else itself. */
-function matcher(term: string): (name: string) => boolean {
+function createMatcher(term: string): (name: string) => boolean {
   if (term.startsWith('@'))
     throw unknownLimitError(
       term,

@@ -6,7 +6,7 @@ import { closest, didYouMean } from '../suggest.ts'
 import { calledAs } from './called-as.mjs'
 import type { LabHosts } from './lab.ts'
 import type { ParseOptions } from './parse.ts'
-import { shownPath, textOfFile } from './text-file.ts'
+import { decodeTextFile, displayPath } from './text-file.ts'
 
 export interface OpenOptions {
   readonly cwd: string
@@ -36,16 +36,16 @@ export async function openInventory(nameOrPath: string, options: OpenOptions): P
     readBytes(resolve(options.cwd, file)).catch(error => throwReadError(error, nameOrPath, isPath, options)),
     import('./parse.ts'),
   ])
-  const text = textOfFile(bytes)
-  return { text, parse: parseOptions => parseInventory(shownPath(file, options.cwd), text, parseOptions) }
+  const text = decodeTextFile(bytes)
+  return { text, parse: parseOptions => parseInventory(displayPath(file, options.cwd), text, parseOptions) }
 }
 
-const piped = new Map<string, Buffer>()
+const pipeContents = new Map<string, Buffer>()
 
 /** An inventory is loaded again once its roles and systems are known, and a pipe can be read only once. */
 async function readBytes(path: string): Promise<Buffer> {
-  const bytes = piped.get(path) ?? (await readFile(path))
-  if (!(await stat(path)).isFile()) piped.set(path, bytes)
+  const bytes = pipeContents.get(path) ?? (await readFile(path))
+  if (!(await stat(path)).isFile()) pipeContents.set(path, bytes)
   return bytes
 }
 
@@ -55,7 +55,7 @@ async function throwReadError(
   isPath: boolean,
   { builtinFolder, cwd, namedBy: place = '--inventory' }: OpenOptions,
 ): Promise<never> {
-  const names = (await filesIn(builtinFolder)).map(file => file.replace(inventoryExtension, ''))
+  const names = (await listInventoryFiles(builtinFolder)).map(file => file.replace(inventoryExtension, ''))
   const builtinAdvice = `use one that comes with the project: ${names.join(', ')}`
   if (error.code === 'EISDIR') {
     throw usageError({
@@ -90,7 +90,7 @@ async function throwReadError(
 const inventoryExtension = /\.(ya?ml|json)$/i
 
 /** Names of possible inventories in a folder; empty if it cannot be read. */
-const filesIn = async (folder: string): Promise<readonly string[]> =>
+const listInventoryFiles = async (folder: string): Promise<readonly string[]> =>
   (await readdir(folder, { withFileTypes: true }).catch(() => []))
     .filter(entry => !entry.isDirectory() && inventoryExtension.test(entry.name))
     .map(({ name }) => name)
@@ -102,7 +102,7 @@ async function adviceForFolder(given: string, cwd: string, otherwise: string): P
   const all = await readdir(folder).catch(() => [])
   if (all.some(name => /^(group_vars|host_vars|.*\.ini)$/.test(name)))
     return `It is an inventory of Ansible. Convert it for andamio: ${calledAs('import-ansible')} ${quote(given)} --out my.yaml`
-  const [first, ...others] = await filesIn(folder)
+  const [first, ...others] = await listInventoryFiles(folder)
   if (first === undefined) return `Give a file, or ${otherwise}`
   const more = others.length > 0 ? `; there are also ${others.slice(0, 5).join(', ')}` : ''
   return `Give a file in it, such as ${join(given, first)}${more}; or ${otherwise}`

@@ -22,7 +22,7 @@ export const groupName: NameRule = {
 }
 
 /** Returns the nearest name that `rule` allows, as a hint: `control-plane` for `Control_Plane`. */
-export function allowedName(name: string, rule: NameRule): string | undefined {
+export function suggestValidName(name: string, rule: NameRule): string | undefined {
   const normalized = name.toLowerCase().replace(/[_.\s]+/g, '-')
   return normalized !== name && rule.pattern.test(normalized) ? `such as ${normalized}` : undefined
 }
@@ -33,7 +33,7 @@ export const MAX_HOSTS = 250
 export const MAX_STATIC_HOSTS = 1000
 
 /** Whether a key under `hosts:` can be a host name or a range. */
-export function namesHosts(key: string): boolean {
+export function isValidHostPattern(key: string): boolean {
   const names = expandRange(key)
   return typeof names !== 'string' && names.every(name => hostName.pattern.test(name))
 }
@@ -47,7 +47,7 @@ export function expandRange(text: string): readonly string[] | string {
   if (text.length > 1024 && text.includes('[')) return 'too long for a range'
   const [, before = '', inside, after = ''] = /^([^[\]]*)\[([^[\]]*)\](.*)$/s.exec(text) ?? []
   if (inside === undefined) return /[[\]]/.test(text) ? 'a range is written name[1:3]' : [text]
-  const [steps, rest] = [stepsOf(inside), expandRange(after)]
+  const [steps, rest] = [listRangeValues(inside), expandRange(after)]
   if (typeof steps === 'string') return steps
   if (typeof rest === 'string') return rest
   if (steps.length * rest.length > MAX_STATIC_HOSTS) return tooMany
@@ -57,7 +57,7 @@ export function expandRange(text: string): readonly string[] | string {
 /** The lower limit for new hosts is checked for the lab as a whole. */
 const tooMany = `more than ${MAX_STATIC_HOSTS} hosts`
 
-function stepsOf(range: string): readonly string[] | string {
+function listRangeValues(range: string): readonly string[] | string {
   const [, from = '', to = '', step = '1'] =
     /^(\d{1,9}|[a-z]|[A-Z]):(\d{1,9}|[a-z]|[A-Z])(?::(\d{1,9}))?$/.exec(range) ?? []
   const inLetters = /^[a-z]+$/i.test(from)

@@ -6,7 +6,14 @@ import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
 import { describeChangedNumbers, isPlain } from './document.ts'
 import { allVarsOf, type LabHosts } from './lab.ts'
-import { checkRoleVars, type GivenVars, mergeVars, type RoleVars, secretsIn, type VarsOptions } from './variables.ts'
+import {
+  checkRoleVars,
+  type InventoryVars,
+  mergeVars,
+  type RoleVars,
+  secretsIn,
+  type VarsOptions,
+} from './variables.ts'
 
 export interface Override {
   readonly role: string
@@ -41,7 +48,7 @@ export function refuseUnknownRoles(overrides: readonly Override[], roleVars: Rol
 export function applyOverrides(lab: LabHosts, overrides: readonly Override[], options: VarsOptions): LabHosts {
   const layers = overrides
     .filter(({ role }) => Object.hasOwn(options.roleVars, role))
-    .map((override): GivenVars => ({ [override.role]: { [override.name]: checkedValue(lab, override, options) } }))
+    .map((override): InventoryVars => ({ [override.role]: { [override.name]: checkedValue(lab, override, options) } }))
   if (layers.length === 0) return lab
   const given = mergeVars(...layers)
   const roles = lab.roles?.map((entry, index) => ({

@@ -1,17 +1,17 @@
 import { isIP, SocketAddress } from 'node:net'
 import { InventoryDocument, type Path } from './document.ts'
-import { limitTo, membership } from './groups.ts'
+import { applyLimit, resolveMembership } from './groups.ts'
 import type { InventoryHost, LabHosts, RoleEntry } from './lab.ts'
-import { allowedName, expandRange, hostName, MAX_HOSTS, MAX_STATIC_HOSTS, namesHosts } from './names.ts'
+import { expandRange, hostName, isValidHostPattern, MAX_HOSTS, MAX_STATIC_HOSTS, suggestValidName } from './names.ts'
 import { applyOverrides, type Override } from './overrides.ts'
 import type { ProviderName } from './provider-fields.ts'
-import { checkRoleTargets, checkWaits, roleEntries } from './roles.ts'
-import { type ParsedValues, parseValues } from './shape.ts'
+import { checkRoleOrder, checkRoleTargets, roleEntries } from './roles.ts'
+import { type ParsedValues, parseValues } from './schema.ts'
 import { findTypoInKey } from './typos.ts'
 import { checkRoleVars, checkVars, mergeVars, sourceAt, type VarsOptions } from './variables.ts'
 
 /** A variable of a role, for a problem with its value. */
-export interface VariableOf {
+export interface VariableRef {
   readonly role: string
   readonly variable: string
 }
@@ -21,11 +21,11 @@ export interface VariableOf {
  * path. For a field or a variable, the place is the line that sets it: at the host, its groups or for the whole lab; or
  * the host's name if it is not set.
  */
-export type RefuseHost = (
+export type ReportInventoryProblem = (
   of: string | readonly string[] | undefined,
   message: string,
   next: string,
-  at?: string | VariableOf,
+  at?: string | VariableRef,
 ) => void
 
 export interface ParseOptions extends VarsOptions {
@@ -41,7 +41,7 @@ export interface ParseOptions extends VarsOptions {
   /** Values of `--var`. Those for roles that are not in `roleVars` are ignored. */
   readonly overrides?: readonly Override[]
   /** The caller's own validation of the whole lab. */
-  readonly needs?: (lab: LabHosts, refuse: RefuseHost) => void
+  readonly needs?: (lab: LabHosts, refuse: ReportInventoryProblem) => void
 }
 
 type HostEntry = ParsedValues['hosts'][string] & { readonly writtenAs: string }
@@ -59,7 +59,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
   const listed = new Set([...entries.values()].flatMap(({ groups }) => groups))
   // An empty group with the same name as a host would hide that host.
   const playGroups = playTargets.filter(name => !entries.has(name) || listed.has(name))
-  const { groupsOf, hostsOf } = membership(
+  const { groupsOf, hostsOf } = resolveMembership(
     document,
     inventory.groups,
     entries,
@@ -70,7 +70,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     members.length > 0 || group in inventory.groups ? group : [],
   )
   // Hosts with invalid names have been reported already; they and their groups still count.
-  const refused = Object.entries(inventory.hosts).filter(([name]) => !namesHosts(name))
+  const refused = Object.entries(inventory.hosts).filter(([name]) => !isValidHostPattern(name))
   const targets = ['all', ...existing, ...entries.keys(), ...refused.flatMap(([name, { groups }]) => [name, ...groups])]
   checkRoleTargets(document, roles ?? [], new Set(targets))
   checkEntries(document, roles ?? [], options)
@@ -119,7 +119,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     ...(inventory.apps && { apps: inventory.apps }),
     ...(inventory.systems?.length > 0 && { systems: inventory.systems }),
   }
-  for (const warning of document.changedNumbers(['vars', 'apps'])) options.warn?.(warning)
+  for (const warning of document.listNumberWarnings(['vars', 'apps'])) options.warn?.(warning)
   const lab = applyOverrides(asWritten, options.overrides ?? [], options)
   // Checks of the whole lab make sense only if its groups and provider are valid.
   const hasValidGroups = document.isValidAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)
@@ -132,7 +132,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
       throw error
     }
   document.throwIfAny()
-  return options.limit === undefined ? lab : { ...lab, selected: limitTo(options.limit, names, hostsOf) }
+  return options.limit === undefined ? lab : { ...lab, selected: applyLimit(options.limit, names, hostsOf) }
 }
 
 /** Comes first, because every later check takes time for each host of each range. */
@@ -153,7 +153,7 @@ function refuseTooManyHosts(document: InventoryDocument): void {
 function checkEntries(document: InventoryDocument, entries: readonly RoleEntry[], options: VarsOptions): void {
   const { entryRoles } = options
   if (entryRoles === undefined) return
-  checkWaits(document, entries, entryRoles)
+  checkRoleOrder(document, entries, entryRoles)
   for (const [index, { vars = {} }] of entries.entries())
     checkRoleVars(entryRoles[index] ?? '', vars, options, sourceAt(document, ['roles', index, 'vars']))
 }
@@ -163,10 +163,14 @@ const createProblemReporter = (
   entries: ReadonlyMap<string, HostEntry>,
   { provider, settings, hosts, vars }: Pick<LabHosts, 'provider' | 'hosts' | 'vars'> & { readonly settings: object },
   groups: ParsedValues['groups'],
-): RefuseHost => {
+): ReportInventoryProblem => {
   // Invalid fields have been reported already.
   const isValid = document.snapshotValidity()
-  const findVariablePath = (host: string | undefined, entry: HostEntry | undefined, { role, variable }: VariableOf) => {
+  const findVariablePath = (
+    host: string | undefined,
+    entry: HostEntry | undefined,
+    { role, variable }: VariableRef,
+  ) => {
     const of = hosts.find(({ name }) => name === host)?.groups.toReversed() ?? []
     const places: (readonly [Path, unknown])[] = [
       [['hosts', entry?.writtenAs ?? ''], entry?.vars],
@@ -205,12 +209,12 @@ function expandHosts(
       refuse(names, 'worker[1:3] is worker1, worker2 and worker3')
       continue
     }
-    const own = ownAddresses(document, writtenAs, host, names.length)
+    const own = expandAddressRanges(document, writtenAs, host, names.length)
     for (const [i, name] of names.entries()) {
       const earlier = entries.get(name)
       const typo = findTypoInKey(name)
       if (typo) refuse(typo.message, typo.next)
-      else if (!hostName.pattern.test(name)) refuse(`expected ${hostName.what}`, allowedName(name, hostName))
+      else if (!hostName.pattern.test(name)) refuse(`expected ${hostName.what}`, suggestValidName(name, hostName))
       else if (earlier)
         refuse(`host ${name} already exists`, `it is in ${earlier.writtenAs}, too: rename or remove one`)
       else entries.set(name, { ...host, ...own(i), writtenAs })
@@ -224,7 +228,7 @@ function expandHosts(
 }
 
 /** Returns a function that gives host `i` of a range its addresses from a range such as `10.20.0.[11:13]`. */
-function ownAddresses(
+function expandAddressRanges(
   document: InventoryDocument,
   writtenAs: string,
   host: ParsedValues['hosts'][string],
@@ -255,7 +259,7 @@ function refuseSharedAddresses(
   const byInternalAddress = new Map<string, { readonly name: string; readonly isInternal: boolean }>()
   for (const [name, entry] of entries) {
     const login = { port: 22, jump: [], ...settings, ...entry } as Readonly<Record<string, unknown>>
-    const [address, internal] = [login.address, login.internal].map(canonical)
+    const [address, internal] = [login.address, login.internal].map(normalizeAddress)
     const refuse = (field: string, message: string) =>
       document.problem(['hosts', entry.writtenAs, field], message, `${name} needs one of its own`)
     if (address !== undefined) {
@@ -277,7 +281,7 @@ function refuseSharedAddresses(
  * Returns the normal form of an address or name; undefined for a range that does not match its hosts, which was
  * reported before.
  */
-function canonical(address: unknown): string | undefined {
+function normalizeAddress(address: unknown): string | undefined {
   if (typeof address !== 'string' || address.includes('[')) return undefined
   const isPlainIpv6 = isIP(address) === 6 && !address.includes('%')
   return isPlainIpv6 ? new SocketAddress({ address, family: 'ipv6' }).address : address.toLowerCase().replace(/\.$/, '')

@@ -236,4 +236,4 @@ type Values<Shape extends z.ZodRawShape> = z.infer<z.ZodObject<Shape, z.core.$st
 /** Type of `LabHosts.settings` for this provider. */
 export type SettingsOf<P extends ProviderName> = Values<(typeof providerFields)[P]['settings']>
 /** Type of `InventoryHost.size` for this provider. */
-export type SizeOf<P extends ProviderName> = Values<(typeof providerFields)[P]['host']>
+export type HostFieldsOf<P extends ProviderName> = Values<(typeof providerFields)[P]['host']>

@@ -50,7 +50,11 @@ export function checkRoleTargets(
 }
 
 /** Checks that `after` names only earlier roles, which rules out cycles. `names` has the role of each entry. */
-export function checkWaits(document: InventoryDocument, entries: readonly RoleEntry[], names: readonly string[]): void {
+export function checkRoleOrder(
+  document: InventoryDocument,
+  entries: readonly RoleEntry[],
+  names: readonly string[],
+): void {
   const inOrder = [...entries.entries()].toSorted(
     ([, one], [, other]) => Number(one.stage === 'after-cluster') - Number(other.stage === 'after-cluster'),
   )

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { textOfFile } from './text-file.ts'
+import { decodeTextFile } from './text-file.ts'
 
 const text = 'lab: own # für Ann\nprovider: static\n'
 const utf16 = (content: string) => Buffer.from(content, 'utf16le')
@@ -17,7 +17,7 @@ describe('a text file', () => {
     ['line ends of old Macs', Buffer.from(text.replaceAll('\n', '\r'))],
     ['Ctrl-Z at the end', Buffer.from(`${text}\x1A`)],
   ])('is decoded: %s', (_, bytes) => {
-    expect(textOfFile(bytes)).toBe(text)
+    expect(decodeTextFile(bytes)).toBe(text)
   })
 
   it.each([
@@ -27,23 +27,23 @@ describe('a text file', () => {
     ['a closing fence alone', `${text}\`\`\`\n\n`, text],
     ['fences in a file of Windows', `\uFEFF\`\`\`yaml\r\n${text.replaceAll('\n', '\r\n')}\`\`\`\r\n`, `\n${text}`],
   ])('is read without its Markdown fence, with the same line numbers: %s', (_, written, read) => {
-    expect(textOfFile(Buffer.from(written))).toBe(read)
+    expect(decodeTextFile(Buffer.from(written))).toBe(read)
   })
 
   it('keeps text that only resembles a fence', () => {
     const inside = 'a: |\n  ```\n  code\n  ```\nb: "~~~"\n'
-    expect(textOfFile(Buffer.from(inside))).toBe(inside)
+    expect(decodeTextFile(Buffer.from(inside))).toBe(inside)
   })
 
   it('is read without the byte-order marks of joined files', () => {
-    expect(textOfFile(Buffer.from('\uFEFFa: 1\r\n\uFEFFb: 2\r\n'))).toBe('a: 1\nb: 2\n')
+    expect(decodeTextFile(Buffer.from('\uFEFFa: 1\r\n\uFEFFb: 2\r\n'))).toBe('a: 1\nb: 2\n')
   })
 
   it('marks the bytes of another encoding', () => {
-    expect(textOfFile(Buffer.from('a: für\n', 'latin1'))).toBe('a: f\uFFFDr\n')
+    expect(decodeTextFile(Buffer.from('a: für\n', 'latin1'))).toBe('a: f\uFFFDr\n')
   })
 
   it('may be empty', () => {
-    expect(textOfFile(Buffer.alloc(0))).toBe('')
+    expect(decodeTextFile(Buffer.alloc(0))).toBe('')
   })
 })

@@ -7,7 +7,7 @@ import { isAbsolute, relative, resolve, sep } from 'node:path'
  *
  * Bytes of another encoding become U+FFFD. The caller decides whether that matters: in a comment it does not.
  */
-export function textOfFile(bytes: Uint8Array): string {
+export function decodeTextFile(bytes: Uint8Array): string {
   return (
     new TextDecoder(encodingOf(bytes))
       .decode(bytes)
@@ -32,7 +32,7 @@ function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16
 }
 
 /** Shortens a path for people: relative if it is in the current folder, else as it was given. */
-export function shownPath(given: string, cwd: string): string {
+export function displayPath(given: string, cwd: string): string {
   const relativePath = relative(cwd, resolve(cwd, given))
   const isOutside =
     relativePath === '' || relativePath === '..' || relativePath.startsWith(`..${sep}`) || isAbsolute(relativePath)

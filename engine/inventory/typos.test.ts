@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
 import { parseInventory } from './parse.ts'
 import { catchProblems, describeProblem } from './testing/problems.ts'
-import { textOfFile } from './text-file.ts'
+import { decodeTextFile } from './text-file.ts'
 
 const knownGroups = ['control-plane', 'workers']
 
@@ -89,10 +89,12 @@ it.each([
 })
 
 it('accepts a byte of another encoding in a comment', () => {
-  expect(problemsOf(textOfFile(Buffer.from(`# für Ann\n${host('cp: { address: 192.0.2.1 }')}`, 'latin1')))).toEqual([])
+  expect(problemsOf(decodeTextFile(Buffer.from(`# für Ann\n${host('cp: { address: 192.0.2.1 }')}`, 'latin1')))).toEqual(
+    [],
+  )
 })
 
-const fixture = async (path: string) => textOfFile(await readFile(new URL(`fixtures/${path}`, import.meta.url)))
+const fixture = async (path: string) => decodeTextFile(await readFile(new URL(`fixtures/${path}`, import.meta.url)))
 const plan = '{\n  "format": "andamio-plan/1",\n  "lab": "own"\n}\n'
 
 it.each([

@@ -33,7 +33,7 @@ const lookalikes: readonly (readonly [RegExp, string, string])[] = [
 ]
 
 /** Finds a character that looks like another one, or is invisible. */
-export function lookalike(text: string): (Typo & { readonly offset: number }) | undefined {
+export function findLookalike(text: string): (Typo & { readonly offset: number }) | undefined {
   const found = lookalikes.flatMap(([pattern, what, next]) => {
     const at = text.search(pattern)
     if (at < 0) return []
@@ -48,7 +48,7 @@ export function findTypoInKey(key: string, known: readonly string[] = []): Typo 
   const [, name, separator, value = ''] = /^([\w-]+)\s*([:=])\s*(\S*)/.exec(key) ?? []
   const next = `write ${name}: ${/^[{[]/.test(value) ? '...' : value}`
   if (separator === '=') return { message: 'a colon is missing', next }
-  const typo = lookalike(key)
+  const typo = findLookalike(key)
   if (typo) return { message: typo.message, next: typo.next }
   if (separator === ':') return { message: 'a space is missing after the colon', next }
   const field = Object.hasOwn(ansibleNames, key) ? ansibleNames[key] : undefined
@@ -71,7 +71,7 @@ export function findTypoInSyntax(text: string, offset: number, error: string): T
   const start = text.lastIndexOf('\n', offset - 1) + 1
   const line = /^.*/.exec(text.slice(start))?.[0] ?? ''
   const code = line.replace(/(^|\s)#.*$/, '')
-  const typo = lookalike(code)
+  const typo = findLookalike(code)
   if (typo) return { ...typo, offset: start + typo.offset }
 
   const open = findUnclosed(text, offset)
@@ -114,10 +114,10 @@ function findUnclosed(text: string, end: number): { readonly offset: number; rea
   for (let i = 0; i < end; i++) {
     const char = text[i] as string
     const startsToken = i === 0 || /[\s[{,:]/.test(text[i - 1] as string)
-    if (char === '#' && startsToken) i = nextOr(text.indexOf('\n', i), end)
+    if (char === '#' && startsToken) i = indexOrEnd(text.indexOf('\n', i), end)
     else if ((char === '"' || char === "'") && startsToken) {
       const from = i
-      do i = nextOr(text.indexOf(char, i + 1), end)
+      do i = indexOrEnd(text.indexOf(char, i + 1), end)
       while (i < end && char === '"' && text[i - 1] === '\\')
       if (i >= end) return { offset: from, quote: true }
     } else if (char === '[' || char === '{') brackets.push(i)
@@ -127,4 +127,4 @@ function findUnclosed(text: string, end: number): { readonly offset: number; rea
   return last === undefined ? undefined : { offset: last, quote: false }
 }
 
-const nextOr = (found: number, end: number): number => (found < 0 ? end : found)
+const indexOrEnd = (found: number, end: number): number => (found < 0 ? end : found)

@@ -4,7 +4,7 @@ import { Secret } from '../shell/secret.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import type { InventoryDocument, Path } from './document.ts'
 import { AddressesOf, type RoleEntry } from './lab.ts'
-import { describeValue } from './shape.ts'
+import { describeValue } from './schema.ts'
 
 /** Defaults by role and variable, which define the variables that an inventory may set, and their types. */
 export type RoleVars = Readonly<Record<string, Readonly<Record<string, DefaultValue>>>>
@@ -23,7 +23,7 @@ export interface VarsOptions {
   readonly secretRoles?: readonly string[]
   readonly warn?: (text: string) => void
 }
-export type GivenVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
+export type InventoryVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
 
 /**
  * Refuses unknown variables, and values of another type than the default. An undeclared role belongs to another
@@ -32,7 +32,7 @@ export type GivenVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
 export function checkVars(
   document: InventoryDocument,
   path: Path,
-  given: GivenVars,
+  given: InventoryVars,
   options: VarsOptions,
   entries: readonly RoleEntry[] = [],
 ): void {
@@ -71,7 +71,7 @@ export const sourceAt = (document: InventoryDocument, path: Path): VarsSource =>
 /** Checks the variables of a known role. */
 export function checkRoleVars(
   role: string,
-  vars: GivenVars[string],
+  vars: InventoryVars[string],
   { roleVars, setElsewhere = {}, secretRoles = [], warn }: VarsOptions,
   { problem, placeOf, isUnquoted }: VarsSource,
 ): void {
@@ -87,7 +87,7 @@ export function checkRoleVars(
       problem([name], `${role} takes no secret`, 'only variables of your own roles can name one')
       continue
     }
-    for (const text of secretRoles.includes(role) ? textsIn(value, known[name], [name]) : []) {
+    for (const text of secretRoles.includes(role) ? listStrings(value, known[name], [name]) : []) {
       const mistake = describeMistake(text, isUnquoted)
       if (mistake) warn?.(`${placeOf(text.path)}: ${mistake}`)
     }
@@ -99,22 +99,25 @@ export function checkRoleVars(
   }
 }
 
-interface Text {
+interface StringValue {
   readonly path: Path
   readonly value: string
   /** Whether a default says what type it must have. */
   readonly isTyped: boolean
 }
 
-function textsIn(value: Json, defaultValue: unknown, path: Path): readonly Text[] {
+function listStrings(value: Json, defaultValue: unknown, path: Path): readonly StringValue[] {
   if (typeof value === 'string') return [{ path, value, isTyped: defaultValue !== undefined && defaultValue !== null }]
-  if (Array.isArray(value)) return value.flatMap((item, i) => textsIn(item, Object(defaultValue)[0], [...path, i]))
-  if (!isMap(value) || secretNamedBy(value)) return []
-  return Object.entries(value).flatMap(([key, item]) => textsIn(item, Object(defaultValue)[key], [...path, key]))
+  if (Array.isArray(value)) return value.flatMap((item, i) => listStrings(item, Object(defaultValue)[0], [...path, i]))
+  if (!isMap(value) || parseSecretRef(value)) return []
+  return Object.entries(value).flatMap(([key, item]) => listStrings(item, Object(defaultValue)[key], [...path, key]))
 }
 
 /** Recognises text that was meant as something else: a boolean of YAML 1.1, which Ansible reads, or a secret. */
-function describeMistake({ path, value, isTyped }: Text, isUnquoted: VarsSource['isUnquoted']): string | undefined {
+function describeMistake(
+  { path, value, isTyped }: StringValue,
+  isUnquoted: VarsSource['isUnquoted'],
+): string | undefined {
   if (/^\S+\.age#\S+$/.test(value))
     return `${value} is taken as plain text. For the secret of that name, write { secret: ${value} }`
   if (isTyped || !/^(yes|no|on|off)$/i.test(value) || !isUnquoted(path)) return undefined
@@ -129,7 +132,7 @@ export interface SecretName {
 
 const secretForm = 'a secret is named as { secret: FILE.age#NAME }'
 
-function secretNamedBy(value: Json): SecretName | undefined {
+function parseSecretRef(value: Json): SecretName | undefined {
   const written = isMap(value) && Object.keys(value).length === 1 ? value.secret : undefined
   const [, file, name] = (typeof written === 'string' && /^(.+\.age)#(.+)$/.exec(written)) || []
   return file === undefined || name === undefined ? undefined : { file, name }
@@ -140,7 +143,7 @@ const isMap = (value: Json): value is { readonly [key: string]: Json } =>
 
 /** Replaces each `{ secret: FILE.age#NAME }` in a value, at any depth. */
 export function replaceSecrets(value: Json, replace: (secret: SecretName) => unknown): Json {
-  const secret = secretNamedBy(value)
+  const secret = parseSecretRef(value)
   // Variables pass through the engine untouched, so a role can receive more than JSON.
   if (secret) return replace(secret) as Json
   if (Array.isArray(value)) return value.map(item => replaceSecrets(item, replace))
@@ -155,7 +158,7 @@ export function secretsIn(value: Json): readonly SecretName[] {
 }
 
 /** Finds a role whose name has one or two typos, or other separators: `nfs_server`, `nfsServer`. */
-function findMisspelledRole(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
+function findMisspelledRole(role: string, vars: InventoryVars[string], declared: RoleVars): string | undefined {
   const plain = (name: string) => name.toLowerCase().replace(/[^a-z0-9]/g, '')
   const names = Object.keys(declared)
   const intended = names.find(name => plain(name) === plain(role)) ?? closest(role, names, 2)
@@ -166,14 +169,14 @@ function findMisspelledRole(role: string, vars: GivenVars[string], declared: Rol
 }
 
 /** `nfs` may mean `nfs-server`, or a role of the user's own: the user has to decide. */
-function findAbbreviatedRole(role: string, vars: GivenVars[string], declared: RoleVars): string | undefined {
+function findAbbreviatedRole(role: string, vars: InventoryVars[string], declared: RoleVars): string | undefined {
   const given = Object.keys(vars)
   const has = (known: object) => given.length > 0 && given.every(name => Object.hasOwn(known, name))
   return Object.keys(declared).find(name => name.split('-').includes(role) && has(declared[name] ?? {}))
 }
 
 /** Merges variables; later layers override earlier ones, variable by variable. */
-export function mergeVars(...layers: readonly GivenVars[]): GivenVars {
+export function mergeVars(...layers: readonly InventoryVars[]): InventoryVars {
   const merged: Record<string, Record<string, Json>> = {}
   for (const layer of layers) {
     for (const [role, vars] of Object.entries(layer)) merged[role] = { ...merged[role], ...vars }
@@ -192,7 +195,7 @@ type Mismatch = { readonly path: Path } & (
  */
 function findMismatch(value: Json, defaultValue: DefaultValue): Mismatch | undefined {
   if (defaultValue === null) return undefined
-  const isSecret = secretNamedBy(value) !== undefined
+  const isSecret = parseSecretRef(value) !== undefined
   if (isSecret && (typeof defaultValue === 'string' || defaultValue instanceof Secret)) return undefined
   if (defaultValue instanceof Secret) return { path: [], expected: 'a secret', got: 'a plain value', next: secretForm }
   const got = isSecret ? 'a secret, which is text' : describeValue(value)

@@ -8,9 +8,9 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
-import { existingAuthority, openAuthority } from './authority.ts'
+import { loadExistingCa, openCa } from './authority.ts'
 import { renewalReason } from './renewal.ts'
-import { makeAuthority } from './x509.ts'
+import { createCaCertificate } from './x509.ts'
 
 suiteNeeds('openssl')
 
@@ -19,9 +19,9 @@ const names = ['registry.lab.internal', '127.0.0.1']
 const folder = useEmptyFolder()
 
 test('an authority is created once, and then opened again', async () => {
-  expect(await existingAuthority(folder)).toBeUndefined()
-  const first = await openAuthority(folder, 'demo')
-  const again = await openAuthority(folder, 'other')
+  expect(await loadExistingCa(folder)).toBeUndefined()
+  const first = await openCa(folder, 'demo')
+  const again = await openCa(folder, 'other')
   expect(again.certificate).toBe(first.certificate)
   const certificate = new X509Certificate(first.certificate)
   expect(certificate.ca).toBe(true)
@@ -29,7 +29,7 @@ test('an authority is created once, and then opened again', async () => {
 })
 
 test('a TLS client that trusts the authority accepts the server under its name and its address, and no other', async () => {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { key, certificate } = await authority.server('registry', names)
   const server = createServer({ key: key.reveal(), cert: certificate }, (_, answer) => answer.end('hello'))
   await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
@@ -43,7 +43,7 @@ test('a TLS client that trusts the authority accepts the server under its name a
     expect(await ask(undefined, authority.certificate)).toBe('hello')
     expect(await ask('registry.lab.internal', authority.certificate)).toBe('hello')
     await expect(ask('elsewhere.lab.internal', authority.certificate)).rejects.toThrow('altnames')
-    const stranger = await makeAuthority('stranger', 10)
+    const stranger = await createCaCertificate('stranger', 10)
     await expect(ask(undefined, stranger.certificate)).rejects.toThrow(/unable to|self-signed/)
   } finally {
     server.close()
@@ -51,7 +51,7 @@ test('a TLS client that trusts the authority accepts the server under its name a
 })
 
 test('OpenSSL accepts the chain for a server', async () => {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   await authority.server('registry', names)
   const file = (name: string) => join(folder, 'pki', name)
   const args = ['verify', '-x509_strict', '-purpose', 'sslserver', '-CAfile', file('ca.crt'), file('registry.crt')]
@@ -61,7 +61,7 @@ test('OpenSSL accepts the chain for a server', async () => {
 test('every file is 0600 in a folder of 0700, with any umask', async () => {
   const umask = process.umask(0)
   try {
-    await (await openAuthority(folder, 'demo')).server('registry', names)
+    await (await openCa(folder, 'demo')).server('registry', names)
   } finally {
     process.umask(umask)
   }
@@ -72,7 +72,7 @@ test('every file is 0600 in a folder of 0700, with any umask', async () => {
 })
 
 test('a certificate is kept while it is valid, and replaced if its names change', async () => {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const first = await authority.server('registry', names)
   expect((await authority.server('registry', [...names].reverse())).certificate).toBe(first.certificate)
   const moved = ['registry.lab.internal', '127.0.0.2']
@@ -83,7 +83,7 @@ test('a certificate is kept while it is valid, and replaced if its names change'
 })
 
 test('says why a certificate must be renewed', async () => {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { key, certificate } = await authority.server('registry', ['::1', ...names])
   const pair = { key: key.reveal(), certificate }
   const later = (days: number) => new Date(Date.now() + days * 86_400_000)
@@ -94,11 +94,11 @@ test('says why a certificate must be renewed', async () => {
   expect(why({}, 266)).toContain('it expires on')
   expect(why({ certificate: 'garbage' })).toBe('it cannot be read')
   expect(why({ key: await readFile(join(folder, 'pki', 'ca.key'), 'utf8') })).toBe('it does not match its key')
-  expect(why({ certificate: (await makeAuthority('x', 9)).certificate })).toBe('another authority signed it')
+  expect(why({ certificate: (await createCaCertificate('x', 9)).certificate })).toBe('another authority signed it')
 })
 
 test('a certificate may have a shorter validity, and is kept until a month before it expires', async () => {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { certificate } = await authority.server('short', names, 90)
   const days = (Date.parse(new X509Certificate(certificate).validTo) - Date.now()) / 86_400_000
   expect(days).toBeGreaterThan(89.9)
@@ -110,18 +110,18 @@ test('a certificate may have a shorter validity, and is kept until a month befor
 })
 
 test('an authority that expires soon is an error with advice', async () => {
-  await openAuthority(folder, 'demo')
-  const short = await makeAuthority('andamio lab demo', 29)
+  await openCa(folder, 'demo')
+  const short = await createCaCertificate('andamio lab demo', 29)
   await writeFile(join(folder, 'pki', 'ca.crt'), short.certificate)
-  await expect(openAuthority(folder, 'demo')).rejects.toMatchObject({
+  await expect(openCa(folder, 'demo')).rejects.toMatchObject({
     failure: { code: 'authority-expired', next: expect.stringContaining('Move') },
   })
 })
 
 test('a key without a certificate, left by a killed run, is replaced by a complete pair', async () => {
-  const before = await openAuthority(folder, 'demo')
+  const before = await openCa(folder, 'demo')
   await rm(join(folder, 'pki', 'ca.crt'))
-  const after = await openAuthority(folder, 'demo')
+  const after = await openCa(folder, 'demo')
   expect(after.certificate).not.toBe(before.certificate)
   await expect(after.server('registry', names)).resolves.toHaveProperty('certificate')
 })

@@ -5,9 +5,9 @@ import { AndamioError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
 import { daysLeft, renewalReason, renewBeforeDays } from './renewal.ts'
 
-const authorityDays = 3650
+const caValidityDays = 3650
 /** Browsers and Go accept a longer validity, but a lab without an `up` for over a year is probably forgotten. */
-const serverDays = 397
+const serverValidityDays = 397
 
 export interface ServerCertificate {
   readonly certificate: string
@@ -15,7 +15,7 @@ export interface ServerCertificate {
 }
 
 /** A lab's CA, stored in `pki/` of its state folder. If the folder is lost, a new CA is created. */
-export interface Authority {
+export interface CertificateAuthority {
   /** PEM, for clients that must trust it. */
   readonly certificate: string
   /**
@@ -28,11 +28,11 @@ export interface Authority {
 }
 
 /** Opens the lab's CA, or creates it on first use. Throws `authority-expired` if it is valid for less than 30 days. */
-export async function openAuthority(stateFolder: string, lab: string): Promise<Authority> {
-  const existing = await existingAuthority(stateFolder)
+export async function openCa(stateFolder: string, lab: string): Promise<CertificateAuthority> {
+  const existing = await loadExistingCa(stateFolder)
   if (existing) return existing
-  const { makeAuthority } = await import('./x509.ts')
-  const created = await makeAuthority(`andamio lab ${lab}`, authorityDays)
+  const { createCaCertificate } = await import('./x509.ts')
+  const created = await createCaCertificate(`andamio lab ${lab}`, caValidityDays)
   // Write the key first: a certificate without its key would block every later attempt.
   await writePrivateFile(keyFile(stateFolder, 'ca'), created.key)
   await writePrivateFile(certificateFile(stateFolder, 'ca'), created.certificate)
@@ -40,7 +40,7 @@ export async function openAuthority(stateFolder: string, lab: string): Promise<A
 }
 
 /** Returns the lab's CA if it has one; creates nothing. */
-export async function existingAuthority(stateFolder: string): Promise<Authority | undefined> {
+export async function loadExistingCa(stateFolder: string): Promise<CertificateAuthority | undefined> {
   const pair = await read(stateFolder, 'ca')
   if (!pair) return undefined
   if (daysLeft(pair.certificate) < renewBeforeDays) {
@@ -49,7 +49,7 @@ export async function existingAuthority(stateFolder: string): Promise<Authority 
       code: 'authority-expired',
       message: `The lab's certificate authority expires in ${Math.floor(daysLeft(pair.certificate))} days.`,
       place,
-      cause: `It was created for ${authorityDays} days.`,
+      cause: `It was created for ${caValidityDays} days.`,
       next: `Move ${join(stateFolder, 'pki')} away and run up: every host then gets certificates from a new authority.`,
     })
   }
@@ -61,7 +61,7 @@ interface Pair {
   readonly certificate: string
 }
 
-function authority(stateFolder: string, ca: Pair): Authority {
+function authority(stateFolder: string, ca: Pair): CertificateAuthority {
   const existingServer = async (name: string, names: readonly string[]): Promise<ServerCertificate | undefined> => {
     const pair = await read(stateFolder, name)
     return pair && renewalReason(pair, ca.certificate, names) === undefined ? asServer(pair) : undefined
@@ -69,12 +69,12 @@ function authority(stateFolder: string, ca: Pair): Authority {
   const server = async (
     name: string,
     names: readonly string[],
-    days: number = serverDays,
+    days: number = serverValidityDays,
   ): Promise<ServerCertificate> => {
     const existing = await existingServer(name, names)
     if (existing) return existing
-    const { makeServer } = await import('./x509.ts')
-    const created = await makeServer(ca, names, days)
+    const { createServerCertificate } = await import('./x509.ts')
+    const created = await createServerCertificate(ca, names, days)
     await writePrivateFile(keyFile(stateFolder, name), created.key)
     await writePrivateFile(certificateFile(stateFolder, name), created.certificate)
     return asServer(created)

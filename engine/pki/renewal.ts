@@ -20,12 +20,12 @@ export function renewalReason(
   if (!certificate.verify(signer.publicKey)) return 'another authority signed it'
   if (namesOf(certificate).join() !== sortNames(names).join()) return `it names ${namesOf(certificate).join(', ')}`
   if (!matchesKey(certificate, pair.key)) return 'it does not match its key'
-  const expiresSoon = isDue(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
+  const expiresSoon = isDueForRenewal(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
   return expiresSoon ? `it expires on ${certificate.validTo}` : undefined
 }
 
 /** Whether a certificate has expired, or is in the last third of its lifetime. */
-export function isDue({ validFrom, validTo }: X509Certificate, now = new Date()): boolean {
+export function isDueForRenewal({ validFrom, validTo }: X509Certificate, now = new Date()): boolean {
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)]
   return to - now.getTime() < (to - from) / 3
 }

@@ -31,7 +31,7 @@ export interface KeyAndCertificate {
 }
 
 /** Creates a self-signed CA that may sign servers and clients, but no intermediate CAs. */
-export async function makeAuthority(name: string, days: number): Promise<KeyAndCertificate> {
+export async function createCaCertificate(name: string, days: number): Promise<KeyAndCertificate> {
   const keys = await newKeys()
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [name] }],
@@ -48,7 +48,7 @@ export async function makeAuthority(name: string, days: number): Promise<KeyAndC
 }
 
 /** Creates a server's key and certificate. `names` are DNS names and IP addresses; at least one. */
-export async function makeServer(
+export async function createServerCertificate(
   authority: KeyAndCertificate,
   names: readonly string[],
   days: number,

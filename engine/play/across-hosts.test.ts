@@ -17,7 +17,7 @@ import { defineRole, type RoleView } from './role.ts'
 import { playAssigned } from './role-entries.ts'
 import type { RunOptions } from './run-parts.ts'
 import type { Step } from './step.ts'
-import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from './testing/lab.ts'
 import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
@@ -42,7 +42,7 @@ async function run(step: Step, { names = ['lb', 'a', 'b'], limit = names, lost, 
   const { exit, events } = await performSteps([step], {
     lab: { ...labOf(names, { web: names.slice(1) }), selected: limit },
     options,
-    provider: async () => strictProvider(Object.fromEntries(names.map(name => [name, runningHere]))),
+    provider: async () => strictProvider(Object.fromEntries(names.map(name => [name, runningOnLocalhost]))),
     connect: () => async host => (host === lost ? Promise.reject(unreachable(host, 'silent')) : connectLocal(host)),
   })
   const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')

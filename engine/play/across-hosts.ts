@@ -4,10 +4,10 @@ import { didYouMean } from '../suggest.ts'
 import { PlaybookError } from './playbook-error.ts'
 import type { Run } from './run.ts'
 
-const surroundingHosts = ({ around = [] }: AnyResource): readonly string[] => around.flatMap(({ on }) => on)
+const delegateHosts = ({ around = [] }: AnyResource): readonly string[] => around.flatMap(({ on }) => on)
 
 export function refuseUnknownHosts({ lab }: Run, resource: AnyResource): void {
-  const others = [...(resource.readsFrom ?? []), ...surroundingHosts(resource)]
+  const others = [...(resource.readsFrom ?? []), ...delegateHosts(resource)]
   if (others.length === 0) return
   const names = new Set(lab.hosts.map(({ name }) => name))
   const unknownHost = others.find(host => !names.has(host))
@@ -21,7 +21,7 @@ export function refuseUnknownHosts({ lab }: Run, resource: AnyResource): void {
 
 /** Without `serial`, `around` would drain all hosts at once, and leave a load balancer without backends. */
 export function refuseDrainOfAll(host: string, resource: AnyResource): void {
-  if (surroundingHosts(resource).every(other => other === host)) return
+  if (delegateHosts(resource).every(other => other === host)) return
   throw new PlaybookError(
     'around needs serial, or its before would be applied for all hosts at once',
     "Add serial: 1 to the play, or to the role's entry in the inventory. serial: '100%' changes all hosts at once.",

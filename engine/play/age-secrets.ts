@@ -8,7 +8,7 @@ import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
 import { configsFolder } from './folders.ts'
 import { secretFile } from './operator-secrets.ts'
-import { calledFrom } from './playbook-error.ts'
+import { callerLocation } from './playbook-error.ts'
 
 /**
  * Decrypts a file of `name: value` lines, and returns a function that gives a secret by its name. The key is
@@ -18,16 +18,21 @@ export async function ageSecrets(path: URL | string): Promise<(name: string) => 
   const file = path instanceof URL ? fileURLToPath(path) : path
   const values = parseSecrets(await decryptFile(file))
   if (typeof values === 'string')
-    throw unreadable(file, `it is not a YAML map of names to texts: ${values}`, secretsForm)
+    throw unreadable(file, `it is not a YAML map of names to texts: ${values}`, secretsFormatHint)
   return name => {
     const value = values.get(name)
     if (value) return new Secret(value)
-    if (value === '') throw unreadable(file, `its value for ${name} is empty`, secretsForm, calledFrom())
-    throw unreadable(file, `it has no value for ${name}`, didYouMean(name, [...values.keys()], 'it has'), calledFrom())
+    if (value === '') throw unreadable(file, `its value for ${name} is empty`, secretsFormatHint, callerLocation())
+    throw unreadable(
+      file,
+      `it has no value for ${name}`,
+      didYouMean(name, [...values.keys()], 'it has'),
+      callerLocation(),
+    )
   }
 }
 
-export const secretsForm = 'Write one name: value on each line, with the value in quotes.'
+export const secretsFormatHint = 'Write one name: value on each line, with the value in quotes.'
 
 const unreadable = (file: string, cause: string, next: string, place = file): AndamioError =>
   usageError({ code: 'secret-unreadable', message: `Cannot read a secret from ${file}`, place, cause, next })

@@ -41,11 +41,11 @@ async function runStep(step: Step, { typed, terminal = true, check = false, yes 
 
 const costs = {
   preflight: async () => undefined,
-  spends: async () => 'make 1 instance (b) in account 1, for about 0.10 USD an hour',
+  describeNewCosts: async () => 'make 1 instance (b) in account 1, for about 0.10 USD an hour',
 }
 
 it('asks before money is spent, and accepts a no', async () => {
-  const question = `This will ${await costs.spends()}. Continue? (yes/no) `
+  const question = `This will ${await costs.describeNewCosts()}. Continue? (yes/no) `
   const [yes, no] = [
     await runStep(askToSpend(), { typed: 'yes', provider: costs }),
     await runStep(askToSpend(), { typed: '', provider: costs }),
@@ -57,7 +57,7 @@ it.each([
   ['--yes', { yes: true, provider: costs }],
   ['--check', { check: true, provider: costs }],
   ['no terminal', { terminal: false, provider: costs }],
-  ['no costs', { provider: { spends: async () => undefined } }],
+  ['no costs', { provider: { describeNewCosts: async () => undefined } }],
   ['a provider without costs', {}],
 ] satisfies [string, Asked][])('does not ask with %s', async (_, more) => {
   expect(await runStep(askToSpend(), more)).toEqual({ prompt: '', ended: 'goes on' })

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { type AndamioError, usageError } from '../errors.ts'
 import { sh } from '../shell/sh.ts'
 import { listStateFiles } from './forget-lab.ts'
-import { ask, isYes } from './prompt.ts'
+import { isYes, promptUser } from './prompt.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
 import { defineStep, type Step } from './step.ts'
@@ -17,7 +17,7 @@ export function confirmName(consequence: string): Step {
     async perform(run: Run): Promise<void> {
       if (!(await hasLabToRemove(run))) return
       if (!run.options.check)
-        await askName(run, [consequence, ...(await describeHosts(run))].join('\n'), 'nothing was removed')
+        await promptForLabName(run, [consequence, ...(await describeHosts(run))].join('\n'), 'nothing was removed')
       run.gate.isConfirmed = true
     },
   })
@@ -47,10 +47,10 @@ async function describeHosts(run: Run): Promise<readonly string[]> {
  * Asks for the lab's name, unless `--yes` is given. Throws `not-confirmed`, with `outcome` in the message, on any other
  * answer.
  */
-export async function askName(run: Run, consequence: string, outcome: string): Promise<void> {
+export async function promptForLabName(run: Run, consequence: string, outcome: string): Promise<void> {
   if (run.options.yes) return
   const { name } = run.lab
-  const answer = await ask(`${consequence}\nType the lab's name, ${name}, to go on: `, run.signal)
+  const answer = await promptUser(`${consequence}\nType the lab's name, ${name}, to go on: `, run.signal)
   if (answer.trim() === name) return
   throw usageError({
     code: 'not-confirmed',
@@ -60,8 +60,8 @@ export async function askName(run: Run, consequence: string, outcome: string): P
 }
 
 /** Asks a yes/no question and returns whether the answer is yes. Throws as `ask` does. */
-export const agrees = async (question: string, signal: AbortSignal): Promise<boolean> =>
-  isYes(await ask(question, signal))
+export const promptYesNo = async (question: string, signal: AbortSignal): Promise<boolean> =>
+  isYes(await promptUser(question, signal))
 
 const hostsStay = (provider: string): AndamioError =>
   usageError({
@@ -78,11 +78,11 @@ export function askToSpend(): Step {
   return defineStep({
     title: 'Ask before money is spent',
     async perform(run: Run): Promise<void> {
-      if (run.options.check || run.options.yes || !run.provider.spends || !process.stdin.isTTY) return
-      const what = await run.provider.spends()
+      if (run.options.check || run.options.yes || !run.provider.describeNewCosts || !process.stdin.isTTY) return
+      const what = await run.provider.describeNewCosts()
       if (what === undefined) return
       await run.provider.preflight()
-      if (await agrees(`This will ${what}. Continue? (yes/no) `, run.signal)) return
+      if (await promptYesNo(`This will ${what}. Continue? (yes/no) `, run.signal)) return
       throw usageError({
         code: 'not-confirmed',
         message: 'No host was created or started',
@@ -104,7 +104,7 @@ export function offerSetup(): Step {
   ${sh`sudo sh -ec ${setup.script}`}
 Run that now? (yes/no) `
       // Synchronous, so that no progress is drawn over sudo's prompt.
-      if (await agrees(question, run.signal)) spawnSync('sudo', ['sh', '-ec', setup.script], { stdio: [0, 2, 2] })
+      if (await promptYesNo(question, run.signal)) spawnSync('sudo', ['sh', '-ec', setup.script], { stdio: [0, 2, 2] })
     },
   })
 }

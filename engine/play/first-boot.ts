@@ -4,8 +4,8 @@ import { AndamioError } from '../errors.ts'
 import { notYet, pollUntil } from '../process/poll.ts'
 import { factsScript, readFacts } from '../resource/facts.ts'
 import type { HostFacts } from '../resource/host.ts'
-import { askHost } from '../resource/questions.ts'
-import type { RunParts } from './run-parts.ts'
+import { queryHost } from '../resource/host-query.ts'
+import type { RunDependencies } from './run-parts.ts'
 
 interface PollOptions {
   /** Cloud images install packages and reboot for updates during the first boot. */
@@ -27,7 +27,7 @@ export interface FirstBoot {
  */
 export function factsAfterFirstBoot(
   connection: Connection,
-  { options, emit, signal }: Pick<RunParts, 'options' | 'emit' | 'signal'>,
+  { options, emit, signal }: Pick<RunDependencies, 'options' | 'emit' | 'signal'>,
   { limitSeconds, everySeconds }: PollOptions = { limitSeconds: 900, everySeconds: 3 },
 ): Promise<FirstBoot> {
   const { host } = connection
@@ -67,7 +67,7 @@ const unfinished = (host: string, limitSeconds: number, stage: string): AndamioE
 
 /** Reads a host's facts, in one round trip with other pending requests. Throws `no-facts` if they are incomplete. */
 async function gatherFacts(connection: Connection): Promise<HostFacts> {
-  const [response] = await askHost(connection, [{ script: factsScript, timeoutSeconds: 20 }])
+  const [response] = await queryHost(connection, [{ script: factsScript, timeoutSeconds: 20 }])
   if (!response) {
     const { stdout, stderr } = await connection.exec('true', { reads: true, timeoutSeconds: 20 })
     throw noFacts(connection.host, 'the answer was incomplete', `${stdout}${stderr}`)

@@ -31,7 +31,7 @@ export function hosts(): Step {
       for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
       const hostPlans = filterPlans(hosts, host => run.takesPart(host))
-      await remindOfVanished(run, [...hostPlans.keys()])
+      await warnOfVanishedHosts(run, [...hostPlans.keys()])
       await runProviderPlay(run, this.title, [...hostPlans.keys()], async () => {
         await playShared(run, this.title, shared)
         stopIfFailed(run)
@@ -47,7 +47,7 @@ export const hasVanished = (run: Run, host: string): boolean =>
   run.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
 
 /** Warns without asking for consent, because the data is already lost. */
-async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<void> {
+async function warnOfVanishedHosts(run: Run, hosts: readonly string[]): Promise<void> {
   const vanished = hosts.filter(host => hasVanished(run, host))
   if (vanished.length === 0 || run.gate.isRestoring) return
   const restore = adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')
@@ -61,7 +61,7 @@ async function remindOfVanished(run: Run, hosts: readonly string[]): Promise<voi
 }
 
 /** Ends the run before it creates shared resources if the hosts cannot be created. Reads only. */
-export async function refuseBlockers(run: Run): Promise<void> {
+export async function throwIfBlocked(run: Run): Promise<void> {
   const [first] = (await run.provider.findBlockers?.()) ?? []
   if (first) throw new AndamioError(first)
 }
@@ -141,7 +141,7 @@ export function noHosts(): Step {
         // Shared resources are removed only with the last host.
         if (!run.isPartial) await playShared(run, this.title, shared)
       })
-      if (!run.options.check && !run.isPartial) await refuseRemains(run)
+      if (!run.options.check && !run.isPartial) await throwIfLeftovers(run)
     },
   })
 }
@@ -155,8 +155,8 @@ export const hostsToRemove = (run: Run): readonly string[] =>
   )
 
 /** Throws `lab-remains` if the provider still finds anything of the lab. */
-async function refuseRemains(run: Run): Promise<void> {
-  const remains = await run.provider.remains?.()
+async function throwIfLeftovers(run: Run): Promise<void> {
+  const remains = await run.provider.findLeftovers?.()
   if (remains === undefined) return
   const { ours, others } = remains
   if (others.length > 0) run.emit({ type: 'notice', level: 'warning', text: describeForeign(run, others) })

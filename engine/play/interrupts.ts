@@ -5,7 +5,7 @@ export interface InterruptSources {
   /** Aborted on EPIPE: the reader of stdout has closed it. */
   readonly stdoutClosed?: AbortSignal
   /** Aborted, with a text for the user, when the run's files have changed. */
-  readonly outdated?: AbortSignal | undefined
+  readonly filesChanged?: AbortSignal | undefined
 }
 
 export interface Interrupts {
@@ -24,7 +24,7 @@ export interface Interrupts {
 export function listenForInterrupts(
   emit: Emit,
   exitNow: () => void,
-  { stdoutClosed, outdated }: InterruptSources,
+  { stdoutClosed, filesChanged }: InterruptSources,
 ): Interrupts {
   const controller = new AbortController()
   const interrupt = (text: string): void => {
@@ -41,8 +41,8 @@ export function listenForInterrupts(
   process.on('SIGTERM', onSignal)
   if (stdoutClosed?.aborted) onStdoutClosed()
   else stdoutClosed?.addEventListener('abort', onStdoutClosed)
-  if (outdated?.aborted) interrupt(outdated.reason)
-  else outdated?.addEventListener('abort', () => interrupt(outdated.reason))
+  if (filesChanged?.aborted) interrupt(filesChanged.reason)
+  else filesChanged?.addEventListener('abort', () => interrupt(filesChanged.reason))
   return {
     signal: controller.signal,
     abort: () => controller.abort(),

@@ -8,7 +8,7 @@ class HostLease implements LabLease {
   state: 'ours' | 'absent' | 'silent' | 'lease-unreachable' | 'lease-held' | 'lease-lost'
   token: number
   refused: LeaseRefused | undefined
-  taken = 0
+  acquiredAt = 0
   isReleased = false
 
   constructor(token: number, state: HostLease['state'] = 'ours') {

@@ -3,14 +3,17 @@ import { hostname } from 'node:os'
 import { userName } from '../process/identity.ts'
 import { LeaseRefused, type Permit } from '../resource/writer.ts'
 import { type LabLease, Lease } from './lease.ts'
-import type { RunCore, RunParts } from './run-parts.ts'
+import type { RunCore, RunDependencies } from './run-parts.ts'
 
 /** The lease that a run takes before its first write; undefined if there is no host to hold it. */
-export function leaseFor(run: RunCore, { hosts, seat }: NonNullable<RunParts['lease']>): LabLease | undefined {
+export function leaseFor(
+  run: RunCore,
+  { hosts, stateFolderId }: NonNullable<RunDependencies['lease']>,
+): LabLease | undefined {
   const toAscii = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?')
   const me = {
     id: randomUUID(),
-    seat,
+    stateFolderId,
     who: toAscii(`${userName()}@${hostname()}, process ${process.pid}`),
     what: toAscii(`${run.options.playbook} of lab ${run.lab.name}`),
   }
@@ -22,7 +25,7 @@ export function leaseFor(run: RunCore, { hosts, seat }: NonNullable<RunParts['le
         me,
         signal: run.signal,
         connect: async () => (run.found.get(host)?.is === 'running' ? (await run.session(host)).connection : undefined),
-        without: cause =>
+        onUnreachable: cause =>
           run.emit({
             type: 'notice',
             level: 'warning',
@@ -57,8 +60,8 @@ export class MajorityLease implements LabLease {
     return refusals.find(refusal => !isUnreachable(refusal)) ?? (hasMajority ? undefined : refusals[0])
   }
 
-  get taken(): number {
-    return Math.max(...this.#leases.map(({ taken }) => taken))
+  get acquiredAt(): number {
+    return Math.max(...this.#leases.map(({ acquiredAt }) => acquiredAt))
   }
 
   async permit(): Promise<Permit | undefined> {

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { identify, type ProcessIdentity } from '../process/identity.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { labsFolder, stateFolder } from './folders.ts'
-import { type Holder, lockLab, removalLockPath, removeDead } from './lab-lock.ts'
+import { type Holder, lockLab, removalLockPath, removeStaleLock } from './lab-lock.ts'
 
 const folder = useEmptyFolder()
 
@@ -62,7 +62,7 @@ it('identifies its folder uniquely, and the same in every run', async () => {
   const seatOf = async (path: string) => {
     const lock = await lockLab(path, 'up')
     await lock.release()
-    return lock.seat
+    return lock.stateFolderId
   }
   const here = await seatOf(folder)
   expect([await seatOf(folder), (await seatOf(join(folder, 'other'))) === here]).toEqual([here, false])
@@ -118,7 +118,7 @@ describe('a stale lock that another run is removing', () => {
     await leave(lockPath, next.holder)
     const mine = join(folder, 'mine')
     await leave(mine, await deadHolder())
-    await removeDead(lockPath, dead, mine)
+    await removeStaleLock(lockPath, dead, mine)
     await expect(lockLab(folder, 'up')).rejects.toMatchObject({ failure: { code: 'lab-locked' } })
     expect((await readdir(folder)).sort()).toEqual(['lock', 'mine'])
     await next.kill()

@@ -5,12 +5,12 @@ import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import { isAlive, ownIdentity, type ProcessIdentity, userName } from '../process/identity.ts'
-import { removeUnusedRecord } from '../state/layout.ts'
+import { removeUnusedIdentityFile } from '../state/layout.ts'
 import { labsFolder } from './folders.ts'
 
 export interface LabLock {
   /** Identifies the state folder among all machines and containers, until the machine reboots. */
-  readonly seat: string
+  readonly stateFolderId: string
   release(): Promise<void>
 }
 
@@ -30,16 +30,16 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
   }
   try {
     await writeInto(stateFolder, ownFile, JSON.stringify(holder))
-    while (!(await tryLink(ownFile, path))) await removeIfDead(path, ownFile)
+    while (!(await tryLink(ownFile, path))) await removeIfStale(path, ownFile)
   } finally {
     // Ignore a cleanup error, so that it does not hide the error from creating the file.
     await rm(ownFile, { force: true }).catch(() => undefined)
   }
   const { dev, ino } = await stat(stateFolder)
   return {
-    seat: createHash('sha256').update([holder.process.bootId, hostname(), dev, ino].join()).digest('hex'),
+    stateFolderId: createHash('sha256').update([holder.process.bootId, hostname(), dev, ino].join()).digest('hex'),
     async release() {
-      removeUnusedRecord(stateFolder)
+      removeUnusedIdentityFile(stateFolder)
       await rm(path, { force: true })
       // Remove the folder of a removed lab; an existing lab has keys in it, so it stays.
       await rmdir(stateFolder).catch(ignoreNotEmpty)
@@ -50,7 +50,7 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
 }
 
 /** Returns the run that holds the lab's lock, for read-only callers; undefined if none does or none is visible. */
-export async function holderOf(stateFolder: string): Promise<Holder | undefined> {
+export async function findLockHolder(stateFolder: string): Promise<Holder | undefined> {
   const holder = await readHolder(join(stateFolder, 'lock')).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EACCES') return undefined
     throw error
@@ -59,8 +59,8 @@ export async function holderOf(stateFolder: string): Promise<Holder | undefined>
 }
 
 /** Throws `lab-locked` as `lockLab` would, without taking the lock. */
-export async function refuseHeld(stateFolder: string): Promise<void> {
-  const holder = await holderOf(stateFolder)
+export async function throwIfLocked(stateFolder: string): Promise<void> {
+  const holder = await findLockHolder(stateFolder)
   if (holder) throw locked(join(stateFolder, 'lock'), holder)
 }
 
@@ -85,11 +85,11 @@ function ignoreNotEmpty(error: NodeJS.ErrnoException): void {
 }
 
 /** Removes the lock of a dead run; throws if its holder is alive. */
-async function removeIfDead(path: string, ownFile: string): Promise<void> {
+async function removeIfStale(path: string, ownFile: string): Promise<void> {
   const holder = await readHolder(path)
   if (!holder) return
   if (await isAlive(holder.process)) throw locked(path, holder)
-  await removeDead(path, holder, ownFile)
+  await removeStaleLock(path, holder, ownFile)
 }
 
 function locked(path: string, holder: Holder): AndamioError {
@@ -149,7 +149,7 @@ export const removalLockPath = (path: string, ...dead: readonly Holder[]): strin
  * dead lock exists, because another process could take it between check and removal. If another process is removing the
  * lock, returns so that the caller can retry.
  */
-export async function removeDead(path: string, dead: Holder, ownFile: string): Promise<void> {
+export async function removeStaleLock(path: string, dead: Holder, ownFile: string): Promise<void> {
   const deadHolders = [dead]
   const removalLocks = [removalLockPath(path, dead)]
   for (let lock = removalLocks[0] as string; !(await tryLink(ownFile, lock)); lock = removalLocks.at(-1) as string) {

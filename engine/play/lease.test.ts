@@ -9,7 +9,7 @@ beforeEach(() => root().sh('rm -rf /var/lib/andamio /run/lock/andamio-lease*'))
 
 const holder = (id: string, seat = ''): Holder => ({
   id,
-  seat,
+  stateFolderId: seat,
   who: `it's ${id}@box, process 7`,
   what: 'up of lab "x"',
 })
@@ -28,7 +28,7 @@ function lease(id: string, { seat, signal = new AbortController().signal, connec
     clock: () => time,
     signal,
     connect: connect ?? (async () => root().connection),
-    without: cause => withouts.push(cause),
+    onUnreachable: cause => withouts.push(cause),
   })
 }
 

@@ -3,16 +3,16 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Connection } from '../connection/connection.ts'
 import { isUnreachable } from '../connection/failures.ts'
 import { AndamioError, exitCode } from '../errors.ts'
-import { LeaseRefused, type Permission, type Permit } from '../resource/writer.ts'
+import { LeaseRefused, type Permit, type WritePermission } from '../resource/writer.ts'
 import { raw, sh } from '../shell/sh.ts'
 
-interface LeaseParts {
+interface LeaseOptions {
   readonly host: string
   readonly me: Holder
   /** Undefined while the host does not exist. Rejects when it cannot be reached. */
   connect(): Promise<Connection | undefined>
   /** Called once if the host cannot be reached and the run continues without a lease. */
-  without(cause: string): void
+  onUnreachable(cause: string): void
   /** Aborted when the run is interrupted, which stops the wait for optional responses. */
   readonly signal: AbortSignal
   /** A clock in seconds that keeps counting while this machine or process is suspended. */
@@ -32,9 +32,9 @@ const giveUpSeconds = 90
 const retrySeconds = 60
 
 /** A run's lease on a lab, held on one host or on several. */
-export interface LabLease extends Permission {
+export interface LabLease extends WritePermission {
   readonly refused: LeaseRefused | undefined
-  readonly taken: number
+  readonly acquiredAt: number
   release(): Promise<void>
 }
 
@@ -43,7 +43,7 @@ export interface LabLease extends Permission {
  * write and renewed until the end. If renewals fail for a while, writes wait until the lease is confirmed again.
  */
 export class Lease implements LabLease {
-  readonly #parts: LeaseParts
+  readonly #parts: LeaseOptions
   readonly #clock: () => number
   #held: { readonly connection: Connection; readonly token: number; readonly confirmedAt: number } | undefined
   #inFlight: Promise<boolean> | undefined
@@ -52,9 +52,9 @@ export class Lease implements LabLease {
   /** A refusal is final: what this run knows about its hosts may be outdated. */
   refused: LeaseRefused | undefined
   /** When the lease was acquired, by `performance.now`. Earlier reads may show another run's partial changes. */
-  taken = Number.NEGATIVE_INFINITY
+  acquiredAt = Number.NEGATIVE_INFINITY
 
-  constructor(parts: LeaseParts) {
+  constructor(parts: LeaseOptions) {
     this.#parts = parts
     this.#clock = parts.clock ?? uptime
   }
@@ -94,21 +94,21 @@ export class Lease implements LabLease {
 
   /** Returns whether the lease is held. If another run holds it, this call and all later ones throw. */
   async #ensureHeld(): Promise<boolean> {
-    if (this.#held) return this.#withRetries(this.#held.connection, renew)
+    if (this.#held) return this.#withRetries(this.#held.connection, renewScript)
     if (this.#unreachable && this.#clock() - this.#unreachable.since < retrySeconds) return false
     try {
       const connection = await this.#parts.connect()
-      return connection ? await this.#withRetries(connection, take) : false
+      return connection ? await this.#withRetries(connection, acquireScript) : false
     } catch (error) {
       // Nothing was written under a lease yet, so this machine's own lock is enough.
       if (this.refused || !isConnectFailure(error)) throw error
-      if (!this.#unreachable) this.#parts.without(causeOf(error))
+      if (!this.#unreachable) this.#parts.onUnreachable(causeOf(error))
       this.#unreachable = { since: this.#clock() }
       return false
     }
   }
 
-  async #withRetries(connection: Connection, script: typeof take): Promise<true> {
+  async #withRetries(connection: Connection, script: typeof acquireScript): Promise<true> {
     const began = this.#clock()
     for (let tries = 1; ; tries++) {
       try {
@@ -116,7 +116,7 @@ export class Lease implements LabLease {
       } catch (error) {
         // The first failure may be a broken connection; the second attempt has opened a new one, with its own timeouts.
         if (isConnectFailure(error) && !this.#held && (tries > 1 || !isUnreachable(error))) throw error
-        if (!isUnreachable(error) && !isSlow(error)) throw error
+        if (!isUnreachable(error) && !isTimeoutOrBusy(error)) throw error
         if (this.#clock() - began >= giveUpSeconds)
           throw this.#refuse(error instanceof LeaseRefused ? error : leaseUnreachable(this.#parts.host, causeOf(error)))
         await pause(1000, undefined, { signal: this.#parts.signal })
@@ -125,12 +125,12 @@ export class Lease implements LabLease {
   }
 
   /** The lease's age counts from the request, not the response, so it is never trusted for too long. */
-  async #request(connection: Connection, script: typeof take): Promise<true> {
+  async #request(connection: Connection, script: typeof acquireScript): Promise<true> {
     const { host } = this.#parts
     const requestedAt = this.#clock()
     const state = await this.#runScript(connection, script)
     if (state.is === 'theirs') throw this.#refuse(this.#held ? leaseLost(host, state) : leaseHeld(host, state))
-    if (!this.#held) this.taken = performance.now()
+    if (!this.#held) this.acquiredAt = performance.now()
     this.#held = { connection, token: state.token, confirmedAt: requestedAt }
     this.#renewLater(connection)
     return true
@@ -140,7 +140,7 @@ export class Lease implements LabLease {
     clearTimeout(this.#timer)
     const tick = async (): Promise<void> => {
       // Ignore an error here: the next write asks for the lease again, and so does the next tick.
-      await this.#shareRequest(() => this.#request(connection, renew).catch(() => true))
+      await this.#shareRequest(() => this.#request(connection, renewScript).catch(() => true))
       if (this.#held && !this.refused) this.#renewLater(connection)
     }
     this.#timer = setTimeout(() => void tick(), renewEverySeconds * 1000).unref()
@@ -164,7 +164,7 @@ export class Lease implements LabLease {
 const isConnectFailure = (error: unknown): boolean =>
   error instanceof AndamioError && (error.exit === exitCode.unreachable || error.exit === exitCode.hostKeyRefused)
 
-const isSlow = (error: unknown): boolean =>
+const isTimeoutOrBusy = (error: unknown): boolean =>
   error instanceof AndamioError && ['command-timeout', 'lease-busy'].includes(error.failure.code)
 
 const causeOf = (error: unknown): string => (error as AndamioError).failure.cause ?? (error as Error).message
@@ -179,7 +179,7 @@ export interface Holder {
   /** Identifies the run. */
   readonly id: string
   /** Identifies the state folder, where the local lock allows one run at a time; empty without a lock. */
-  readonly seat: string
+  readonly stateFolderId: string
   /** `root@box, process 4711`. */
   readonly who: string
   /** `up of lab demo`. */
@@ -231,23 +231,23 @@ printf '%s\n' "$is" "$token" "$since" "$who" "$what" "$((now - renewed))"
 `
 
 /**
- * Takes the lease unless another run holds an unexpired one. An earlier run with the same `seat` is dead,
+ * Takes the lease unless another run holds an unexpired one. An earlier run with the same `stateFolderId` is dead,
  * because the local lock allows only one. The fencing token always increases; on a recreated host, which has lost the
  * last token, the clock ensures that.
  */
-const take = (me: Holder): string =>
+const acquireScript = (me: Holder): string =>
   script(
     me,
     sh`if [ "$id" = "$me" ]; then renew
-elif [ -z "$id" ] || [ "$((now - renewed))" -ge ${ttlSeconds} ] || { [ -n "$seat" ] && [ "$seat" = ${me.seat} ]; }; then
+elif [ -z "$id" ] || [ "$((now - renewed))" -ge ${ttlSeconds} ] || { [ -n "$seat" ] && [ "$seat" = ${me.stateFolderId} ]; }; then
   clock=$(date +%s); token=$((token + 1)); if [ "$clock" -gt "$token" ]; then token=$clock; fi
-  id=$me; seat=${me.seat}; who=${me.who}; what=${me.what}; since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
+  id=$me; seat=${me.stateFolderId}; who=${me.who}; what=${me.what}; since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
   renew; write
 fi`,
   )
 
 /** Renews the lease. One that has expired is still ours until another run takes it. */
-const renew = (me: Holder): string => script(me, 'if [ "$id" = "$me" ]; then renew; fi')
+const renewScript = (me: Holder): string => script(me, 'if [ "$id" = "$me" ]; then renew; fi')
 
 /** Frees the lease, but keeps the fencing token, which must never decrease. */
 const release = (me: Holder): string => script(me, 'if [ "$id" = "$me" ]; then id=; seat=; write; fi')

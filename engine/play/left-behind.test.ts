@@ -31,7 +31,7 @@ beforeAll(async () => {
 echo 'ana ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ana`)
   const keys = { host: [makeKey(folder, 'host')] as const, user: makeKey(folder, 'user') }
   writeFileSync(knownHostsFile, knownHostLine('real', keys.host[0].publicKey))
-  sshd = await startSshd(folder, keys, [], root().withItsFiles)
+  sshd = await startSshd(folder, keys, [], root().mountNamespacePrefix)
   chmodSync(folder, 0o755)
   chmodSync(join(folder, 'authorized_keys'), 0o644)
 })

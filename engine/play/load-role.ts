@@ -5,7 +5,7 @@ import { createRequire, register as registerHooks } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AndamioError, usageError } from '../errors.ts'
-import { strictly } from '../shell/placeholder.ts'
+import { inStrictMode } from '../shell/placeholder.ts'
 import { expandHome } from '../state/home.ts'
 import { playbookFailure, rolePackages } from './playbook-error.ts'
 import { type AnyRole, isDefinedRole } from './role.ts'
@@ -50,8 +50,8 @@ export async function loadRole(
     file,
     role: {
       ...role,
-      sources: (vars, view) => strictly(() => role.sources?.(vars, view) ?? []),
-      resources: (vars, view) => strictly(() => role.resources(vars, view)),
+      sources: (vars, view) => inStrictMode(() => role.sources?.(vars, view) ?? []),
+      resources: (vars, view) => inStrictMode(() => role.resources(vars, view)),
     },
   }
 }

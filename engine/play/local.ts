@@ -15,7 +15,7 @@ import { didYouMean } from '../suggest.ts'
 import { cacheFolder } from './folders.ts'
 import { sharedTarget } from './hosts.ts'
 import { playResources } from './play.ts'
-import { calledFrom, PlaybookError } from './playbook-error.ts'
+import { callerLocation, PlaybookError } from './playbook-error.ts'
 import { defineStep, type Step } from './step.ts'
 
 /** zx's `$`. Its own declarations need types that a project may not have, so these name the usual members. */
@@ -52,7 +52,7 @@ type Work = ($: Shell) => unknown
 
 export function local(title: string, options: LocalOptions, work: Work): Step {
   validate(title, options, work)
-  const place = calledFrom()
+  const place = callerLocation()
   return defineStep({
     title,
     place,

@@ -4,7 +4,7 @@ import pLimit from 'p-limit'
 import { usageError } from '../errors.ts'
 import { commandFor } from '../inventory/command-for.ts'
 import type { Failure, HostLoss, NewestBackup } from '../report/events.ts'
-import { ask, isYes } from './prompt.ts'
+import { isYes, promptUser } from './prompt.ts'
 import type { RunCore } from './run-parts.ts'
 
 /** The lab's backups, which the engine cannot make itself. */
@@ -16,7 +16,7 @@ export interface Backups {
 }
 
 /** Options of the confirmation prompt, for a step that asks before it makes its changes. */
-export interface Question {
+export interface ConsentPrompt {
   /** Comes before the list: `The inventory no longer lists worker3.` */
   readonly reason?: string
   /** The user must type the lab's name instead of yes. */
@@ -56,7 +56,7 @@ export class LossGate {
   }
 
   /** Throws `lab-protected`, `cannot-ask` or `not-confirmed`. Check mode only reports. Prompts once for each loss. */
-  async consent(losses: readonly HostLoss[], question: Question = {}): Promise<void> {
+  async consent(losses: readonly HostLoss[], question: ConsentPrompt = {}): Promise<void> {
     const relevant = losses.filter(({ risk }) => risk !== 'fallback' || this.#run.options.check)
     if (relevant.length === 0) return
     await this.#oneAtATime(async () => {
@@ -77,7 +77,7 @@ export class LossGate {
     return this.#backups()?.newest(losses.map(({ host }) => host))
   }
 
-  async #decide(losses: readonly HostLoss[], question: Question): Promise<void> {
+  async #decide(losses: readonly HostLoss[], question: ConsentPrompt): Promise<void> {
     const { options, lab, stateFolder } = this.#run
     const isLifted = this.storesProtection && lab.protect === false
     const isProtected = lab.protect || (!isLifted && existsSync(protectionFile(stateFolder)))
@@ -107,13 +107,15 @@ export class LossGate {
     return consent === 'given' || yes || (consent === 'none' && this.isConfirmed)
   }
 
-  async #ask(losses: readonly HostLoss[], question: Question): Promise<void> {
+  async #ask(losses: readonly HostLoss[], question: ConsentPrompt): Promise<void> {
     const { lab, signal } = this.#run
     const backups = this.#backups()
     const prompt = question.byName ? `Type the lab's name, ${lab.name}, to go on: ` : 'Continue? (yes/no) '
     const isAccepted = (answer: string): boolean => (question.byName ? answer === lab.name : isYes(answer))
     const askWith = async (notes: readonly string[]): Promise<string> =>
-      (await ask(lines(listLosses(losses, question, await this.newestBackup(losses)), ...notes, prompt), signal)).trim()
+      (
+        await promptUser(lines(listLosses(losses, question, await this.newestBackup(losses)), ...notes, prompt), signal)
+      ).trim()
 
     let answer = await askWith(backups?.take ? ['To make a backup first, type: back up'] : [])
     if (backups?.take && !isAccepted(answer) && /^back ?up$/i.test(answer)) {
@@ -149,7 +151,7 @@ const flagFor = ({ consent, host }: HostLoss): string =>
 
 const describeLoss = ({ host, what, detail }: HostLoss): string => `${host}: ${what}${detail ? `, ${detail}` : ''}`
 
-const listLosses = (losses: readonly HostLoss[], { reason }: Question, newest?: NewestBackup): string =>
+const listLosses = (losses: readonly HostLoss[], { reason }: ConsentPrompt, newest?: NewestBackup): string =>
   lines(
     reason,
     'This would destroy:',
@@ -157,7 +159,12 @@ const listLosses = (losses: readonly HostLoss[], { reason }: Question, newest?: 
     newest && `Newest backup: ${newest.summary}.`,
   )
 
-const labProtected = ({ lab }: GatedRun, losses: readonly HostLoss[], question: Question, rerun: string): Failure => ({
+const labProtected = (
+  { lab }: GatedRun,
+  losses: readonly HostLoss[],
+  question: ConsentPrompt,
+  rerun: string,
+): Failure => ({
   code: 'lab-protected',
   message: `The lab ${lab.name} is protected`,
   place: lab.file,

@@ -16,7 +16,7 @@ import { useEmptyFolder } from '../testing/scratch.ts'
 import { inOrder, parallel, play } from './play.ts'
 import { defineRole } from './role.ts'
 import type { Step } from './step.ts'
-import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from './testing/lab.ts'
 import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
@@ -72,7 +72,7 @@ async function run(
   }: World = {},
 ) {
   const found = (is: Found['is']): Found =>
-    is === 'running' ? runningHere : is === 'unknown' ? { is, why: 'no answer' } : { is }
+    is === 'running' ? runningOnLocalhost : is === 'unknown' ? { is, why: 'no answer' } : { is }
   const foundHosts = Object.fromEntries(Object.entries(hosts).map(([name, is]) => [name, found(is)]))
   const { exit, events } = await performSteps(steps, {
     exclusive: true,

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises'
 import type { Connection } from '../connection/connection.ts'
 import type { Change, Failure, Json } from '../report/events.ts'
-import { ask, type Sources } from '../resource/ask.ts'
 import { convergeList, keyOf } from '../resource/converge.ts'
 import { NotConverged } from '../resource/converge-errors.ts'
+import { type ProbeSources, probeResources } from '../resource/probe-runner.ts'
 import {
   type Answer,
   type AnyResource,
@@ -14,13 +14,13 @@ import {
   unknown,
 } from '../resource/resource.ts'
 import { refuseDrainOfAll, refuseSharedFetch, refuseUnknownHosts } from './across-hosts.ts'
-import { evaluateRoles, mergeDuplicates, refuseUnseenChanges, type Wanted } from './ask-roles.ts'
+import { HostAroundHooks } from './around-hooks.ts'
 import { declaredAt, PlaybookError, playbookFailure, reportRoleWarnings } from './playbook-error.ts'
-import type { Reading } from './read-ahead.ts'
+import type { PrefetchedState } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
+import { evaluateRoles, mergeDuplicates, type RoleResource, validateFreshAfter } from './role-evaluation.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf, isUnreachable, RunStopped } from './stop.ts'
-import { HostSurroundings } from './surroundings.ts'
 
 /**
  * Plays all roles of a play on one target and reports every outcome. Never throws: a failure concerns only its host.
@@ -42,7 +42,7 @@ export async function readRoles(
   target: string,
   isHost: boolean,
   roles: readonly AnyRole[],
-): Promise<Reading> {
+): Promise<PrefetchedState> {
   // Hosts are slowest, so their scripts go first: `askHost` sends them after one turn of the event loop.
   if (!isHost) await setImmediate().then(() => setImmediate())
   const wanted = mergeDuplicates(await evaluateRoles(run, target, roles))
@@ -50,7 +50,7 @@ export async function readRoles(
   return { wanted, answers: await probeAfterFirstBoot(run, target, resources, await sourcesOf(run, target, isHost)) }
 }
 
-const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Sources> => ({
+const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<ProbeSources> => ({
   session: api => run.api(api),
   ...(isHost ? { host: await hostSource(run, target) } : {}),
 })
@@ -68,7 +68,7 @@ export async function playList(
   play: string,
   target: string,
   isHost: boolean,
-  makeList: () => Promise<readonly Wanted[]>,
+  makeList: () => Promise<readonly RoleResource[]>,
   { surrounds = false, isUnbatched }: ListOptions = {},
 ): Promise<void> {
   if (run.signal.aborted) return
@@ -86,7 +86,7 @@ export async function playList(
     for (const { resource, role } of prefetched?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     reportRoleWarnings(run)
-    refuseUnseenChanges(list)
+    validateFreshAfter(list)
     for (const [resource, role] of roleOf) validateResource(resource, role)
     // Prefetched state does not reflect what the plays since then would change on other hosts.
     const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : prefetched?.answers
@@ -115,12 +115,12 @@ export async function playList(
         },
         writerFor: ({ probe }, bundle) =>
           probe.of === 'api' ? run.apiWriter(probe.target, target) : run.hostWriter(target, bundle),
-        admit: (parent, children) => {
+        onExpand: (parent, children) => {
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: inheritBlocks(parent, child) }))
           const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
           reportRoleWarnings(run)
-          refuseUnseenChanges(admitted, [...roleOf.keys()])
+          validateFreshAfter(admitted, [...roleOf.keys()])
           for (const child of admitted) {
             validateResource(child, role)
             roleOf.set(child, role)
@@ -132,30 +132,30 @@ export async function playList(
           run.ahead.end()
           if (!run.gate.isBackingUp && !surrounds && !isCondition(resource))
             requirePlanned(run, target, [
-              ...lineageOf(resource, parentOf),
+              ...withAncestors(resource, parentOf),
               { kind: 'role', id: roleOf.get(resource) ?? '' },
             ])
           // Resources on this machine are guarded by its local lock, and may be created before any host.
           if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
           await run.lease.permit()
-          const isStale = probedAt < run.lease.taken
+          const isStale = probedAt < run.lease.acquiredAt
           probedAt = performance.now()
           return isStale
         },
-        ...(run.options.diff && { readText: texts => ask(texts, sources) }),
+        ...(run.options.diff && { readText: texts => probeResources(texts, sources) }),
         changed: run.changedOn(target),
         signal: run.signal,
-        surroundings: new HostSurroundings(run, target, (host, resources, cause) => {
+        surroundings: new HostAroundHooks(run, target, (host, resources, cause) => {
           const wanted = resources.map(resource => ({ resource, role: roleOf.get(cause) ?? '' }))
           return playList(run, play, host, true, async () => wanted, { surrounds: true })
         }),
       },
       {
-        starts: resource => {
+        onStart: resource => {
           current = { resource, since: performance.now() }
           run.emit({ type: 'resource.start', ...eventFields(resource, roleOf.get(resource) ?? '') })
         },
-        ends: (resource, { output, ignored, warnings = [], ...found }, seconds) => {
+        onEnd: (resource, { output, ignored, warnings = [], ...found }, seconds) => {
           // A wait in `around`, such as for connections to drain, is expected, and does not count as a change.
           const hasWaited = surrounds && isCondition(resource) && found.changes.length > 0
           const verdict: typeof found = hasWaited ? { outcome: 'ok', changes: [] } : found
@@ -195,7 +195,11 @@ export async function playList(
     reportRoleWarnings(run)
     const exit = exitOf(error)
     const culprit = error instanceof NotConverged ? error.resource : current?.resource
-    const failure = locate(failureOf(blameRole(error, culprit)), target, isUnreachable(exit) ? undefined : culprit)
+    const failure = locate(
+      failureOf(attributeToRole(error, culprit)),
+      target,
+      isUnreachable(exit) ? undefined : culprit,
+    )
     run.failures.set(target, exit)
     if (isUnreachable(exit)) {
       run.count(target, 'unreachable')
@@ -217,7 +221,7 @@ const earlyChanges = (answers: ReadonlyMap<AnyResource, Answer<Json>>): readonly
   )
 
 /** Attributes a TypeError to the user's role: late values and `read` results fail only after it has returned. */
-function blameRole(error: unknown, resource: AnyResource | undefined): unknown {
+function attributeToRole(error: unknown, resource: AnyResource | undefined): unknown {
   if (!(error instanceof TypeError) || !resource?.site || playbookFailure(error)) return error
   return new PlaybookError(error.message, (error as Partial<PlaybookError>).next, resource)
 }
@@ -241,9 +245,9 @@ const inheritBlocks = ({ attempt, around }: AnyResource, child: AnyResource): An
 })
 
 /** The resource, and each `read` that it is within. */
-function lineageOf(resource: AnyResource, parentOf: ReadonlyMap<AnyResource, AnyResource>): readonly Ref[] {
+function withAncestors(resource: AnyResource, parentOf: ReadonlyMap<AnyResource, AnyResource>): readonly Ref[] {
   const parent = parentOf.get(resource)
-  return [resource, ...(parent ? lineageOf(parent, parentOf) : [])]
+  return [resource, ...(parent ? withAncestors(parent, parentOf) : [])]
 }
 
 /** A plan that lists a `read` or a role as unknown also permits the resources within it. */
@@ -278,13 +282,16 @@ async function probeAfterFirstBoot(
   run: Run,
   target: string,
   resources: readonly AnyResource[],
-  sources: Sources,
+  sources: ProbeSources,
 ): Promise<ReadonlyMap<AnyResource, Answer<Json>>> {
   const began = performance.now()
-  const answers = await ask(resources, sources)
+  const answers = await probeResources(resources, sources)
   if (!sources.host || 'expected' in sources.host) return answers
   const { facts, since } = await (await run.session(target)).firstBoot
   if (run.options.check && facts.cloudInit.is === 'running')
-    return ask(resources, { ...sources, host: { expected: () => unknown(`until cloud-init on ${target} ends`) } })
-  return since > began ? ask(resources, sources) : answers
+    return probeResources(resources, {
+      ...sources,
+      host: { expected: () => unknown(`until cloud-init on ${target} ends`) },
+    })
+  return since > began ? probeResources(resources, sources) : answers
 }

@@ -1,14 +1,14 @@
 import pLimit from 'p-limit'
 import { percentage, type Serial } from '../inventory/lab.ts'
-import { counted, foldNames } from '../report/text.ts'
+import { counted, formatNameRanges } from '../report/text.ts'
 import type { ApiTarget } from '../resource/probe.ts'
 import { closest } from '../suggest.ts'
-import type { Wanted } from './ask-roles.ts'
 import { playList, playRoles, readRoles } from './play-roles.ts'
-import { calledFrom, PlaybookError } from './playbook-error.ts'
+import { callerLocation, PlaybookError } from './playbook-error.ts'
 import type { AnyRole, Role, Var } from './role.ts'
+import type { RoleResource } from './role-evaluation.ts'
 import type { Run } from './run.ts'
-import { defineStep, hostLeftOut, type Need, type Step, withPlay } from './step.ts'
+import { defineStep, findExcludedApiHost, type Need, type Step, withPlay } from './step.ts'
 import { stopIfFailed } from './stop.ts'
 
 export interface PlayOptions {
@@ -26,7 +26,7 @@ export interface PlayOptions {
 export function play(title: string, options: PlayOptions): Step {
   validateOptions(title, options)
   const { on, roles, serial, ...ignored } = options
-  const place = calledFrom()
+  const place = callerLocation()
   return {
     title,
     place,
@@ -48,7 +48,7 @@ export function play(title: string, options: PlayOptions): Step {
       const { onlyRoles } = run.options
       const played = onlyRoles ? roles.filter(({ name }) => onlyRoles.includes(name)) : roles
       if (played.length < roles.length && played.length === 0) return
-      const excludedHost = typeof on === 'string' ? undefined : hostLeftOut(run, on)
+      const excludedHost = typeof on === 'string' ? undefined : findExcludedApiHost(run, on)
       if (excludedHost !== undefined) {
         run.emit({
           type: 'notice',
@@ -57,7 +57,7 @@ export function play(title: string, options: PlayOptions): Step {
         })
         return
       }
-      if (typeof on === 'string' && hidesHost(run, on)) {
+      if (typeof on === 'string' && groupShadowsHost(run, on)) {
         const text = `${title}: runs on no host, because ${on} is a group and the host ${on} is not in it`
         run.emit({ type: 'notice', level: 'warning', text })
       }
@@ -73,7 +73,7 @@ export function play(title: string, options: PlayOptions): Step {
 }
 
 /** Whether an empty group shadows a host of the same name. Built-in groups exist even if they are empty. */
-export const hidesHost = ({ lab }: Run, name: string): boolean =>
+export const groupShadowsHost = ({ lab }: Run, name: string): boolean =>
   lab.groups.get(name)?.length === 0 && lab.hosts.some(host => host.name === name)
 
 export interface Batches {
@@ -106,7 +106,7 @@ export async function playInBatches(
   })
   const waiting = remaining.flat()
   if (waiting.length > 0) {
-    const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${foldNames(waiting)}`
+    const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${formatNameRanges(waiting)}`
     run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
   }
   stopIfFailed(run)
@@ -140,7 +140,12 @@ const endsRollout = ({ signal, lease, failures }: Run): boolean =>
   signal.aborted || lease?.refused !== undefined || failures.size > 0
 
 /** Plays resources that belong to no host, and stops the run if one fails. */
-export async function playResources(run: Run, title: string, target: string, wanted: readonly Wanted[]): Promise<void> {
+export async function playResources(
+  run: Run,
+  title: string,
+  target: string,
+  wanted: readonly RoleResource[],
+): Promise<void> {
   await withPlay(run, title, [target], () => playList(run, title, target, false, async () => wanted))
   stopIfFailed(run)
 }

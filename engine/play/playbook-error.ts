@@ -2,7 +2,7 @@ import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../report/events.ts'
 import type { AnyResource } from '../resource/resource.ts'
-import { takeRoleWarnings } from '../resources/declaring.ts'
+import { takeRoleWarnings } from '../resources/call-site.ts'
 import { cacheFolder } from './folders.ts'
 
 /** A mistake in a playbook or role that the engine detects itself, as opposed to an exception in their code. */
@@ -39,7 +39,7 @@ export function playbookFailure(error: unknown): (Failure & { readonly place?: s
 }
 
 /** Returns the line of a playbook or role from which the caller was called, if there is one. */
-export const calledFrom = (): string | undefined => placeInPlaybook(new Error().stack ?? '')
+export const callerLocation = (): string | undefined => placeInPlaybook(new Error().stack ?? '')
 
 /** Returns the line that declared a resource, also in a role that is an npm package. */
 export const declaredAt = ({ site }: AnyResource): string | undefined => placeInPlaybook(site?.stack ?? '', () => false)

@@ -1,19 +1,19 @@
 import { rm } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
-import { reportProxiesTo } from '../connection/proxy.ts'
+import { initProxyReporting } from '../connection/proxy.ts'
 import { type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
-import { peakMemory, startup } from '../process/startup.ts'
+import { measureStartup, peakMemory } from '../process/startup.ts'
 import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
 import { sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
-import { describeHolder, type Holder, holderOf, type LabLock, lockLab, refuseHeld } from './lab-lock.ts'
+import { describeHolder, findLockHolder, type Holder, type LabLock, lockLab, throwIfLocked } from './lab-lock.ts'
 import { Run } from './run.ts'
-import { InProgress, type OnAnswers, type RunOptions, type RunParts } from './run-parts.ts'
-import { providedFacts, refuseLeftOut, type Step } from './step.ts'
+import { InProgress, type OnAnswers, type RunDependencies, type RunOptions } from './run-parts.ts'
+import { providedFacts, requireExcludedHostsRunning, type Step } from './step.ts'
 import { exitOf, failureOf, RunStopped } from './stop.ts'
 import { type Build, recordFinishedRun, recordUnfinishedRun } from './unfinished-run.ts'
 import { Watchdog } from './watchdog.ts'
@@ -48,7 +48,7 @@ export interface LocatedLab {
   succeeded?(): void
 }
 
-export interface LabSearch extends Pick<RunParts, 'lab' | 'emit' | 'signal'> {
+export interface LocateContext extends Pick<RunDependencies, 'lab' | 'emit' | 'signal'> {
   /** The run will take the lab's lock. */
   readonly locks: boolean
   /** Some step concerns this lab's hosts, as opposed to the inventory alone or to all labs. */
@@ -65,7 +65,7 @@ export interface PlaybookContext extends InterruptSources {
   /** Warnings for the start of the run, e.g. that a version is near its end of support. */
   readonly warnings: readonly string[]
   /** Without it, the state folder has the lab's name. */
-  locate?(search: LabSearch): Promise<LocatedLab>
+  locate?(search: LocateContext): Promise<LocatedLab>
   /** The command line, for the resume hint of a run that changes things. */
   readonly command: string
   /** Hosts that hold the lease of a run that changes things; a majority of them is enough. */
@@ -75,7 +75,7 @@ export interface PlaybookContext extends InterruptSources {
   /** Facts that are known from the start. */
   readonly known?: Readonly<Record<string, unknown>>
   provider(context: ProviderContext): Promise<Provider>
-  connect(context: ProviderContext, signal: AbortSignal): RunParts['connect']
+  connect(context: ProviderContext, signal: AbortSignal): RunDependencies['connect']
   readonly onAnswers?: OnAnswers
 }
 
@@ -135,7 +135,7 @@ class Execution {
 
   async announce(): Promise<void> {
     const { lab, options, warnings } = this.#context
-    const before = await startup()
+    const before = await measureStartup()
     const plays = this.#playbook.steps.flatMap(step => step.plays ?? [])
     this.#emit({
       type: 'run.start',
@@ -147,7 +147,7 @@ class Execution {
       ...(plays.length > 0 ? { plays } : {}),
       ...(before.length > 0 ? { startup: before } : {}),
     })
-    reportProxiesTo(text => this.#emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
+    initProxyReporting(text => this.#emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
     for (const text of warnings) this.#warn(text)
   }
 
@@ -163,7 +163,7 @@ class Execution {
       providerOf: (lab, folder) => provider({ ...this.#providerContext(folder), lab }),
     })) ?? { key: lab.name, warnings: [] }
     // Check the lock before prompting.
-    if (located.confirm || this.#questions.length > 0) await refuseHeld(stateFolder(located.key))
+    if (located.confirm || this.#questions.length > 0) await throwIfLocked(stateFolder(located.key))
     if (located.confirm) await located.confirm()
     else for (const text of located.warnings) this.#warn(text)
     this.#temporaryFolder = await located.recover?.()
@@ -176,13 +176,13 @@ class Execution {
     const { facts, leaseOn, onAnswers } = this.#context
     for (const step of this.#questions) await step.perform(new Run(await this.#runParts(key)))
     if (this.#locks) this.#lock = await lockLab(stateFolder(key), name)
-    const heldBy = this.#lock ? undefined : await holderOf(stateFolder(key))
+    const heldBy = this.#lock ? undefined : await findLockHolder(stateFolder(key))
     if (heldBy) this.#emit(concurrentRunWarning(heldBy))
     this.#run = new Run({
       ...(await this.#runParts(key)),
       heldBy,
       facts: facts && [...facts, ...providedFacts(steps)],
-      ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, seat: this.#lock.seat } } : {}),
+      ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, stateFolderId: this.#lock.stateFolderId } } : {}),
       ...(onAnswers ? { onAnswers } : {}),
     })
     // Repeat the warnings at the end, where the user will see them.
@@ -196,7 +196,7 @@ class Execution {
     // A playbook that reports findings lists a name conflict as a finding instead.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
     await run.find()
-    refuseLeftOut(run, steps)
+    requireExcludedHostsRunning(run, steps)
     if (this.#locks) await located.claim?.(run.provider)
     if (this.#locks && build) void this.#endIfHostDies(run)
     for (const step of steps.filter(step => !this.#questions.includes(step) && !step.offline)) {
@@ -246,7 +246,7 @@ class Execution {
     return { lab: this.#context.lab, stateFolder, cacheFolder: cacheFolder(), emit: this.#emit, signal }
   }
 
-  async #runParts(key: string): Promise<RunParts> {
+  async #runParts(key: string): Promise<RunDependencies> {
     const { lab, options, known, connect } = this.#context
     const { signal } = this.#interrupts
     const folder = this.#temporaryFolder ?? stateFolder(key)
@@ -293,7 +293,7 @@ class Execution {
   }
 
   #reportEnd(exit: ExitCode, failure?: Failure): void {
-    const { command, outdated } = this.#context
+    const { command, filesChanged } = this.#context
     const isResumable = exit === exitCode.interrupted || (this.#hasBegun && resumable.includes(exit))
     this.#emit({
       type: 'run.end',
@@ -303,7 +303,7 @@ class Execution {
       memoryBytes: peakMemory(),
       ...(this.#run ? countsOf(this.#run) : { hosts: {} }),
       ...(failure ? { failure } : {}),
-      ...(this.#locks && isResumable && !outdated ? { resume: command } : {}),
+      ...(this.#locks && isResumable && !filesChanged ? { resume: command } : {}),
     })
   }
 }

@@ -9,7 +9,7 @@ import type { RunCore } from './run-parts.ts'
 export const loopback = '127.0.0.1'
 
 /** Maps a port of the lab to a local port: only root may listen below 1024, so 443 becomes 8443. */
-export const unprivileged = (port: number): number => (port < 1024 ? port + 8000 : port)
+export const toUnprivilegedPort = (port: number): number => (port < 1024 ? port + 8000 : port)
 
 export interface SocketAddress {
   readonly host: string

@@ -43,7 +43,7 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
 }
 
 /** Asks a question on the terminal. Throws `cannot-ask` without a terminal, and `RunStopped` on an interrupt. */
-export async function ask(question: string, signal: AbortSignal): Promise<string> {
+export async function promptUser(question: string, signal: AbortSignal): Promise<string> {
   if (!process.stdin.isTTY) {
     throw usageError({
       code: 'cannot-ask',

@@ -2,11 +2,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import pLimit from 'p-limit'
 import type { RoleEntry } from '../inventory/lab.ts'
-import { foldNames } from '../report/text.ts'
-import { evaluateRoles, mergeDuplicates, validateRole, type Wanted } from './ask-roles.ts'
-import { hidesHost, needsOf, playInBatches } from './play.ts'
+import { formatNameRanges } from '../report/text.ts'
+import { groupShadowsHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import type { AnyRole } from './role.ts'
+import { evaluateRoles, mergeDuplicates, type RoleResource, validateRole } from './role-evaluation.ts'
 import type { Run } from './run.ts'
 import { defineStep, type Step } from './step.ts'
 import { failureOf } from './stop.ts'
@@ -122,7 +122,7 @@ const namesOf = (entries: readonly Assignment[]): string =>
   [...new Set(entries.map(({ role }) => role.name))].join(', ')
 
 /** The other entries of `roles:`, relative to one play. */
-interface Neighbours {
+interface OtherEntries {
   /** Entries of later plays in the same stage. */
   readonly later: readonly Assignment[]
   readonly otherStage: readonly Assignment[]
@@ -130,7 +130,11 @@ interface Neighbours {
   readonly all: readonly Assignment[]
 }
 
-async function performPlay(run: Run, { title, entries }: Play, { later, otherStage, all }: Neighbours): Promise<void> {
+async function performPlay(
+  run: Run,
+  { title, entries }: Play,
+  { later, otherStage, all }: OtherEntries,
+): Promise<void> {
   const rolesOf = rolesByHost(run, entries)
   if (rolesOf.size === 0) return
   const [laterRolesOf, otherRolesOf] = [rolesByHost(run, later), rolesByHost(run, otherStage)]
@@ -142,7 +146,7 @@ async function performPlay(run: Run, { title, entries }: Play, { later, otherSta
     ).values(),
   ]
   const isUnbatched = (name: string) => unbatched.filter(roles => roles.some(role => role.name === name)).length > 1
-  async function listFor(host: string): Promise<readonly Wanted[]> {
+  async function listFor(host: string): Promise<readonly RoleResource[]> {
     const wanted = await evaluateRoles(run, host, rolesOf.get(host) ?? [])
     // Two plays that disagree about a resource would undo each other in every run.
     if (laterRolesOf.has(host))
@@ -165,7 +169,7 @@ async function performPlay(run: Run, { title, entries }: Play, { later, otherSta
  * Throws if two uses of one role disagree about a resource. Returns the first disagreement of two different roles:
  * that may be intended, as when one stops a unit before the cluster is built and the other starts it afterwards.
  */
-function compareStages(wanted: readonly Wanted[], others: readonly Wanted[]): string | undefined {
+function compareStages(wanted: readonly RoleResource[], others: readonly RoleResource[]): string | undefined {
   mergeDuplicates(wanted)
   const both = [...others, ...wanted]
   for (const name of new Set(wanted.map(({ role }) => role))) mergeDuplicates(both.filter(({ role }) => role === name))
@@ -181,29 +185,31 @@ function compareStages(wanted: readonly Wanted[], others: readonly Wanted[]): st
 async function joinAcrossPlays(
   run: Run,
   host: string,
-  wanted: readonly Wanted[],
+  wanted: readonly RoleResource[],
   all: readonly Assignment[],
-): Promise<readonly Wanted[]> {
-  const isShared = ({ resource }: Wanted): boolean =>
+): Promise<readonly RoleResource[]> {
+  const isShared = ({ resource }: RoleResource): boolean =>
     resource.joinsAcrossPlays === true && !resource.attempt && !resource.around
   if (!wanted.some(isShared)) return wanted
-  const ofAll = await evaluateRoles(run, host, rolesByHost(run, all).get(host) ?? [])
+  const allResources = await evaluateRoles(run, host, rolesByHost(run, all).get(host) ?? [])
   const first = wanted.findIndex(isShared)
   return wanted.flatMap((one, index) =>
-    index === first ? mergeDuplicates(ofAll.filter(isShared)) : isShared(one) ? [] : [one],
+    index === first ? mergeDuplicates(allResources.filter(isShared)) : isShared(one) ? [] : [one],
   )
 }
 
 function describeUnstarted(run: Run, plays: readonly Play[]): { readonly text: string } | undefined {
   const parts = plays.flatMap(({ entries }) => {
     const hosts = [...new Set(entries.flatMap(entry => hostsOf(run, entry)))]
-    return hosts.length === 0 ? [] : `${namesOf(entries)} on ${foldNames(hosts)}`
+    return hosts.length === 0 ? [] : `${namesOf(entries)} on ${formatNameRanges(hosts)}`
   })
   return parts.length === 0 ? undefined : { text: `Not started: ${parts.join('; ')}` }
 }
 
 const hostsOf = (run: Run, { on }: Assignment): readonly string[] =>
-  on.flatMap(name => (hidesHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name)))
+  on.flatMap(name =>
+    groupShadowsHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name),
+  )
 
 /** A host that several entries give the same role with the same variables plays it once. */
 function rolesByHost(run: Run, entries: readonly Assignment[]): ReadonlyMap<string, readonly AnyRole[]> {

@@ -137,10 +137,10 @@ export function defineRole<const V extends Vars = Record<never, never>>(role: Ro
 /** Merges the inventory's values, then those of the role's entry, over the defaults; resolves generated defaults. */
 export function resolveVars<V extends Vars>(
   role: Pick<Role<V>, 'vars'> & { readonly entryVars?: Readonly<Record<string, Json>> | undefined },
-  ofHost: Readonly<Record<string, Json>>,
+  hostVars: Readonly<Record<string, Json>>,
   view: RoleView,
 ): Resolved<V> {
-  const given = { ...ofHost, ...role.entryVars }
+  const given = { ...hostVars, ...role.entryVars }
   const resolved = Object.entries(role.vars).map(([name, fallback]) => {
     if (name in given) return [name, fallback instanceof AddressesOf ? new Late(name, () => given[name]) : given[name]]
     if (!(fallback instanceof AddressesOf)) return [name, fallback]
@@ -162,8 +162,11 @@ const rejectMisspelt: ProxyHandler<object> = {
 }
 
 /** Variables that the inventory sets for a role, on a host or on a target that is not a host. */
-export const givenVars = ({ hosts, vars }: LabHosts, host: string, role: string): Readonly<Record<string, Json>> =>
-  hosts.find(({ name }) => name === host)?.vars[role] ?? vars[role] ?? {}
+export const inventoryVarsOf = (
+  { hosts, vars }: LabHosts,
+  host: string,
+  role: string,
+): Readonly<Record<string, Json>> => hosts.find(({ name }) => name === host)?.vars[role] ?? vars[role] ?? {}
 
 /** The view before any host is contacted: addresses and facts are late. */
 export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Record<string, unknown>> = {}): RoleView {
@@ -180,7 +183,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
       addressOf: name => new Late<string>(`address of ${name}`, () => undefined),
       publicAddressOf: name => view.lab.addressOf(name),
       fact: <T>(name: Fact<T>) => new Late(name, () => facts[name] as T | undefined),
-      varsOf: (name, role) => resolveVars(role, givenVars(lab, name, role.name), view),
+      varsOf: (name, role) => resolveVars(role, inventoryVarsOf(lab, name, role.name), view),
     },
     varsOf: role => view.lab.varsOf(host, role),
   }

@@ -13,7 +13,7 @@ import { type AnyRole, defineRole } from './role.ts'
 import { type Assignment, playAssigned } from './role-entries.ts'
 import type { RunOptions } from './run-parts.ts'
 import type { Step } from './step.ts'
-import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from './testing/lab.ts'
 import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')
@@ -54,7 +54,7 @@ async function run(given: Step | readonly Entry[], { lost, ...options }: World =
   const { exit, events } = await performSteps(steps, {
     lab: { ...labOf(names, { pair: ['web1', 'web2'] }), roles: entries.map(entry => ({ ...entry, role: '' })) },
     options,
-    provider: async () => strictProvider(Object.fromEntries(names.map(name => [name, runningHere]))),
+    provider: async () => strictProvider(Object.fromEntries(names.map(name => [name, runningOnLocalhost]))),
     connect: () => async host => (host === lost ? Promise.reject(unreachable(host, 'silent')) : connectLocal(host)),
   })
   const counts = Object.entries((events.at(-1) as RunEnd).hosts)

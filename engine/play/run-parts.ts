@@ -36,10 +36,10 @@ export interface RunOptions {
   readonly permits?: (target: string, resource: Ref) => void
 }
 
-export interface RunParts extends Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> {
+export interface RunDependencies extends Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> {
   readonly provider: Provider
   /** Where to take a lease before the first write. Not in check mode. */
-  readonly lease?: { readonly hosts: readonly string[]; readonly seat: string }
+  readonly lease?: { readonly hosts: readonly string[]; readonly stateFolderId: string }
   /** The run that holds the lab while this one only reads. */
   readonly heldBy?: Holder | undefined
   /** Records every command that runs on a host. */

@@ -13,19 +13,19 @@ import { lockLab } from './lab-lock.ts'
 import { play } from './play.ts'
 import { defineRole } from './role.ts'
 import type { Run } from './run.ts'
-import type { RunParts } from './run-parts.ts'
-import { labOf, runningHere, strictProvider } from './testing/lab.ts'
+import type { RunDependencies } from './run-parts.ts'
+import { labOf, runningOnLocalhost, strictProvider } from './testing/lab.ts'
 import { createRun, performSteps } from './testing/runs.ts'
 
 const unused = () => {
   throw new Error('not part of this test')
 }
 
-function runWith(connect: RunParts['connect']): Run {
+function runWith(connect: RunDependencies['connect']): Run {
   return createRun({
     options: { forks: 1, yes: true },
     lab: labOf(['cp']),
-    provider: strictProvider({ cp: runningHere }),
+    provider: strictProvider({ cp: runningOnLocalhost }),
     connect,
   })
 }
@@ -107,7 +107,10 @@ async function run(resources: readonly AnyResource[], world: World = {}) {
   const { operator = 'one', check = false, is = 'running', on = 'worker', onFirst } = world
   vi.stubEnv('XDG_STATE_HOME', join(folder, operator))
   const names = ['cp', 'worker']
-  const provider = strictProvider({ worker: runningHere, ...(is === 'absent' ? {} : { cp: runningHere }) })
+  const provider = strictProvider({
+    worker: runningOnLocalhost,
+    ...(is === 'absent' ? {} : { cp: runningOnLocalhost }),
+  })
   const role = defineRole({ name: 'r', summary: '', vars: {}, resources: () => resources })
   const { exit, events } = await performSteps([play('p', { on, roles: [role] })], {
     exclusive: true,
@@ -195,7 +198,7 @@ it('is taken over at once from a run that was killed here', async () => {
   const lock = await lockLab(state, 'up')
   await writeFile(join(state, 'key'), '') // as of a lab that is there
   await lock.release()
-  await root().sh(`mkdir -p /var/lib/andamio; printf '%s\\n' 5 dead ${lock.seat} then me up >/var/lib/andamio/lease
+  await root().sh(`mkdir -p /var/lib/andamio; printf '%s\\n' 5 dead ${lock.stateFolderId} then me up >/var/lib/andamio/lease
 read -r now _ </proc/uptime; echo "\${now%.*}" >/run/lock/andamio-lease.renewed`)
   expect(await run([file('a')], { operator: 'two' })).toMatchObject({ exit: 75 })
   expect(await run([file('a')], { operator: 'one' })).toMatchObject({ exit: 0 })

@@ -5,12 +5,12 @@ import type { Description, Found, Provider } from '../provider/provider.ts'
 import type { Emit, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
 import { roleFacts } from '../resource/facts.ts'
 import type { HostFacts, HostWriter } from '../resource/host.ts'
+import { queryHost } from '../resource/host-query.ts'
 import { Late } from '../resource/late.ts'
 import type { ApiSession, ApiTarget, Reach } from '../resource/probe.ts'
-import { askHost } from '../resource/questions.ts'
 import { type Answer, absent, present, unknown } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
-import { addRoleWarning } from '../resources/declaring.ts'
+import { addRoleWarning } from '../resources/call-site.ts'
 import { didYouMean } from '../suggest.ts'
 import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
@@ -18,12 +18,19 @@ import { SharedValues } from './host-values.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
 import type { LabLease } from './lease.ts'
-import { type Backups, LossGate, type Question } from './loss-gate.ts'
+import { type Backups, type ConsentPrompt, LossGate } from './loss-gate.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { ReadAhead } from './read-ahead.ts'
-import { givenVars, type RoleView, resolveVars } from './role.ts'
-import { adviseUp, type InProgress, type OnAnswers, type RunCore, type RunOptions, type RunParts } from './run-parts.ts'
+import { inventoryVarsOf, type RoleView, resolveVars } from './role.ts'
+import {
+  adviseUp,
+  type InProgress,
+  type OnAnswers,
+  type RunCore,
+  type RunDependencies,
+  type RunOptions,
+} from './run-parts.ts'
 
 interface HostSession {
   readonly connection: Connection
@@ -70,7 +77,7 @@ export class Run implements RunCore {
   /** In check mode: the last local step that would have run. Roles may read files that it has not written. */
   skippedLocal: string | undefined
 
-  readonly #connect: RunParts['connect']
+  readonly #connect: RunDependencies['connect']
   readonly #hosts = new Map<string, Promise<HostSession>>()
   readonly #apis = new Map<ApiTarget<unknown, unknown>, Promise<Answer<ApiSession<unknown, unknown>>>>()
   readonly #changed = new Map<string, Set<string>>()
@@ -81,7 +88,7 @@ export class Run implements RunCore {
   readonly #warnings = new Set<string>()
   #isClosed = false
 
-  constructor(parts: RunParts) {
+  constructor(parts: RunDependencies) {
     this.options = parts.options
     this.lab = parts.lab
     this.provider = parts.provider
@@ -225,7 +232,7 @@ export class Run implements RunCore {
       emit: this.emit,
       signal: this.signal,
       ...(this.lease ? { permission: this.lease } : {}),
-      begins: what => this.inProgress?.trackCommand(host, what),
+      onCommandStart: what => this.inProgress?.trackCommand(host, what),
       writerOf: target => this.apiWriter(target, host),
       bundle,
       rebooted: () => this.refreshFacts(host),
@@ -246,7 +253,7 @@ export class Run implements RunCore {
   }
 
   /** Asks for consent to data losses. A step calls it to ask before the resources that declare them are applied. */
-  consent(losses: readonly HostLoss[], question?: Question): Promise<void> {
+  consent(losses: readonly HostLoss[], question?: ConsentPrompt): Promise<void> {
     return this.gate.consent(losses, question)
   }
 
@@ -289,8 +296,8 @@ export class Run implements RunCore {
     return result
   }
 
-  /** The lab as a role sees it. `misses` receives the name of each host whose facts are read before they are known. */
-  view(host: string, misses: (host: string) => void = () => undefined): RoleView {
+  /** The lab as a role sees it. `onMissingFact` receives the name of each host whose facts are read before they are known. */
+  view(host: string, onMissingFact: (host: string) => void = () => undefined): RoleView {
     const inventoryHost = this.lab.hosts.find(({ name }) => name === host)
     const view: RoleView = {
       host,
@@ -322,7 +329,7 @@ export class Run implements RunCore {
           const factHost = this.#hostOfFact(name)
           return new Late(name, () => {
             const value = this.#facts.get(name) as T | undefined
-            if (value === undefined && factHost !== undefined) misses(factHost)
+            if (value === undefined && factHost !== undefined) onMissingFact(factHost)
             return value
           })
         },
@@ -377,7 +384,7 @@ export class Run implements RunCore {
   }
 
   varsOf(host: string, role: string): Readonly<Record<string, Json>> {
-    return givenVars(this.lab, host, role)
+    return inventoryVarsOf(this.lab, host, role)
   }
 
   reach(): Reach {
@@ -468,7 +475,7 @@ async function readOn(run: RunCore, host: string, script: string, timeoutSeconds
   if (found.is === 'unknown') return unknown(found.why)
   if (found.is === 'stopped') return unknown(`${host} is stopped`)
   const { connection } = await run.session(host)
-  const [answer] = await askHost(connection, [{ script, timeoutSeconds }])
+  const [answer] = await queryHost(connection, [{ script, timeoutSeconds }])
   if (!answer) return unknown(`${host} gave an incomplete answer`)
   return answer.status === 0
     ? present(answer.stdout)

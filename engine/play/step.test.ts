@@ -5,7 +5,7 @@ import { absent, type Resource } from '../resource/resource.ts'
 import { parallel, play } from './play.ts'
 import { type AnyRole, defineRole } from './role.ts'
 import type { Run } from './run.ts'
-import { refuseLeftOut, type Step } from './step.ts'
+import { requireExcludedHostsRunning, type Step } from './step.ts'
 import { labOf, strictProvider } from './testing/lab.ts'
 import { createRun } from './testing/runs.ts'
 
@@ -38,7 +38,7 @@ const steps: readonly Step[] = [
 
 function refused(run: Run): { message: string; next: string } | undefined {
   try {
-    refuseLeftOut(run, steps)
+    requireExcludedHostsRunning(run, steps)
     return undefined
   } catch (error) {
     expect(error).toMatchObject({ exit: 64, failure: { code: 'needs-left-out' } })

@@ -73,7 +73,7 @@ export async function withPlay<T>(
 }
 
 /** Under `--limit`: throws `needs-left-out`, exit 64, if a step needs a host that does not exist and is excluded. */
-export function refuseLeftOut(run: Run, steps: readonly Step[]): void {
+export function requireExcludedHostsRunning(run: Run, steps: readonly Step[]): void {
   if (!run.isPartial) return
   const missing = steps.flatMap(step => step.needs ?? []).flatMap(need => findUnmetNeed(run, need) ?? [])
   // Prefer to report a host that the user selected, rather than a shared target such as an API.
@@ -92,7 +92,7 @@ function findUnmetNeed(
   run: Run,
   { on, group }: Need,
 ): { dependent: string; needed: string; state: string } | undefined {
-  if ('api' in on && hostLeftOut(run, on) !== undefined) return undefined
+  if ('api' in on && findExcludedApiHost(run, on) !== undefined) return undefined
   const [dependent] = 'api' in on ? [on.api] : run.hostsIn(on.group)
   const [needed] = run.lab.groups.get(group) ?? []
   if (dependent === undefined || needed === undefined || run.takesPart(needed)) return undefined
@@ -102,7 +102,7 @@ function findUnmetNeed(
 }
 
 /** Returns the host that an API runs on if `--limit` excludes it: then steps on that API are skipped, too. */
-export function hostLeftOut(run: Run, { group }: Pick<OnApi, 'group'>): string | undefined {
+export function findExcludedApiHost(run: Run, { group }: Pick<OnApi, 'group'>): string | undefined {
   const [host] = (group !== undefined && run.lab.groups.get(group)) || []
   return host === undefined || run.takesPart(host) ? undefined : host
 }

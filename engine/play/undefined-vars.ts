@@ -5,7 +5,7 @@
  * a resource, the role, which is pure, is evaluated again with a tracer in place of each missing variable. A variable
  * is at fault if its tracer appears where the word was.
  */
-import { textsWithUndefined } from '../resources/declaring.ts'
+import { textsWithUndefined } from '../resources/call-site.ts'
 import { didYouMean } from '../suggest.ts'
 import { PlaybookError } from './playbook-error.ts'
 

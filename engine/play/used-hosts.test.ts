@@ -5,7 +5,7 @@ import { resources as r } from '../resources/catalogue.ts'
 import { sha256 } from '../resources/content.ts'
 import { usePrivateRoot } from '../resources/testing/private-root.ts'
 import { Secret } from '../shell/secret.ts'
-import { whyNotRead } from '../shell/testing/read-only.ts'
+import { whyNotReadOnly } from '../shell/testing/read-only.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useStateHome } from '../testing/scratch.ts'
 import { defineRole } from './role.ts'
@@ -291,5 +291,5 @@ it('only reads when it probes', () => {
     r.aptPackages(['mawk']),
     r.systemdUnit({ name: 'a' }),
   ])
-    expect(probe.of === 'host' && whyNotRead('sh -s', probe.script(probe.keys))).toBeUndefined()
+    expect(probe.of === 'host' && whyNotReadOnly('sh -s', probe.script(probe.keys))).toBeUndefined()
 })

@@ -6,7 +6,7 @@ import https from 'node:https'
 import { join } from 'node:path'
 import { AndamioError } from '../errors.ts'
 import { hashOf } from '../state/hash.ts'
-import { fieldsFromState, isAlive, type ProcessIdentity } from './identity.ts'
+import { isAlive, type ProcessIdentity, parseStatFields } from './identity.ts'
 import { notYet, pollUntil } from './poll.ts'
 
 /** A program that outlives the run that starts it. */
@@ -50,7 +50,7 @@ export async function daemonState(daemon: Daemon): Promise<DaemonState> {
 }
 
 /** Whether the daemon is running, whatever its settings: they are not needed to stop it. */
-export async function isDaemonRunning(daemon: Named): Promise<boolean> {
+export async function isDaemonRunning(daemon: DaemonRef): Promise<boolean> {
   const record = await readRecord(daemon)
   return record !== undefined && (await isAlive(record.identity))
 }
@@ -108,7 +108,7 @@ export async function stopDaemon(daemon: Pick<Daemon, 'name' | 'folder'>): Promi
 }
 
 /** Writes the record of a daemon again, if it still runs although its folder `lost` has been deleted. */
-export async function recoverDaemon(daemon: Named, lost: string): Promise<void> {
+export async function recoverDaemon(daemon: DaemonRef, lost: string): Promise<void> {
   const log = `${logFile({ ...daemon, folder: lost })} (deleted)`
   for (const pid of await readdir('/proc').catch(() => [])) {
     if ((await readlink(`/proc/${pid}/fd/1`).catch(() => '')) !== log) continue
@@ -118,19 +118,19 @@ export async function recoverDaemon(daemon: Named, lost: string): Promise<void> 
   }
 }
 
-type Named = Pick<Daemon, 'name' | 'folder'>
-const recordFile = ({ folder, name }: Named): string => join(folder, `${name}.process`)
-const logFile = ({ folder, name }: Named): string => join(folder, `${name}.log`)
+type DaemonRef = Pick<Daemon, 'name' | 'folder'>
+const recordFile = ({ folder, name }: DaemonRef): string => join(folder, `${name}.process`)
+const logFile = ({ folder, name }: DaemonRef): string => join(folder, `${name}.log`)
 const settingsOf = (daemon: Daemon): string => hashOf(daemon.settings)
 
-async function readRecord(daemon: Named): Promise<{ identity: ProcessIdentity; settings: string } | undefined> {
+async function readRecord(daemon: DaemonRef): Promise<{ identity: ProcessIdentity; settings: string } | undefined> {
   const text = await readFile(recordFile(daemon), 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
     throw error
   })
   if (text === undefined) return undefined
   const [stat = '', bootId = '', settings = ''] = text.trimEnd().split('\n')
-  const startTime = fieldsFromState(stat)[19] ?? ''
+  const startTime = parseStatFields(stat)[19] ?? ''
   return { identity: { pid: Number.parseInt(stat, 10), startTime, bootId }, settings }
 }
 

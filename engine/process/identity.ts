@@ -18,7 +18,7 @@ export async function identify(pid: number): Promise<ProcessIdentity | undefined
       readFile(`/proc/${pid}/stat`, 'utf8'),
       readFile('/proc/sys/kernel/random/boot_id', 'utf8'),
     ])
-    const [state, ...fields] = fieldsFromState(stat)
+    const [state, ...fields] = parseStatFields(stat)
     if (state === 'Z' || state === 'X') return undefined
     return { pid, startTime: fields[18] ?? '', bootId: bootId.trim() }
   } catch (error) {
@@ -55,12 +55,12 @@ export const ticksPerSecond = 100
  * Returns the fields of a line of /proc/PID/stat from the third on, which is the state. The program's name before it
  * may contain anything, including blanks and parentheses, so fields are counted after its last `)`.
  */
-export const fieldsFromState = (line: string): readonly string[] => line.slice(line.lastIndexOf(')') + 2).split(' ')
+export const parseStatFields = (line: string): readonly string[] => line.slice(line.lastIndexOf(')') + 2).split(' ')
 
 /** Undefined if the process has ended. */
 export async function findParent(pid: number): Promise<number | undefined> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
-  return stat ? Number(fieldsFromState(stat)[1]) : undefined
+  return stat ? Number(parseStatFields(stat)[1]) : undefined
 }
 
 export const isRoot = (): boolean => process.getuid?.() === 0

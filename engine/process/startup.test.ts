@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import type { TimedPhase } from '../report/events.ts'
 import { suiteNeeds } from '../testing/needs.ts'
-import { startup } from './startup.ts'
+import { measureStartup } from './startup.ts'
 
 suiteNeeds('linux')
 
@@ -44,5 +44,5 @@ it("returns the parts of a program's start, npx included, only once", () => {
 
 it('returns no npx if it was not used, and nothing outside a program', async () => {
   expect(stretchesOf('make')[0].map(({ what }) => what)).not.toContain('npx')
-  expect(await startup()).toEqual([])
+  expect(await measureStartup()).toEqual([])
 })

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { TimedPhase } from '../report/events.ts'
-import { fieldsFromState, ticksPerSecond } from './identity.ts'
+import { parseStatFields, ticksPerSecond } from './identity.ts'
 
 /**
  * Returns the startup phases in order: npx if it was used, Node and zx, loading the program, and reading its input.
  * Returns them once, and only in a program: `playbook.mjs` sets the marks.
  */
-export async function startup(): Promise<readonly TimedPhase[]> {
+export async function measureStartup(): Promise<readonly TimedPhase[]> {
   const [called, loaded] = ['andamio called', 'andamio loaded'].map(mark => {
     const at = performance.getEntriesByName(mark, 'mark')[0]?.startTime
     performance.clearMarks(mark)
@@ -40,7 +40,7 @@ async function processOf(pid: string) {
     const [stat, commandLine] = await Promise.all(
       ['stat', 'cmdline'].map(file => readFile(`/proc/${pid}/${file}`, 'utf8')),
     )
-    const fields = fieldsFromState(stat ?? '')
+    const fields = parseStatFields(stat ?? '')
     return { parent: fields[1] ?? '', startTicks: Number(fields[19]), commandLine: commandLine ?? '' }
   } catch {
     return undefined

@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { InventoryHost, LabHosts } from '../inventory/lab.ts'
-import type { SettingsOf, SizeOf } from '../inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../inventory/provider-fields.ts'
 
 /** Debian releases for local hosts, with their version numbers. The first is the default. */
 export const debianReleases = { bookworm: '12', trixie: '13' } as const
@@ -11,7 +11,7 @@ export type DebianRelease = keyof typeof debianReleases
 export const releaseOf = (
   { settings }: Pick<LabHosts, 'settings'>,
   { size }: Pick<InventoryHost, 'size'>,
-): DebianRelease => (size as SizeOf<'local'>).release ?? (settings as SettingsOf<'local'>).release ?? 'bookworm'
+): DebianRelease => (size as HostFieldsOf<'local'>).release ?? (settings as SettingsOf<'local'>).release ?? 'bookworm'
 
 /**
  * Date of the files that a local host gets at its first boot; a file with another date has been edited. It is older than

@@ -65,11 +65,11 @@ export interface Provider {
   /**
    * What this run will create or start that costs money from then on: `make 2 instances in ..., for ...`. Reads only.
    */
-  spends?(): Promise<string | undefined>
+  describeNewCosts?(): Promise<string | undefined>
   /** Where the hosts are, if not on this machine: `account 123456789012 at AWS, eu-west-1`. Reads only. */
   place?(): Promise<string>
   /** Whether anything that was created from this state folder exists in the current account and region. Reads only. */
-  isHere?(): Promise<boolean>
+  hasResources?(): Promise<boolean>
   /**
    * Fills an empty state folder with the records that `destroy` needs to remove the existing lab of this name, even
    * one of another user. Changes nothing else.
@@ -113,7 +113,7 @@ export interface Provider {
   /** Resources that are applied on a host at its first login, before all others. */
   firstLogin?(host: string): readonly AnyResource[]
   /** Leftovers that still carry the lab's name; called after removal. */
-  remains?(): Promise<Remains>
+  findLeftovers?(): Promise<Leftovers>
   /** Expected cost of the lab in the inventory: a sentence. Sends no request. */
   estimate?(): string
   /** Everything that costs money by the hour, for all labs in the same place as this one. */
@@ -140,7 +140,7 @@ export interface Setup {
 }
 
 /** Resources that are left after removal, one line each. */
-export interface Remains {
+export interface Leftovers {
   readonly ours: readonly string[]
   /** Belongs to other labs or to none, so it must stay. */
   readonly others: readonly string[]

@@ -2,22 +2,22 @@ import { beforeEach, expect, it, vi } from 'vitest'
 import type { Event } from './events.ts'
 import { renderPage } from './html/html.ts'
 import { prettyReporter } from './pretty.ts'
-import { ended } from './samples/parts.ts'
-import { Script } from './samples/script.ts'
+import { emitResourceEnd } from './samples/parts.ts'
+import { RunBuilder } from './samples/run-builder.ts'
 import { Sink } from './samples/sink.ts'
 
 beforeEach(() => void vi.stubEnv('FORCE_COLOR', undefined))
 
 /** A check of two hosts: one exists; for the other there is only the record of its image. */
 function checkRun(absent: 'ok' | 'assumed'): readonly Event[] {
-  const script = new Script()
+  const script = new RunBuilder()
   const play = 'Prepare'
   const hosts = ['here', 'later']
   script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo.yaml', check: true, hosts })
   script.emit({ type: 'play.start', play, hosts })
-  ended(script, play, 'here', 'base', 'assertion disk', 'ok')
-  ended(script, play, 'later', 'base', 'assertion disk', absent)
-  ended(script, play, 'later', 'base', 'swap off', absent)
+  emitResourceEnd(script, play, 'here', 'base', 'assertion disk', 'ok')
+  emitResourceEnd(script, play, 'later', 'base', 'assertion disk', absent)
+  emitResourceEnd(script, play, 'later', 'base', 'swap off', absent)
   script.emit({ type: 'play.end', play, seconds: 0.1 })
   const end = { exit: 0, seconds: 0.1, roundTrips: 1, memoryBytes: 9e7, hosts: script.counts() }
   script.emit({ type: 'run.end', ...end })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { describeChanges } from './changes.ts'
-import { clip, duration, foldList, printable, wrap } from './text.ts'
+import { clip, duration, printable, wrap, wrapList } from './text.ts'
 
 describe('a change in words', () => {
   it.each([
@@ -61,7 +61,7 @@ describe('text', () => {
   })
 
   it('breaks a list after its commas', () => {
-    expect(foldList(['mode 0644', '', 'owner root', '11 s'], 24)).toEqual(['mode 0644, owner root,', '11 s'])
+    expect(wrapList(['mode 0644', '', 'owner root', '11 s'], 24)).toEqual(['mode 0644, owner root,', '11 s'])
   })
 
   it('clips with an ellipsis', () => {

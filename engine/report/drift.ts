@@ -3,7 +3,7 @@ import { exitCode } from '../errors.ts'
 import { describeChanges } from './changes.ts'
 import type { Event, Failure, Reporter, ResourceEnd } from './events.ts'
 import { failureText, type Output } from './failures.ts'
-import { clip, counted, duration, sanitize, shortened } from './text.ts'
+import { clip, counted, duration, sanitize, truncateList } from './text.ts'
 
 export interface DriftOptions {
   readonly stream: Output
@@ -60,7 +60,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (event.type === 'resource.end') {
         checked += 1
         if (event.failure)
-          failures.push({ ...event.failure, place: placeOn(event.host, event.failure), goesOn: event.goesOn })
+          failures.push({ ...event.failure, place: placeWithHost(event.host, event.failure), goesOn: event.goesOn })
         else if (differs(event)) found.push(event)
       }
       if (event.type !== 'run.end') return
@@ -70,7 +70,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       const width = Math.max(...found.map(({ host }) => host.length), 4)
       const lines = linesOf(found).map(({ host, text }) => `${host.padEnd(width)}  ${text}`)
       if (found.some(({ outcome }) => outcome !== 'unknown')) print(`  ${'host'.padEnd(width)}  what: ${legend}`)
-      for (const line of shortened(lines, MAX_LISTED)) print(`  ${line}`)
+      for (const line of truncateList(lines, MAX_LISTED)) print(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
       print(summary(found, { checked, failures, interrupted }, event.seconds))
@@ -83,7 +83,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
 }
 
 /** Adds the host, which a line number in a role does not show. */
-const placeOn = (host: string, { place = host }: Failure): string =>
+const placeWithHost = (host: string, { place = host }: Failure): string =>
   /:\d+:\d+$/.test(place) ? `${host}, ${place}` : place
 
 interface Failed extends Failure {

@@ -1,7 +1,7 @@
 import { exitCode } from '../errors.ts'
-import { failureBlock } from './closing.ts'
 import type { Event, Failure, Reporter } from './events.ts'
 import { styleOf } from './layout.ts'
+import { failureBlock } from './run-summary.ts'
 import { counted, duration, printable, sanitize, wrap } from './text.ts'
 
 /** An output for people: a stream, with the properties of a terminal. */
@@ -26,7 +26,7 @@ export function failureText(
 const escapeCommands = (text: string): string => text.replace(/^([^\S\n]*)::/gm, '$1\\::').replaceAll('##[', '##\\[')
 
 /** For a log of GitHub Actions: nothing that is written to it, such as a host's output, becomes a workflow command. */
-export const withoutCommands = (stream: Output): Output =>
+export const escapeWorkflowCommands = (stream: Output): Output =>
   Object.create(stream, { write: { value: (text: string) => stream.write(escapeCommands(text)) } })
 
 const escapeData = (text: string) => text.replace(/%/g, '%25').replace(/\r/g, '%0D').replace(/\n/g, '%0A')

@@ -24,7 +24,7 @@ export async function refuseUnwritable(path: string, header?: RegExp): Promise<v
   try {
     const existing = await lstat(target).catch(() => undefined)
     if (existing && !existing.isFile()) throw new Error('the existing path is not a file')
-    if (existing && header && !(await beginsLike(target, header)))
+    if (existing && header && !(await hasHeader(target, header)))
       throw new Error('it would overwrite an unrelated file')
     await writeFile(temporaryPathOf(target), '', { mode: 0o600, flag: 'wx' })
     await rm(temporaryPathOf(target))
@@ -34,7 +34,7 @@ export async function refuseUnwritable(path: string, header?: RegExp): Promise<v
 }
 
 /** An empty file may be overwritten. */
-async function beginsLike(path: string, pattern: RegExp): Promise<boolean> {
+async function hasHeader(path: string, pattern: RegExp): Promise<boolean> {
   const file = await open(path)
   try {
     const { bytesRead, buffer } = await file.read(Buffer.alloc(200), 0, 200, 0)

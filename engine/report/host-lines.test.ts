@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { type Foldable, Folding } from './host-lines.ts'
-import { foldNames, withoutName } from './text.ts'
+import { LineMerger, type Mergeable } from './host-lines.ts'
+import { formatNameRanges, maskHostName } from './text.ts'
 
 /** `a:x` is event x of host a, at the second of its index in the list. */
 function folded(told: readonly string[], taken: { everyone?: string; until?: number } = {}): string[] {
-  const folding = new Folding<Foldable>()
+  const folding = new LineMerger<Mergeable>()
   for (const [at, text] of told.entries()) {
     const [host = '', key = ''] = text.split(':')
     folding.add({ host, key, at })
   }
   const { everyone = 'a b c', until = Infinity } = taken
-  return folding.take({ everyone: everyone.split(' '), until }).map(
+  return folding.take({ expectedHosts: everyone.split(' '), until }).map(
     group =>
       `${group
         .map(({ host }) => host)
@@ -60,12 +60,12 @@ describe('names', () => {
     [['a1', 'b2', '3', '4'], 'a1, b2, 3-4'],
     [['one'], 'one'],
   ])('%j are %s', (names, folded) => {
-    expect(foldNames(names)).toBe(folded)
+    expect(formatNameRanges(names)).toBe(folded)
   })
 
   it('of the host itself are replaced only as whole words', () => {
-    expect(withoutName('pods-ready flannel on worker1', 'worker1')).toBe('pods-ready flannel on <host>')
-    expect(withoutName('a worker10, my-worker1 and worker1.lab', 'worker1')).toBe(
+    expect(maskHostName('pods-ready flannel on worker1', 'worker1')).toBe('pods-ready flannel on <host>')
+    expect(maskHostName('a worker10, my-worker1 and worker1.lab', 'worker1')).toBe(
       'a worker10, my-worker1 and worker1.lab',
     )
   })

@@ -1,11 +1,11 @@
 import { describeChanges } from './changes.ts'
 import type { Change, HostLost, HostReady, Outcome, ResourceEnd, Wait } from './events.ts'
 import type { Style } from './layout.ts'
-import { placeIn } from './tally.ts'
-import { duration, oneLine, withoutName } from './text.ts'
+import { describeResource } from './tally.ts'
+import { duration, maskHostName, oneLine } from './text.ts'
 
 /** The output for a host's event: one line, followed by its diffs and command output. */
-export interface HostLine extends Foldable {
+export interface HostLine extends Mergeable {
   /** First word of the line: `changed`. */
   readonly word: string
   readonly paint: (text: string) => string
@@ -31,14 +31,20 @@ const outcomeLabels: Record<Outcome, string> = {
 const isOk = (outcome: Outcome): boolean => outcome === 'ok' || outcome === 'assumed'
 
 type Paint = HostLine['paint']
-type Rest = Partial<Pick<HostLine, 'details' | 'seconds' | 'changes' | 'id' | 'output'>>
+type LineDetails = Partial<Pick<HostLine, 'details' | 'seconds' | 'changes' | 'id' | 'output'>>
 
 function lineBuilder(event: { readonly host: string; readonly at: string }, word: string, paint: Paint, what: string) {
-  return ({ details: allDetails = [], seconds = 0, changes = [], id = '', output = '' }: Rest = {}): HostLine => {
+  return ({
+    details: allDetails = [],
+    seconds = 0,
+    changes = [],
+    id = '',
+    output = '',
+  }: LineDetails = {}): HostLine => {
     const { host } = event
     const details = allDetails.filter(detail => detail !== '')
     const texts = changes.map(change => `${change.text ?? ''}\0${change.noText ?? ''}`)
-    const key = [word, what, ...details, ...texts].map(text => withoutName(text, host)).join('\0\0')
+    const key = [word, what, ...details, ...texts].map(text => maskHostName(text, host)).join('\0\0')
     return { host, at: Date.parse(event.at), key, word, paint, what, details, seconds, changes, id, output }
   }
 }
@@ -70,7 +76,12 @@ export function hostLineOf(
 
 function resourceLine(event: ResourceEnd, style: Style): HostLine {
   const { outcome, changes, id, output = '' } = event
-  const start = lineBuilder(event, outcomeLabels[outcome], text => style.outcome(outcome, text), placeIn(event))
+  const start = lineBuilder(
+    event,
+    outcomeLabels[outcome],
+    text => style.outcome(outcome, text),
+    describeResource(event),
+  )
   if (isOk(outcome)) return start()
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
@@ -95,7 +106,7 @@ export function formatTimes(group: readonly HostLine[]): string {
 }
 
 /** An event of one host. Events of several hosts with the same key become one line. */
-export interface Foldable {
+export interface Mergeable {
   readonly host: string
   readonly key: string
   /** Milliseconds since the epoch. */
@@ -104,7 +115,7 @@ export interface Foldable {
 
 interface TakeOptions {
   /** Hosts that may still report the same event; once all have, the line is printed without waiting. */
-  readonly everyone: readonly string[]
+  readonly expectedHosts: readonly string[]
   /** Events up to this time have waited long enough. Milliseconds since the epoch. */
   readonly until: number
 }
@@ -113,7 +124,7 @@ interface TakeOptions {
  * Buffers host events until it is known which hosts report the same one. The result keeps each host's order, and merges
  * as many events as that allows.
  */
-export class Folding<T extends Foldable> {
+export class LineMerger<T extends Mergeable> {
   readonly #queues = new Map<string, T[]>()
   readonly #pendingCounts = new Map<string, number>()
 
@@ -125,14 +136,14 @@ export class Folding<T extends Foldable> {
   }
 
   /** Returns groups of equal events, in order. */
-  take({ everyone, until }: TakeOptions): readonly (readonly T[])[] {
+  take({ expectedHosts, until }: TakeOptions): readonly (readonly T[])[] {
     const groups: (readonly T[])[] = []
     for (;;) {
       const heads = [...this.#queues.values()].map(([head]) => head as T).sort((a, b) => a.at - b.at)
       const [oldest] = heads
       if (oldest === undefined) return groups
       const due = this.#findReadyGroups(heads)
-      const group = until === Infinity ? due[0] : due.find(each => isComplete(each, everyone))
+      const group = until === Infinity ? due[0] : due.find(each => isComplete(each, expectedHosts))
       if (group === undefined && oldest.at > until) return groups
       groups.push(this.#shift(group ?? heads.filter(({ key }) => key === oldest.key)))
     }
@@ -157,5 +168,5 @@ export class Folding<T extends Foldable> {
 }
 
 /** Whether no other host could still have the same event; a target that is not a host of the play counts alone. */
-const isComplete = (group: readonly Foldable[], everyone: readonly string[]): boolean =>
+const isComplete = (group: readonly Mergeable[], everyone: readonly string[]): boolean =>
   group.length >= everyone.length || group.some(({ host }) => !everyone.includes(host))

@@ -1,6 +1,6 @@
 import { styleText } from 'node:util'
 import type { Outcome } from './events.ts'
-import { foldList, wrap } from './text.ts'
+import { wrap, wrapList } from './text.ts'
 
 type Format = Exclude<Parameters<typeof styleText>[0], readonly unknown[]>
 
@@ -54,11 +54,11 @@ export function styleOf(stream: NodeJS.WritableStream, tty: boolean): Style {
 }
 
 /** Width of the longest word at the beginning of a line: `would change`. */
-export const WORD = 12
+export const STATUS_WIDTH = 12
 export const INDENT = '  '
 /** Column of the text after the word, and of its continuation lines. */
-export const HANGING_INDENT = INDENT.length + WORD + 2
-export const NARROW = 4
+export const HANGING_INDENT = INDENT.length + STATUS_WIDTH + 2
+export const NARROW_INDENT = 4
 /** Lists are unreadable in less width than this. */
 const MIN_WIDTH = 28
 /** Details that grow with the lab are cut to this without `--verbose`. */
@@ -87,7 +87,7 @@ interface Layout {
  */
 export function layOut({ word, paint, label, what, details }: Line, layout: Layout): readonly string[] {
   const { style, columns } = layout
-  const start = (text: string) => `${INDENT}${paint(word.padEnd(WORD))}  ${text}`
+  const start = (text: string) => `${INDENT}${paint(word.padEnd(STATUS_WIDTH))}  ${text}`
   const list = details.filter(detail => detail !== '')
   const subjectColumn = HANGING_INDENT + Math.max(label.length, layout.labels) + 2
   const all = list.join(', ')
@@ -108,7 +108,7 @@ export function layOut({ word, paint, label, what, details }: Line, layout: Layo
 
 function detailLines(list: readonly string[], indent: number, { style, columns, verbose }: Layout): readonly string[] {
   if (list.length === 0) return []
-  const lines = foldList(list, columns - indent)
+  const lines = wrapList(list, columns - indent)
   const shown =
     verbose || lines.length <= DETAIL_LINES ? lines : [...lines.slice(0, DETAIL_LINES - 1), '... (all with --verbose)']
   return shown.map(line => `${' '.repeat(indent)}${style.dim(line)}`)
@@ -117,7 +117,7 @@ function detailLines(list: readonly string[], indent: number, { style, columns, 
 /** Returns the indentation for all lines of a run; a smaller one if a word would not fit or space is short. */
 export function indentFor(texts: readonly string[], columns: number): number {
   const longest = Math.max(MIN_WIDTH, ...texts.flatMap(text => text.split(' ')).map(word => word.length + 1))
-  return columns - HANGING_INDENT >= longest ? HANGING_INDENT : NARROW
+  return columns - HANGING_INDENT >= longest ? HANGING_INDENT : NARROW_INDENT
 }
 
 /** `PLAY [Join the workers] ────────── 9 of 14`, up to the width of the terminal, within a limit. */

@@ -1,8 +1,8 @@
 import type { Event } from './events.ts'
-import { Folding, type HostLine, hostLineOf } from './host-lines.ts'
+import { type HostLine, hostLineOf, LineMerger } from './host-lines.ts'
 import type { Style } from './layout.ts'
-import type { Lines } from './lines.ts'
-import { type Tally, zero } from './tally.ts'
+import type { LineFormatter } from './lines.ts'
+import { emptyCount, type Tally } from './tally.ts'
 import { oneLine } from './text.ts'
 
 export interface SchedulerOptions {
@@ -18,7 +18,7 @@ const MERGE_WAIT_MS = 5000
 
 interface Play {
   readonly hosts: readonly string[]
-  readonly folding: Folding<HostLine>
+  readonly merger: LineMerger<HostLine>
   /** Its summary, if the play is printed as a block. */
   ended?: readonly string[]
 }
@@ -28,7 +28,7 @@ interface Play {
  * is fast, so it prints plays one by one. A play without lines has no heading.
  */
 export class LineScheduler {
-  readonly #lines: Lines
+  readonly #lines: LineFormatter
   readonly #tally: Tally
   readonly #options: SchedulerOptions
   /** Running, or ended and waiting for earlier ones. */
@@ -36,30 +36,30 @@ export class LineScheduler {
   #titlesInHeading: readonly string[] = []
 
   /** Each event must be passed to this object before `tally`. */
-  constructor(lines: Lines, tally: Tally, options: SchedulerOptions) {
+  constructor(lines: LineFormatter, tally: Tally, options: SchedulerOptions) {
     this.#lines = lines
     this.#tally = tally
     this.#options = options
   }
 
-  of(event: Event): readonly string[] {
+  linesFor(event: Event): readonly string[] {
     switch (event.type) {
       case 'run.start':
         return this.#lines.start(event)
       case 'play.start':
-        this.#plays.set(event.play, { hosts: event.hosts, folding: new Folding() })
+        this.#plays.set(event.play, { hosts: event.hosts, merger: new LineMerger() })
         return []
       case 'resource.start':
         return this.#tally.check ? [] : this.#newHeading()
       case 'wait':
-        return this.#options.live || this.#tally.check || !isNew(event, this.#tally) ? [] : this.#onHostEvent(event)
+        return this.#options.live || this.#tally.check || !isNewWait(event, this.#tally) ? [] : this.#onHostEvent(event)
       case 'resource.end':
       case 'host.ready':
       case 'host.unreachable':
         return this.#onHostEvent(event)
       case 'progress': {
         const begins = !event.ended && !this.#options.live && !this.#tally.tasks.has(event.task)
-        return this.#underHeading(() => (begins ? this.#lines.begins(event) : this.#lines.progress(event)))
+        return this.#underHeading(() => (begins ? this.#lines.taskStart(event) : this.#lines.progress(event)))
       }
       case 'looked':
       case 'check.start':
@@ -73,7 +73,7 @@ export class LineScheduler {
       case 'play.end':
         return this.#end(event.play, event.seconds)
       case 'run.end':
-        return this.rest()
+        return this.flushAll()
     }
   }
 
@@ -83,7 +83,7 @@ export class LineScheduler {
   }
 
   /** Returns all remaining lines when a run ends. */
-  rest(): readonly string[] {
+  flushAll(): readonly string[] {
     const lines = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
     this.#plays.clear()
     return lines
@@ -99,22 +99,22 @@ export class LineScheduler {
     // A host outside the play acts before or after the others (`around`), so flush their lines to keep the order.
     const isOutsidePlay = !this.#tally.check && !play.hosts.includes(hostLine.host)
     const before = [...this.flushDue(hostLine.at), ...(isOutsidePlay ? this.#take(title, Infinity) : [])]
-    play.folding.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
+    play.merger.add(this.#options.verbose ? { ...hostLine, key: `${hostLine.host}\0${hostLine.key}` } : hostLine)
     if (this.#tally.check) return []
     const atOnce = this.#options.verbose || hostLine.word === 'failed' || hostLine.word === 'unreachable'
     return [...before, ...this.#take(title, atOnce ? Infinity : hostLine.at - MERGE_WAIT_MS)]
   }
 
   #take(title: string, until: number): readonly string[] {
-    const { folding, hosts = [] } = this.#plays.get(title) ?? {}
-    const groups = folding?.take({ everyone: hosts, until }) ?? []
+    const { merger, hosts = [] } = this.#plays.get(title) ?? {}
+    const groups = merger?.take({ expectedHosts: hosts, until }) ?? []
     return groups.length === 0 ? [] : this.#underHeading(() => this.#lines.groups(groups))
   }
 
   #end(title: string, seconds: number): readonly string[] {
     const play = this.#plays.get(title)
     if (!play) return []
-    const count = this.#tally.plays.get(title)?.count ?? zero()
+    const count = this.#tally.plays.get(title)?.count ?? emptyCount()
     const isEmpty = Object.values(count).every(number => number === 0)
     if (this.#tally.check) {
       play.ended = isEmpty ? [] : this.#lines.playEnd([count, true], undefined, seconds)
@@ -146,7 +146,7 @@ export class LineScheduler {
 
   /** Returns a play as a block. */
   #block(title: string, summary: readonly string[]): readonly string[] {
-    const groups = this.#plays.get(title)?.folding.take({ everyone: [], until: Infinity }) ?? []
+    const groups = this.#plays.get(title)?.merger.take({ expectedHosts: [], until: Infinity }) ?? []
     return groups.length + summary.length === 0
       ? []
       : [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...summary]
@@ -166,5 +166,5 @@ export class LineScheduler {
 }
 
 /** A wait whose detail changes is not a new wait. */
-const isNew = (event: Extract<Event, { type: 'wait' }>, { activities }: Tally): boolean =>
+const isNewWait = (event: Extract<Event, { type: 'wait' }>, { activities }: Tally): boolean =>
   activities.get(event.host)?.label !== `waiting for ${oneLine(event.what)}`

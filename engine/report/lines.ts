@@ -1,10 +1,19 @@
 import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
 import { formatTimes, type HostLine } from './host-lines.ts'
-import { HANGING_INDENT, heading, INDENT, indentFor, layOut, NARROW, type Style, WORD } from './layout.ts'
+import {
+  HANGING_INDENT,
+  heading,
+  INDENT,
+  indentFor,
+  layOut,
+  NARROW_INDENT,
+  STATUS_WIDTH,
+  type Style,
+} from './layout.ts'
 import { lossText } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
 import { formatCounts, resultOf } from './tally.ts'
-import { counted, duration, foldNames, oneLine, withoutName, wrap } from './text.ts'
+import { counted, duration, formatNameRanges, maskHostName, oneLine, wrap } from './text.ts'
 
 export interface LineOptions {
   readonly style: Style
@@ -17,7 +26,7 @@ export interface LineOptions {
 const WIDEST_LABEL = 20
 
 /** Formats the permanent lines of a run: headings, changes, hosts that are ready, checks. */
-export class Lines {
+export class LineFormatter {
   readonly #options: LineOptions
   #hosts: readonly string[] = []
   #labelWidth = 4
@@ -86,7 +95,7 @@ export class Lines {
     const { diff } = this.#options
     const same = (texts: readonly string[]) => texts.every(text => text === texts[0])
     const shared = (read: (hostLine: HostLine) => string) =>
-      same(group.map(read)) ? read(first) : withoutName(read(first), first.host)
+      same(group.map(read)) ? read(first) : maskHostName(read(first), first.host)
     const details = first.details.map((_, i) => shared(hostLine => hostLine.details[i] ?? ''))
     const label = labelOf(group)
     const line = { word: first.word, paint: first.paint, label, what: shared(hostLine => hostLine.what) }
@@ -111,7 +120,7 @@ export class Lines {
       const same = this.#sameAs(change, id, label)
       const lines =
         same === undefined
-          ? differenceLines(change, id, { style, verbose, width: columns() - indent.length })
+          ? formatDiff(change, id, { style, verbose, width: columns() - indent.length })
           : [style.dim(`${style.gutter} the same as ${same}`)]
       return lines.map(line => `${indent}${line}`)
     })
@@ -126,7 +135,7 @@ export class Lines {
   }
 
   /** Reports the start of a task in piped output, which has no live progress lines. */
-  begins({ task, detail }: Progress): readonly string[] {
+  taskStart({ task, detail }: Progress): readonly string[] {
     return this.#layOut({
       word: 'started',
       paint: this.#options.style.dim,
@@ -175,10 +184,10 @@ export class Lines {
     if (indentFor([text], columns()) === HANGING_INDENT)
       return wrap(text, columns() - HANGING_INDENT).map(
         (line, i) =>
-          `${INDENT}${paint((i === 0 ? word : '').padEnd(WORD))}${i === 0 && word.length > WORD ? ' ' : '  '}${line}`,
+          `${INDENT}${paint((i === 0 ? word : '').padEnd(STATUS_WIDTH))}${i === 0 && word.length > STATUS_WIDTH ? ' ' : '  '}${line}`,
       )
-    const [first = '', ...rest] = wrap(`${word}  ${text}`, columns() - NARROW)
-    return [`${INDENT}${paint(word)}${first.slice(word.length)}`, ...rest.map(line => ' '.repeat(NARROW) + line)]
+    const [first = '', ...rest] = wrap(`${word}  ${text}`, columns() - NARROW_INDENT)
+    return [`${INDENT}${paint(word)}${first.slice(word.length)}`, ...rest.map(line => ' '.repeat(NARROW_INDENT) + line)]
   }
 
   #layOut(line: Parameters<typeof layOut>[0]): readonly string[] {
@@ -197,7 +206,7 @@ export class Lines {
   }
 }
 
-const labelOf = (group: readonly HostLine[]): string => foldNames(group.map(({ host }) => host))
+const labelOf = (group: readonly HostLine[]): string => formatNameRanges(group.map(({ host }) => host))
 
 /** `lab demo · 4 hosts`, broken between its parts. */
 export function wrapParts(parts: readonly string[], width: number, { dot }: Style): readonly string[] {
@@ -216,7 +225,7 @@ const MAX_DIFF_LINES = 120
 const SHORT_DIFF_LINES = 3
 const MIN_WIDTH = 30
 /** Indentation of continuation lines: deeper than the diff's marker, to distinguish them from the next line. */
-const CONTINUED = '     '
+const CONTINUATION_INDENT = '     '
 
 export interface DiffDisplay {
   readonly style: Style
@@ -226,7 +235,7 @@ export interface DiffDisplay {
 }
 
 /** Returns the differences inside one change's text, with a bar at the left, or the reason why they are not shown. */
-export function differenceLines(change: Change, id: string, display: DiffDisplay): readonly string[] {
+export function formatDiff(change: Change, id: string, display: DiffDisplay): readonly string[] {
   const { style, verbose } = display
   const bar = style.dim(style.gutter)
   if (change.noText !== undefined)
@@ -297,7 +306,7 @@ function breakLine(line: string, width: number): readonly string[] {
     const blank = rest.lastIndexOf(' ', width)
     const end = blank > start && start >= 0 ? blank : width
     parts.push(rest.slice(0, end).join(''))
-    rest = [...CONTINUED, ...rest.slice(end).join('').trimStart()]
+    rest = [...CONTINUATION_INDENT, ...rest.slice(end).join('').trimStart()]
   }
   return [...parts, rest.join('')]
 }

@@ -10,8 +10,8 @@ import { annotation } from './failures.ts'
 import { jsonReporter } from './json.ts'
 import { junitReporter } from './junit.ts'
 import { reportersFor } from './reporters.ts'
+import { RunBuilder } from './samples/run-builder.ts'
 import { runs } from './samples/runs.ts'
-import { Script } from './samples/script.ts'
 import { Sink } from './samples/sink.ts'
 
 suiteNeeds('python3')
@@ -109,7 +109,7 @@ describe('the reporters of a run', () => {
   it("show the output of a user's command", async () => {
     const [html, junit] = [join(folder, 'report.html'), join(folder, 'report.xml')]
     const { stdout, all } = surroundings()
-    const script = new Script()
+    const script = new RunBuilder()
     script.emit({ type: 'run.start', playbook: 'p', lab: 'l', inventory: 'i', check: false, hosts: ['a'] })
     script.emit({ type: 'play.start', play: 'Seed', hosts: ['a'] })
     script.emit({

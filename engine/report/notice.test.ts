@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
 import { styleOf } from './layout.ts'
-import { Lines } from './lines.ts'
+import { LineFormatter } from './lines.ts'
 import { Sink } from './samples/sink.ts'
 
 const text = 'worker1  running 10.55.0.11  Ready v1.36.2  control-plane, storage-registry'
 const lines = (columns: number) =>
-  new Lines({ style: styleOf(new Sink(), false), columns: () => columns, verbose: false, diff: false }).notice({
+  new LineFormatter({ style: styleOf(new Sink(), false), columns: () => columns, verbose: false, diff: false }).notice({
     type: 'notice',
     at: '',
     level: 'info',

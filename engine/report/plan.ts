@@ -30,7 +30,7 @@ export interface Plan {
   readonly losses?: readonly HostLoss[]
 }
 
-export interface Collected {
+export interface CollectedPlan {
   readonly plan: Plan
   /** Set once the run has ended. */
   readonly exit: number | undefined
@@ -59,7 +59,7 @@ export class PlanCollector implements Reporter {
       this.#changes.push({ host, role, kind, id, attribute, before, after })
   }
 
-  collected(): Collected {
+  collected(): CollectedPlan {
     const losses = this.#losses.length > 0 && { losses: this.#losses }
     const plan = { ...this.#start, ...losses, changes: this.#changes, unknown: this.#unknown }
     return { plan, exit: this.#exit, failure: this.#failure }
@@ -76,7 +76,7 @@ interface PlanReportOptions {
 /** Format of the file; a file of another format must be created again. */
 export const planFormat = 'andamio-plan/1'
 /** Beginning of a plan in any format. */
-export const planStart = /^\{\s*"format":\s*"andamio-plan\//
+export const planHeader = /^\{\s*"format":\s*"andamio-plan\//
 
 /**
  * Writes the plan when a check has completed. After a failed check there is no plan, and an existing file stays

@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Event } from './events.ts'
 import { styleOf } from './layout.ts'
 import { prettyReporter } from './pretty.ts'
+import { RunBuilder } from './samples/run-builder.ts'
 import { runs } from './samples/runs.ts'
-import { Script } from './samples/script.ts'
 import { Sink } from './samples/sink.ts'
 import { Tally } from './tally.ts'
 import { liveLines } from './terminal.ts'
@@ -44,7 +44,7 @@ describe('a run on a pipe', () => {
   })
 
   it('keeps the change of each host between those of the host that surrounds it', () => {
-    const script = new Script()
+    const script = new RunBuilder()
       .emit({
         type: 'run.start',
         playbook: 'up',
@@ -121,7 +121,7 @@ describe('a run on a pipe', () => {
 
   it('contains no escape sequences from hosts', () => {
     const evil = '\u001b]0;owned\u0007\u001b[2J\u009b31mred\u202e'
-    const script = new Script()
+    const script = new RunBuilder()
     script.emit({ type: 'run.start', playbook: evil, lab: evil, inventory: evil, check: false, hosts: [evil] })
     script.emit({ type: 'play.start', play: evil, hosts: [evil] })
     script.emit({ type: 'notice', level: 'warning', text: evil })

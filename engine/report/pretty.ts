@@ -1,8 +1,8 @@
-import { closing } from './closing.ts'
 import type { Event, Reporter } from './events.ts'
 import { styleOf } from './layout.ts'
 import { LineScheduler } from './line-scheduler.ts'
-import { Lines } from './lines.ts'
+import { LineFormatter } from './lines.ts'
+import { formatRunSummary } from './run-summary.ts'
 import { describeActivity, Tally } from './tally.ts'
 import { createTerminal, formatProgress, hostsOf, liveLines } from './terminal.ts'
 import { duration, sanitize } from './text.ts'
@@ -31,7 +31,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   const columns = () => options.columns || stream.columns || 120
   const tally = new Tally()
   const timeline = options.profile ? new Timeline() : undefined
-  const scheduler = new LineScheduler(new Lines({ style, columns, verbose, diff }), tally, {
+  const scheduler = new LineScheduler(new LineFormatter({ style, columns, verbose, diff }), tally, {
     style,
     verbose,
     live: tty,
@@ -74,17 +74,17 @@ export function prettyReporter(options: PrettyOptions): Reporter {
         clearInterval(clock)
         terminal?.finish()
       }
-      print(scheduler.of(event))
+      print(scheduler.linesFor(event))
       tally.on(event)
       timeline?.on(event)
       if (event.type !== 'run.end') return
-      print(closing(event, tally, { style, columns }))
+      print(formatRunSummary(event, tally, { style, columns }))
       if (timeline) print(profileLines(timeline, { style, columns }))
     },
     close(): void {
       clearInterval(clock)
       // For a run that ends in the middle of a play.
-      print(scheduler.rest())
+      print(scheduler.flushAll())
       terminal?.finish()
     },
   }

@@ -1,10 +1,10 @@
 import { differencesAsFailures, driftReporter } from './drift.ts'
 import type { Event, Json, Reporter } from './events.ts'
-import { failureText, findingsReporter, githubReporter, type Output, withoutCommands } from './failures.ts'
+import { escapeWorkflowCommands, failureText, findingsReporter, githubReporter, type Output } from './failures.ts'
 import { refuseUnwritable } from './file.ts'
 import { jsonReporter } from './json.ts'
 import { junitReporter } from './junit.ts'
-import { planReporter, planStart } from './plan.ts'
+import { planHeader, planReporter } from './plan.ts'
 import { prettyReporter } from './pretty.ts'
 
 interface ReportOptions {
@@ -39,7 +39,7 @@ export async function reportersFor(
   // Ignore EPIPE here, e.g. of `| head`: the caller decides whether the run ends.
   for (const output of [stdout, stderr]) output.on('error', () => undefined)
   const plain = options.json ? stderr : stdout
-  const stream = env.GITHUB_ACTIONS === 'true' ? withoutCommands(plain) : plain
+  const stream = env.GITHUB_ACTIONS === 'true' ? escapeWorkflowCommands(plain) : plain
   const tty = Boolean(stream.isTTY) && env.TERM !== 'dumb' && !env.CI
   const { verbose, diff, profile } = options
   const pretty = () => prettyReporter({ stream, tty, verbose, diff, profile, ...widthOf(stream, stderr) })
@@ -52,7 +52,7 @@ export async function reportersFor(
   for (const [file, header] of [
     [options.junit, /^<\?xml /],
     [options.html, /^<!doctype html>/i],
-    [options.planFile?.file, planStart],
+    [options.planFile?.file, planHeader],
   ] as const)
     if (file) await refuseUnwritable(file, header)
   if (options.junit)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { prettyReporter } from './pretty.ts'
-import { ended } from './samples/parts.ts'
-import { Script } from './samples/script.ts'
+import { emitResourceEnd } from './samples/parts.ts'
+import { RunBuilder } from './samples/run-builder.ts'
 import { Sink } from './samples/sink.ts'
 
 const patch = (name: string, lines: readonly string[]): string =>
@@ -10,13 +10,13 @@ const long = ['one', 'two', 'three', 'four']
 
 /** Returns the differences shown for files of two hosts, each as `NAME` with its lines. */
 function shown(files: Readonly<Record<string, readonly string[]>>): readonly string[] {
-  const script = new Script()
+  const script = new RunBuilder()
   const play = 'Write'
   script.emit({ type: 'run.start', playbook: 'up', lab: 'lab', inventory: 'lab.yaml', check: false, hosts: ['a', 'b'] })
   script.emit({ type: 'play.start', play, hosts: ['a', 'b'] })
   for (const [name, lines] of Object.entries(files))
     for (const host of ['a', 'b'])
-      ended(script, play, host, 'role', `file ${name}`, 'changed', {
+      emitResourceEnd(script, play, host, 'role', `file ${name}`, 'changed', {
         changes: [{ attribute: 'content', before: null, after: 'x', text: patch(name, lines) }],
       })
   const stream = new Sink(100)

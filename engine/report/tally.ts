@@ -11,7 +11,7 @@ export interface Activity {
   readonly limitSeconds?: number
 }
 
-export interface FailedAt {
+export interface LocatedFailure {
   /** `worker2, kubernetes: apt-packages kubeadm`; empty for the run as a whole. */
   readonly where: string
   readonly failure: Failure
@@ -35,13 +35,13 @@ export class Tally {
   readonly activities = new Map<string, Activity>()
   readonly tasks = new Map<string, Progress>()
   readonly counts = new Map<string, HostCount>()
-  readonly failures: FailedAt[] = []
+  readonly failures: LocatedFailure[] = []
   readonly checks = { passed: 0, failed: 0, skipped: 0 }
   /** Running plays, with their counts so far. */
   readonly plays = new Map<string, Play>()
   /** Warnings, and what is printed only at the end. */
   readonly notices: Notice[] = []
-  hasPlayed = false
+  hasStartedPlay = false
   readonly losses: HostLoss[] = []
   newestBackup: NewestBackup | undefined
   check = false
@@ -55,8 +55,13 @@ export class Tally {
         this.since = at
         break
       case 'play.start':
-        this.hasPlayed = true
-        this.plays.set(event.play, { hosts: event.hosts, count: zero(), since: at, silentHosts: new Set(event.hosts) })
+        this.hasStartedPlay = true
+        this.plays.set(event.play, {
+          hosts: event.hosts,
+          count: emptyCount(),
+          since: at,
+          silentHosts: new Set(event.hosts),
+        })
         break
       case 'play.end':
         this.plays.delete(event.play)
@@ -71,19 +76,19 @@ export class Tally {
         this.failures.push({ where: event.host, failure: event.failure, host: event.host })
         break
       case 'resource.start':
-        this.activities.set(event.host, { label: placeIn(event), since: at })
+        this.activities.set(event.host, { label: describeResource(event), since: at })
         this.plays.get(event.play)?.silentHosts.delete(event.host)
         break
       case 'resource.end': {
         this.activities.delete(event.host)
         this.#endWaitsOutsidePlays()
         const column = event.outcome === 'would-change' ? 'changed' : event.outcome
-        add(this.#countOf(event.host), column)
+        addToCount(this.#countOf(event.host), column)
         const play = this.plays.get(event.play)
-        if (play) add(play.count, column)
+        if (play) addToCount(play.count, column)
         if (event.failure) {
           const { host, failure } = event
-          this.failures.push({ where: `${host}, ${placeIn(event)}`, failure, host })
+          this.failures.push({ where: `${host}, ${describeResource(event)}`, failure, host })
         }
         break
       }
@@ -148,20 +153,20 @@ export class Tally {
   }
 
   #countOf(host: string): HostCount {
-    const count = this.counts.get(host) ?? zero()
+    const count = this.counts.get(host) ?? emptyCount()
     this.counts.set(host, count)
     return count
   }
 }
 
-export const zero = (): HostCount => ({ ok: 0, changed: 0, unknown: 0, failed: 0, unreachable: 0 })
+export const emptyCount = (): HostCount => ({ ok: 0, changed: 0, unknown: 0, failed: 0, unreachable: 0 })
 
-export function add(count: HostCount, column: keyof HostCount, more = 1): void {
+export function addToCount(count: HostCount, column: keyof HostCount, more = 1): void {
   count[column] = (count[column] ?? 0) + more
 }
 
 /** `containerd: file /etc/containerd/config.toml`. */
-export const placeIn = ({
+export const describeResource = ({
   role,
   kind,
   id,

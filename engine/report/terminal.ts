@@ -109,7 +109,7 @@ interface LiveOptions {
   readonly now: number
 }
 
-const BAR = 24
+const BAR_WIDTH = 24
 const SPARE_ROWS = 4
 /** A subject clipped below this width is useless. */
 const MIN_WIDTH = 12
@@ -126,9 +126,9 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
   if (names.length === 0) return []
   const width = Math.min(20, Math.max(4, ...names.map(name => name.length)))
   const available = columns - 1 - width - 4
-  const beside = (time: string) => Math.max(10, available - time.length - 2)
+  const widthBeside = (time: string) => Math.max(10, available - time.length - 2)
   const line = (name: string, label: string, time: string, quiet: boolean) => {
-    const fitting = clip(label, beside(time)).padEnd(available - time.length)
+    const fitting = clip(label, widthBeside(time)).padEnd(available - time.length)
     return `  ${style.bold(clip(name, width).padEnd(width))}  ${quiet ? style.dim(fitting) : fitting}${style.dim(time)}`
   }
   const busy = hosts.filter(host => tally.activityOf(host, now))
@@ -150,11 +150,14 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
     }
     const time = elapsed(activity, now)
     const { label, detail } = activity
-    const narrow = describeActivity(activity).length > beside(time)
+    const narrow = describeActivity(activity).length > widthBeside(time)
     // The detail (what the wait still needs) matters most, so it gets a spare row.
     if (detail !== undefined && narrow && spare-- > 0)
-      lines.push(line(host, label, time, false), line('', shortenDetail(detail, beside('')), '', false))
-    else lines.push(line(host, narrow ? shortenWait(activity, beside(time)) : describeActivity(activity), time, false))
+      lines.push(line(host, label, time, false), line('', shortenDetail(detail, widthBeside('')), '', false))
+    else
+      lines.push(
+        line(host, narrow ? shortenWait(activity, widthBeside(time)) : describeActivity(activity), time, false),
+      )
   }
   if (shown.length < hosts.length) lines.push(style.dim(`  and ${counted(hosts.length - shown.length, 'host')} more`))
   return lines
@@ -194,8 +197,8 @@ export function formatProgress({ done, total, unit = '', detail }: Progress, sty
   const parts: string[] = []
   if (done !== undefined && total !== undefined && total > 0) {
     const share = Math.min(1, Math.max(0, done / total))
-    const full = Math.round(share * BAR)
-    if (available >= 60) parts.push(style.bar.full.repeat(full) + style.bar.empty.repeat(BAR - full))
+    const full = Math.round(share * BAR_WIDTH)
+    if (available >= 60) parts.push(style.bar.full.repeat(full) + style.bar.empty.repeat(BAR_WIDTH - full))
     parts.push(`${String(Math.floor(share * 100)).padStart(3)} %`)
     parts.push(`${withThousands(done)} of ${withThousands(total)} ${unit}`.trimEnd())
   } else if (done !== undefined) parts.push(`${withThousands(done)} ${unit}`.trimEnd())

@@ -82,7 +82,7 @@ export function wrap(text: string, width: number): string[] {
 }
 
 /** Breaks `a, b, c` after its commas; an item longer than `width`, at its spaces. */
-export function foldList(items: readonly string[], width: number): string[] {
+export function wrapList(items: readonly string[], width: number): string[] {
   const lines: string[] = []
   let current = ''
   for (const item of items.filter(text => text !== '')) {
@@ -102,11 +102,11 @@ function splitNumber(name: string): { readonly stem: string; readonly number: nu
 }
 
 /** The first items of a long list, and `and 12 more` for the rest. */
-export const shortened = (items: readonly string[], limit: number): readonly string[] =>
+export const truncateList = (items: readonly string[], limit: number): readonly string[] =>
   items.length > limit ? [...items.slice(0, limit), `and ${items.length - limit} more`] : items
 
 /** `cp, worker1-3`: names in their order, consecutive numbers as a range. */
-export function foldNames(names: readonly string[]): string {
+export function formatNameRanges(names: readonly string[]): string {
   const ranges: { first: string; last: string }[] = []
   for (const name of names) {
     const range = ranges.at(-1)
@@ -121,7 +121,7 @@ export function foldNames(names: readonly string[]): string {
 }
 
 /** Replaces a host's own name by `<host>` where it is a word, so that texts of several hosts can be compared. */
-export function withoutName(text: string, host: string): string {
+export function maskHostName(text: string, host: string): string {
   if (!text.includes(host)) return text
   const name = host.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
   return text.replace(new RegExp(`(?<![\\w.-])${name}(?![\\w.-])`, 'g'), '<host>')

@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import type { Event } from './events.ts'
+import { RunBuilder } from './samples/run-builder.ts'
 import { runs } from './samples/runs.ts'
-import { Script } from './samples/script.ts'
 import { Timeline } from './timeline.ts'
 
-const end = (script: Script, at: number, play: string, host: string, id: string, seconds: number) =>
+const end = (script: RunBuilder, at: number, play: string, host: string, id: string, seconds: number) =>
   script
     .at(at)
     .emit({ type: 'resource.end', play, host, role: '', kind: 'step', id, outcome: 'changed', seconds, changes: [] })
 
 /** A run on two hosts. */
-function begun(): Script {
-  const script = new Script()
+function begun(): RunBuilder {
+  const script = new RunBuilder()
   script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'demo', check: false, hosts: ['a', 'b'] })
   return script
 }

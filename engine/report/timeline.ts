@@ -1,7 +1,7 @@
 import type { Event, Outcome, TimedPhase } from './events.ts'
 import { heading } from './layout.ts'
 import type { LineOptions } from './lines.ts'
-import { placeIn } from './tally.ts'
+import { describeResource } from './tally.ts'
 import { clip, counted, duration } from './text.ts'
 
 /** A period in which one host, or this machine, was busy with one thing. Seconds since the run began. */
@@ -58,7 +58,7 @@ export class Timeline {
     const add = (lane: string, what: string, play: string, outcome: Span['outcome'], seconds: number) =>
       this.spans.push({ lane, what, play, outcome, start: Math.max(0, now - seconds), end: now })
     if (event.type === 'resource.start')
-      this.#busy.set(event.host, { what: placeIn(event), play: event.play, since: now })
+      this.#busy.set(event.host, { what: describeResource(event), play: event.play, since: now })
     if (event.type === 'host.unreachable') {
       const { what, play, since } = this.#busy.get(event.host) ?? { what: 'unreachable', play: '', since: now }
       add(event.host, `${what}: unreachable`, play, 'failed', now - since)
@@ -69,7 +69,8 @@ export class Timeline {
       for (const [play, start] of this.#plays) this.plays.push({ play, start, end: now })
       for (const [lane, { what, play, since }] of this.#busy) add(lane, what, play, 'unfinished', now - since)
     }
-    if (event.type === 'resource.end') add(event.host, placeIn(event), event.play, event.outcome, event.seconds)
+    if (event.type === 'resource.end')
+      add(event.host, describeResource(event), event.play, event.outcome, event.seconds)
     if (event.type === 'looked')
       add(event.host, `probe ${counted(event.resources, 'resource')}`, event.play, 'ok', event.seconds)
     if (event.type === 'host.ready')

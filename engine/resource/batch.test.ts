@@ -35,10 +35,10 @@ async function run(...names: readonly string[]): Promise<string> {
     list,
     { check: false, ask, writerFor: async () => undefined, changed: new Set(), signal: interrupt.signal },
     {
-      starts({ id }) {
+      onStart({ id }) {
         current = id
       },
-      ends: ({ id }, { outcome }) => log.push(`${outcome} ${id}`),
+      onEnd: ({ id }, { outcome }) => log.push(`${outcome} ${id}`),
     },
   ).catch(error => log.push(error instanceof AndamioError ? `failed ${current}` : error.message))
   return log.join(', ')

@@ -1,5 +1,5 @@
 /** A step that all members of a batch share. Resolves when it is done. */
-type Shared = () => Promise<void>
+type SharedStep = () => Promise<void>
 
 /**
  * Runs `work` for all members concurrently, and returns when all have ended. Each may await `shared` once; it runs a
@@ -7,7 +7,7 @@ type Shared = () => Promise<void>
  */
 export async function runBatch<M, R>(
   members: readonly M[],
-  work: (member: M, shared: Shared) => Promise<R>,
+  work: (member: M, shared: SharedStep) => Promise<R>,
   shared: () => Promise<unknown>,
 ): Promise<ReadonlyMap<M, Promise<R>>> {
   const results = new Map<M, Promise<R>>()

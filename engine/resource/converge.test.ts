@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Json } from '../report/events.ts'
-import { convergeList, type Verdict } from './converge.ts'
+import { type ConvergeResult, convergeList } from './converge.ts'
 import { type Answer, type AnyResource, absent, present, type Ref, type Resource, unknown } from './resource.ts'
 
 /** A set of named values, and resources that need some of them to be 'on'. */
@@ -58,7 +58,7 @@ class World {
   }
 
   async converge(list: readonly AnyResource[], check = false, changed = new Set<string>()) {
-    const verdicts = new Map<string, Verdict>()
+    const verdicts = new Map<string, ConvergeResult>()
     await convergeList(
       list,
       {
@@ -70,7 +70,7 @@ class World {
         },
         writerFor: async () => this,
       },
-      { starts: () => undefined, ends: (resource, verdict) => verdicts.set(resource.id, verdict) },
+      { onStart: () => undefined, onEnd: (resource, verdict) => verdicts.set(resource.id, verdict) },
     )
     return verdicts
   }
@@ -217,7 +217,7 @@ describe('check mode', () => {
     for (const world of [checked, real]) world.values.set('quiet', 'on')
     const predicted = await checked.converge(make(checked), true)
     const actual = await real.converge(make(real))
-    const asWould = (verdict: Verdict) => ({
+    const asWould = (verdict: ConvergeResult) => ({
       ...verdict,
       outcome: verdict.outcome === 'changed' ? 'would-change' : verdict.outcome,
     })

@@ -1,25 +1,25 @@
 import type { UploadEntry } from '../connection/connection.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
-import type { Asked } from './ask.ts'
 import { runBatch, takeWhile } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import { notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
+import type { Probeable } from './probe-runner.ts'
 import {
   type Absent,
   type Answer,
   type AnyResource,
+  type AroundHooks,
   isCondition,
   type Present,
   type Ref,
-  type Surroundings,
   type WillChange,
 } from './resource.ts'
-import { type Explain, readTexts } from './show-texts.ts'
 import { hasUndetectedChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
+import { type AddTextDiffs, readTexts } from './text-diffs.ts'
 
-export interface Verdict {
+export interface ConvergeResult {
   /** `failed` only if the run continues after the failure. */
   readonly outcome: Outcome
   readonly failure?: Failure
@@ -39,11 +39,11 @@ interface ListContext {
   /** Whether the answer is predicted from the disk image, because the host does not exist yet. */
   assumed?(resource: AnyResource): boolean
   /** The probe result at the play's start. */
-  start(resource: AnyResource): Answer<Json>
+  initialAnswer(resource: AnyResource): Answer<Json>
   /** Current probe result: from the play's start if nothing was applied since, else a new probe. */
-  now(resource: AnyResource): Promise<Answer<Json>>
+  currentAnswer(resource: AnyResource): Promise<Answer<Json>>
   /** Probes `resource` again after it was applied, and the resources that depend on it in the same round trip. */
-  again(resource: AnyResource): Promise<Answer<Json>>
+  probeAgain(resource: AnyResource): Promise<Answer<Json>>
   /** Which earlier resources have changed, or would change in check mode. */
   readonly will: WillChange
   /** The applied resource that declares that it alters this one. */
@@ -60,8 +60,8 @@ const noEarlierChanges: WillChange = { change: () => false }
  * Reports all changes since the play's start, including side effects of other resources: a unit that a package started
  * counts as changed, although nothing is left to apply. So check mode and a real run report the same changes.
  */
-export async function converge(resource: AnyResource, context: ListContext): Promise<Verdict> {
-  const start = context.start(resource)
+export async function converge(resource: AnyResource, context: ListContext): Promise<ConvergeResult> {
+  const start = context.initialAnswer(resource)
   if (context.check) {
     if (start.is === 'unknown') return { outcome: 'unknown', changes: [], why: start.why }
     const why = resource.unsure?.(start, context.will)
@@ -78,7 +78,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
     }
   }
 
-  const now = await context.now(resource)
+  const now = await context.currentAnswer(resource)
   if (now.is === 'unknown') throw stateUnknown(resource, now.why)
   const will = sinceLastChange(resource, context.will)
   const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, will) === undefined
@@ -96,7 +96,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   if (refused) return refused
   await context.consent?.(pending)
   const output = (await resource.apply((await context.writerFor(resource)) as never, now, unseen)) || undefined
-  const after = await context.again(resource)
+  const after = await context.probeAgain(resource)
   if (after.is === 'unknown') throw stateUnknown(resource, after.why)
   const remaining = resource.diff(after, noEarlierChanges)
   if (remaining.length > 0) throw notConverged(resource, remaining, output)
@@ -125,7 +125,7 @@ function refusal(
   current: Present<Json> | Absent,
   changes: readonly Change[],
   will: WillChange,
-): Verdict | undefined {
+): ConvergeResult | undefined {
   const failure = changes.length > 0 ? resource.refuse?.(current, will) : undefined
   if (failure && !resource.goesOn?.(current)) throw new AndamioError(failure)
   return failure && { outcome: 'failed', failure, changes: [] }
@@ -147,18 +147,18 @@ interface ListTarget {
   /** Asks for consent if these changes lose data. Throws if the user declines. */
   readonly consent?: ((changes: readonly Change[]) => Promise<void>) | undefined
   /** Reads texts in one round trip; set only if diffs are shown. */
-  readText?(asked: readonly Asked[]): Promise<ReadonlyMap<Asked, Answer<Json>>>
+  readText?(asked: readonly Probeable[]): Promise<ReadonlyMap<Probeable, Answer<Json>>>
   /** Receives the resources that `parent` has expanded to, and returns those to converge. */
-  admit?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
+  onExpand?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
   /** Resources that earlier plays of the run have changed on this target, or would change; this list adds its own. */
   readonly changed: Set<string>
   readonly signal?: AbortSignal
-  readonly surroundings?: Surroundings
+  readonly surroundings?: AroundHooks
 }
 
 interface ListListener {
-  starts(resource: AnyResource): void
-  ends(resource: AnyResource, verdict: Verdict, seconds: number): void
+  onStart(resource: AnyResource): void
+  onEnd(resource: AnyResource, verdict: ConvergeResult, seconds: number): void
 }
 
 export const keyOf = ({ kind, id }: Ref): string => `${kind}\0${id}`
@@ -200,7 +200,7 @@ class ListRun {
   #list: readonly AnyResource[] = []
   readonly #start = new Map<AnyResource, Answer<Json>>()
   readonly #latest = new Map<AnyResource, Answer<Json>>()
-  readonly #explain = new Map<AnyResource, Explain>()
+  readonly #explain = new Map<AnyResource, AddTextDiffs>()
   /** Resources last probed before the latest apply; they are probed again before they are applied. */
   readonly #stale = new Set<AnyResource>()
   /** Resources with an unknown outcome: they may have the same effects as changed ones. */
@@ -211,7 +211,7 @@ class ListRun {
   readonly #watched = new Set<string>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
   /** Results of batch members, held until their turn in the list to be reported. */
-  readonly #batch = new Map<AnyResource, Promise<Verdict>>()
+  readonly #batch = new Map<AnyResource, Promise<ConvergeResult>>()
   #hasApplied = false
 
   constructor(target: ListTarget, listener: ListListener) {
@@ -234,14 +234,14 @@ class ListRun {
         await this.#reportRestOfBatch()
         throw this.#target.signal.reason
       }
-      await surroundings?.reach(resource)
+      await surroundings?.advanceTo(resource)
       if (this.#isSkipped(resource)) continue
       const began = performance.now()
-      this.#listener.starts(resource)
+      this.#listener.onStart(resource)
       const verdict = await this.#attempt(resource, index).catch(async (error: unknown) => {
         this.#batch.delete(resource)
         // The listener attributes the error to the resource that started last.
-        if (await this.#reportRestOfBatch()) this.#listener.starts(resource)
+        if (await this.#reportRestOfBatch()) this.#listener.onStart(resource)
         throw error
       })
       this.#batch.delete(resource)
@@ -256,23 +256,23 @@ class ListRun {
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
     if (this.#hasApplied) await verifyAll(lasting, this.#target)
-    await surroundings?.reach(undefined)
+    await surroundings?.advanceTo(undefined)
   }
 
-  #report(resource: AnyResource, verdict: Verdict, seconds: number): void {
+  #report(resource: AnyResource, verdict: ConvergeResult, seconds: number): void {
     const changes = this.#explain.get(resource)?.(resource, verdict.changes) ?? verdict.changes
-    this.#listener.ends(resource, { ...verdict, changes }, seconds)
+    this.#listener.onEnd(resource, { ...verdict, changes }, seconds)
   }
 
   /** Reports the batch members that were already applied when a list ends early. Returns whether there were any. */
   async #reportRestOfBatch(): Promise<boolean> {
     let hasReported = false
     for (const [member, result] of this.#batch) {
-      const verdict = await result.catch((error: unknown): Verdict | undefined =>
+      const verdict = await result.catch((error: unknown): ConvergeResult | undefined =>
         isRescuable(error) ? { outcome: 'failed', failure: error.failure, changes: [] } : undefined,
       )
       if (!verdict) continue
-      this.#listener.starts(member)
+      this.#listener.onStart(member)
       this.#report(member, verdict, 0)
       hasReported = true
     }
@@ -298,7 +298,7 @@ class ListRun {
     return attempt?.isFallback ? state === undefined : state === 'failed'
   }
 
-  async #attempt(resource: AnyResource, index: number): Promise<Verdict> {
+  async #attempt(resource: AnyResource, index: number): Promise<ConvergeResult> {
     const { attempt } = resource
     const { check } = this.#target
     if (attempt?.isFallback && this.#attempts.get(attempt.block) === 'may fail')
@@ -318,7 +318,7 @@ class ListRun {
     }
   }
 
-  async #convergeOne(resource: AnyResource, index: number): Promise<Verdict> {
+  async #convergeOne(resource: AnyResource, index: number): Promise<ConvergeResult> {
     const target = this.#target
     let bundle: readonly BundleEntry[] = []
     const verdict = await converge(resource, {
@@ -326,9 +326,9 @@ class ListRun {
       consent: target.consent,
       assumed: asked => target.assumed?.(asked) ?? false,
       will: this.#will,
-      start: () => this.#start.get(resource) as Answer<Json>,
-      now: () => this.#currentAnswer(resource, index),
-      again: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
+      initialAnswer: () => this.#start.get(resource) as Answer<Json>,
+      currentAnswer: () => this.#currentAnswer(resource, index),
+      probeAgain: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
         // The `before` of an `around` may have changed this host too.
@@ -360,9 +360,9 @@ class ListRun {
         check: false,
         consent: this.#target.consent,
         will: this.#will,
-        start: () => this.#start.get(member) as Answer<Json>,
-        now: async () => this.#answerOf(member),
-        again: () => probeAll().then(() => this.#answerOf(member)),
+        initialAnswer: () => this.#start.get(member) as Answer<Json>,
+        currentAnswer: async () => this.#answerOf(member),
+        probeAgain: () => probeAll().then(() => this.#answerOf(member)),
         alteredBy: other => this.#alteredBy.get(keyOf(other)),
         writerFor: () => this.#target.writerFor(member, []),
       })
@@ -377,13 +377,13 @@ class ListRun {
   }
 
   /** Passes the outcome of a resource on to those after it. */
-  async #followUp(resource: AnyResource, index: number, { outcome }: Verdict): Promise<void> {
+  async #followUp(resource: AnyResource, index: number, { outcome }: ConvergeResult): Promise<void> {
     const target = this.#target
     const current = this.#answerOf(resource) as Present<Json> | Absent
     if (outcome === 'changed' || outcome === 'would-change') await this.#recordChange(resource, index)
     else if (!target.check) await resource.adopt?.(() => target.writerFor(resource, []), current)
     const children = resource.expand?.(current) ?? []
-    if (children.length > 0) await this.#insert(index + 1, target.admit?.(resource, children) ?? children)
+    if (children.length > 0) await this.#insert(index + 1, target.onExpand?.(resource, children) ?? children)
   }
 
   async #recordChange(resource: AnyResource, index: number): Promise<void> {

@@ -1,6 +1,6 @@
 import { uptime } from 'node:os'
 import { cloudInitScript, type HostFacts, readCloudInit } from './host.ts'
-import type { FragmentAnswer } from './questions.ts'
+import type { FragmentResult } from './host-query.ts'
 
 /**
  * Reads a host's facts in one fragment. Starting a process takes milliseconds on a small host, but `read` makes one
@@ -27,7 +27,7 @@ echo "epoch=$(date +%s.%N)"
  * Parses the output of `factsScript`. `clock` and `up` are this machine's clock and uptime, in seconds, when the answer
  * arrived. Throws if a value is missing or malformed.
  */
-export function readFacts(output: FragmentAnswer, clock = Date.now() / 1000, up = uptime()): HostFacts {
+export function readFacts(output: FragmentResult, clock = Date.now() / 1000, up = uptime()): HostFacts {
   const facts = new Map<string, string>()
   const addresses: { interface: string; address: string }[] = []
   for (const line of output.stdout.split('\n')) {

@@ -139,9 +139,9 @@ export interface Surround {
 }
 
 /** Tracks progress through a list of resources, and applies the `before` and `afterwards` of their `around`. */
-export interface Surroundings {
+export interface AroundHooks {
   /** Called when the list has succeeded up to this resource, or to its end. */
-  reach(resource: AnyResource | undefined): Promise<void>
+  advanceTo(resource: AnyResource | undefined): Promise<void>
   /** Called before the resource is applied. Returns whether a `before` list was applied. */
   prepareChange(resource: AnyResource): Promise<boolean>
   /** In check mode, in place of `prepareChange`. */
@@ -184,11 +184,11 @@ export interface TextPart {
 export type TextState = { readonly text: string } | { readonly hidden: string }
 
 /** In bytes. Differences in longer texts are not readable and not worth the transfer. */
-export const longestText = 128 * 1024
+export const maxDiffBytes = 128 * 1024
 
 /** Returns `text` if its size is within the limit and it is readable. */
-export function shownText(text: Uint8Array, size = text.length): TextState {
-  if (size > longestText) return { hidden: `too large (${formatSize(size)})` }
+export function toDisplayText(text: Uint8Array, size = text.length): TextState {
+  if (size > maxDiffBytes) return { hidden: `too large (${formatSize(size)})` }
   const decoded = Buffer.from(text).toString('utf8')
   // Invalid UTF-8 is decoded with replacement characters, which the text may not have contained.
   return decoded.includes('\0') || !Buffer.from(decoded).equals(Buffer.from(text))

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { makeAuthority } from '../pki/x509.ts'
+import { createCaCertificate } from '../pki/x509.ts'
 import { elideArmour, unifiedDiff } from './unified-diff.ts'
 
-const { certificate } = await makeAuthority('one', 1)
-const other = (await makeAuthority('other', 1)).certificate
+const { certificate } = await createCaCertificate('one', 1)
+const other = (await createCaCertificate('other', 1)).certificate
 const fingerprint = (pem: string) =>
   new X509Certificate(pem).fingerprint256.replaceAll(':', '').toLowerCase().slice(0, 16)
 

@@ -18,16 +18,16 @@ import { raw, sh } from '../shell/sh.ts'
 import type { HostFacts, HostWriter, RunOptions } from './host.ts'
 import type { ApiTarget } from './probe.ts'
 
-interface Parts {
+interface WriterOptions {
   readonly connection: Connection
   readonly facts: HostFacts
   readonly emit: Emit
   /** Aborted when the run is interrupted: ends the wait for the host's lock. */
   readonly signal: AbortSignal
   /** Without it, only the host's lock is checked. */
-  readonly permission?: Permission
+  readonly permission?: WritePermission
   /** Called with the name of each command as it starts; the result is called when the command has ended. */
-  begins?(what: string): (() => void) | undefined
+  onCommandStart?(what: string): (() => void) | undefined
   writerOf(target: ApiTarget<unknown, unknown>): Promise<unknown>
   /** Called when the host has booted again. */
   rebooted?(): Promise<void>
@@ -49,10 +49,10 @@ export class HostWriterOverSsh implements HostWriter {
   readonly host: string
   readonly facts: HostFacts
   readonly signal: AbortSignal
-  readonly #parts: Parts
+  readonly #parts: WriterOptions
   #uptimeAhead: number
 
-  constructor(parts: Parts) {
+  constructor(parts: WriterOptions) {
     this.host = parts.connection.host
     this.facts = parts.facts
     this.signal = parts.signal
@@ -65,7 +65,7 @@ export class HostWriterOverSsh implements HostWriter {
     const isLarge = file !== undefined && countFittingEntries([file]) === 0
     if (isLarge) await this.upload(file)
     const began = performance.now()
-    const onEnd = this.#parts.begins?.(what)
+    const onEnd = this.#parts.onCommandStart?.(what)
     const text = thenUnlock(script)
     const result = await this.#guarded<ExecResult & { readonly isInPlace?: boolean }>(guard =>
       file && !isLarge ? this.#putAndRun(file, text, guard, options) : this.#run(text, guard, options),
@@ -313,7 +313,7 @@ export interface Permit {
 }
 
 /** Whether this run may write. Checked before every single write, on hosts and APIs alike. */
-export interface Permission {
+export interface WritePermission {
   /**
    * Returns undefined if no lease is available yet. Throws `LeaseRefused` if another run holds it, or has held it
    * since.

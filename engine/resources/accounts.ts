@@ -9,7 +9,7 @@ import { checkName, checkPath } from './names.ts'
 import type { MissingPrerequisite } from './obstacles.ts'
 import { hashedPassword, type Password, plainPassword } from './password.ts'
 import { heading, section } from './path-state.ts'
-import { parseMissing, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
+import { findMissingPrerequisite, parseMissing, prerequisitesScript } from './prerequisites.ts'
 
 export type UserState = {
   readonly uid: number
@@ -145,7 +145,7 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     kind: 'group',
     id: name,
     probe: groupProbe(name, output => findIdClash(entries(output, 'group'), name, 'gid', gid)),
-    refuse: (current, will) => prerequisiteMissing(`group ${name}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`group ${name}`, current.lacks, will),
     warnings: (current, changes) =>
       current.is === 'present' && changes.length > 0
         ? [
@@ -176,7 +176,7 @@ export function groupAbsent(name: string): Resource<GroupState> {
         .filter(({ fields }) => fields[2] === gid)
         .map(user => ({ kind: 'unused-group', id: name, detail: user.name })),
     ),
-    refuse: (current, will) => prerequisiteMissing(`group ${name}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`group ${name}`, current.lacks, will),
     diff: current => (current.is === 'present' ? removal() : []),
     apply: async on => {
       await on.run(sh`groupdel -- ${name}`, { what: `remove group ${name}` })
@@ -263,7 +263,7 @@ export function user(options: UserOptions): Resource<UserState> {
       const before = current.is === 'present' ? 'different' : null
       return [...changes(current), ...(after ? [{ attribute: 'password', before, after }] : [])]
     },
-    refuse: (current, will) => prerequisiteMissing(`user ${name}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`user ${name}`, current.lacks, will),
     apply: async (on, current) => {
       const settings = flags({ '--uid': uid, '--gid': group, '--home': home, '--shell': shell, '--comment': comment })
       const add = () => [
@@ -285,7 +285,7 @@ export function user(options: UserOptions): Resource<UserState> {
 
 const differs = <T>(declared: T | undefined, found: T): declared is T => declared !== undefined && declared !== found
 
-const getsHome = ({ system }: UserOptions, { uid }: UserState): boolean => !system && uid >= firstUserId
+const shouldCreateHome = ({ system }: UserOptions, { uid }: UserState): boolean => !system && uid >= firstUserId
 
 /** Passes only the flags that differ: some versions of usermod reject even an unchanged value for a busy user. */
 function modifyScript(options: UserOptions, found: UserState): string {
@@ -301,7 +301,7 @@ function modifyScript(options: UserOptions, found: UserState): string {
   })
   const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
   const usermod = sh`usermod ${settings} ${more} -- ${name}`
-  return differs(home, found.home) && getsHome(options, found)
+  return differs(home, found.home) && shouldCreateHome(options, found)
     ? `${newHomeScript(name, home, found.home)}\n${usermod}`
     : usermod
 }
@@ -324,7 +324,7 @@ function changeWarnings(options: UserOptions, found: UserState): readonly string
     ...(differs(uid, found.uid) ? [`uid ${found.uid}`] : []),
     ...(differs(group, found.group) ? [`group ${found.group}`] : []),
   ].join(' and ')
-  const newHome = getsHome(options, found) ? 'is created, with a copy of the authorized keys' : 'is not created'
+  const newHome = shouldCreateHome(options, found) ? 'is created, with a copy of the authorized keys' : 'is not created'
   return [
     ...(ids ? [`Files in the home of ${name} get the new owner; those elsewhere keep the ${ids}.`] : []),
     ...(differs(home, found.home)
@@ -356,7 +356,7 @@ export function userAbsent(name: string, { removeHome = false }: UserAbsentOptio
     kind: 'user',
     id: checkAccount(name),
     probe: userProbe(name, { needsIdle: () => true }),
-    refuse: (current, will) => prerequisiteMissing(`user ${name}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`user ${name}`, current.lacks, will),
     wish: { removeHome },
     diff: current => {
       if (current.is === 'absent') return []

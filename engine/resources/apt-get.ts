@@ -1,7 +1,7 @@
 import { AndamioError, exitCode } from '../errors.ts'
 import { notYet, pollUntil } from '../process/poll.ts'
 import type { HostShell } from '../resource/host-shell.ts'
-import { withOwnOutput } from '../shell/own-output.ts'
+import { withOutputPipe } from '../shell/output-pipe.ts'
 import { raw, sh } from '../shell/sh.ts'
 
 /** Unattended upgrades hold the lock for minutes on a first boot. */
@@ -35,10 +35,10 @@ export interface AptResult {
 export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
   const command = (retries: number) => sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`
   // Try once without retries to report the cause early: apt retries silently, for minutes.
-  const result = await withRetries(on, limitOnEc2(command(0), args[0] === 'update'), what)
+  const result = await withRetries(on, withEc2MirrorTimeout(command(0), args[0] === 'update'), what)
   if (result.code === 0) return result
   const [, url = '', cause] = fetchFailed.exec(result.output) ?? []
-  if (result.code === timedOut || regionalFailure.test(result.output)) await leaveRegionalMirror(on)
+  if (result.code === timedOut || regionalFailure.test(result.output)) await switchToMainArchive(on)
   else if (cause === undefined || /^404 /.test(cause)) return result
   else on.waiting('the package servers', 1800, cause)
   if (url.endsWith('.deb') && /^(Hash Sum mismatch|File has unexpected size)/.test(cause ?? ''))
@@ -54,14 +54,14 @@ const regionalSources = sh`grep -lsE ${`^[^#]*${regionalMirror}`} /etc/apt/sourc
 const timedOut = 124
 
 /** With a regional mirror, download first, with a timeout. That way dpkg is never interrupted. */
-function limitOnEc2(command: string, isUpdate: boolean): string {
+function withEc2MirrorTimeout(command: string, isUpdate: boolean): string {
   const download = `timeout 180 ${command.replace('apt-get', 'apt-get -o APT::Get::Download-Only=true')}`
   const limited = isUpdate ? download : `${download} && ${command}`
   return `if [ -z "$(${regionalSources})" ]; then ${command}; else ${limited}; fi`
 }
 
 /** Moves the host to Ubuntu's main archive, if that answers. Each source file keeps a copy, `*.andamio.orig`. */
-async function leaveRegionalMirror(on: HostShell): Promise<void> {
+async function switchToMainArchive(on: HostShell): Promise<void> {
   on.waiting("Ubuntu's main archive", 1800, 'the mirror of this region fails')
   const script = sh`{ files=$(${raw(regionalSources)})
 [ -n "$files" ] && sed -E -i.andamio.orig ${`s,${regionalMirror},//\\1,g`} $files &&
@@ -89,7 +89,7 @@ export async function repairDpkg(on: HostShell): Promise<void> {
   const script = sh`
 set -- /var/lib/dpkg/updates/[0-9]*
 if [ -e "$1" ] || [ -n "$(dpkg --audit)" ]; then dpkg --configure -a ${keepConfiguration}; fi`
-  failIfBad(on, await withRetries(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
+  throwIfAptFailed(on, await withRetries(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
 }
 
 /** Fetches the lists of all repositories, or of one, given by its file. Fails if any list cannot be fetched. */
@@ -102,7 +102,7 @@ export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
 
 /** Like `fetchLists`, but throws `apt-failed`. */
 export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
-  failIfBad(on, await fetchLists(on, only), 'apt-get update')
+  throwIfAptFailed(on, await fetchLists(on, only), 'apt-get update')
 
 /** Runs `dpkg --purge`, which refuses to remove any package that was not named. A plain name means all architectures. */
 export async function purge(on: HostShell, names: readonly string[]): Promise<void> {
@@ -110,10 +110,10 @@ export async function purge(on: HostShell, names: readonly string[]): Promise<vo
   if (names.length === 0) return
   const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names}); [ $# = 0 ] || dpkg --purge -- "$@"`
   const result = await withRetries(on, script, `remove ${names.join(' ')}`)
-  failIfBad(on, result, `dpkg --purge ${names.join(' ')}`)
+  throwIfAptFailed(on, result, `dpkg --purge ${names.join(' ')}`)
 }
 
-export function failIfBad(on: HostShell, { code, output }: AptResult, command: string): void {
+export function throwIfAptFailed(on: HostShell, { code, output }: AptResult, command: string): void {
   if (code === 0) return
   const lines = output.trimEnd().split('\n')
   const errors = lines.filter(line => /^(E|W|dpkg): /.test(line))
@@ -145,7 +145,7 @@ const lockErrors = [
 
 function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
-  const script = `${environment}\nset +e; output=$( ${withOwnOutput(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
+  const script = `${environment}\nset +e; output=$( ${withOutputPipe(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
   const onWait = (holder: string) => on.waiting('the package lock', limitSeconds, holder)
   const timeoutError = (holder: string) => lockTimeoutError(on, holder)
   return pollUntil({ limitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }, async () => {

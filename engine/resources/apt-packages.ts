@@ -4,17 +4,17 @@ import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { type AptResult, aptGet, exactNames, failIfBad, fetchLists, purge, repairDpkg } from './apt-get.ts'
+import { type AptResult, aptGet, exactNames, fetchLists, purge, repairDpkg, throwIfAptFailed } from './apt-get.ts'
 import { compare } from './content.ts'
 import {
   checkPackage,
   compareVersions,
   dpkgProbe,
+  installProbe,
   type PackageState,
   type PackagesState,
   purgeProbe,
   replacingProbe,
-  wantedProbe,
   withoutArchitecture,
 } from './dpkg-probe.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
@@ -81,7 +81,7 @@ export function aptPackages(
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     alters: [...starts.map(unitRef), ...alters],
-    probe: replacing.length > 0 ? replacingProbe(names, replacing) : wantedProbe(names, unversioned),
+    probe: replacing.length > 0 ? replacingProbe(names, replacing) : installProbe(names, unversioned),
     ...(flags.length > 0 && { wish: { flags } }),
     diff: current => [
       ...wanted.flatMap(one => packageChange(one, current.is === 'present' ? current.state[one.name] : undefined)),
@@ -185,7 +185,7 @@ async function install(
   const attempt = () =>
     aptGet(on, ['install', '--no-install-recommends', '--no-remove', ...flags, '--', ...packageArgs], command)
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
-  let lists = (await listsAreOlder(on)) ? await fetchLists(on) : undefined
+  let lists = (await areListsStale(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
   if (result.code !== 0 && !lists && staleListErrors.test(result.output)) {
     lists = await fetchLists(on)
@@ -196,8 +196,8 @@ async function install(
   const removed = removedBy(result)
   if (removed.length > 0)
     throw new AndamioError({ place: on.host, ...wouldRemove(missing.map(({ name }) => name).join(', '), removed) })
-  if (lists && staleListErrors.test(result.output)) failIfBad(on, lists, 'apt-get update')
-  failIfBad(on, result, command)
+  if (lists && staleListErrors.test(result.output)) throwIfAptFailed(on, lists, 'apt-get update')
+  throwIfAptFailed(on, result, command)
 }
 
 const debFolder = '/var/cache/andamio/debs'
@@ -230,7 +230,7 @@ const staleListErrors =
   /Unable to locate package|no installation candidate|was not found|not installable|unmet dependencies|Failed to fetch|Hash Sum mismatch|invalid for APT::Default-Release/
 
 /** Whether a repository was added or changed after the last update of the lists. */
-async function listsAreOlder(on: HostWriter): Promise<boolean> {
+async function areListsStale(on: HostWriter): Promise<boolean> {
   const script = sh`
 lists=/var/lib/apt/lists
 for file in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do

@@ -20,7 +20,7 @@ import {
 import { checkName } from './names.ts'
 import { fingerprints, lastExpiry } from './openpgp.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 
 export interface AptRepositoryOptions {
   /** Name of its files: `kubernetes`. */
@@ -164,7 +164,7 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
     refuse: (current, will) => {
       const { source, pin, key } = stateOf(current) ?? {}
       const lacks = files.flatMap((path, index) => obstaclesAt(path, [source, pin, key][index] ?? null))
-      return prerequisiteMissing(`apt-repository ${name}`, lacks, will)
+      return findMissingPrerequisite(`apt-repository ${name}`, lacks, will)
     },
     apply: async on => {
       const text = await on.run(sh`cat -- ${sourcesFile(name)} 2>/dev/null || :`, {

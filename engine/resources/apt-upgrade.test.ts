@@ -3,8 +3,8 @@ import type { AnyResource } from '../resource/resource.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { aptPackages, aptPackagesAbsent } from './apt-packages.ts'
 import { aptAutoremove, aptUpgrade } from './apt-upgrade.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { demoRepositories } from './testing/debs.ts'
-import { obeysLaws } from './testing/laws.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf, refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -34,12 +34,12 @@ test('an upgrade is unknown until the lists are fetched; then it names every ver
 test("upgrade and autoremove obey the laws, and keep apt's marks (ansible#66413, ansible#46314)", async () => {
   await installOld()
   await root().sh("touch -d '2 days ago' /var/lib/andamio/apt-lists")
-  for (const wish of aptUpgrade()) await obeysLaws(root(), { wish })
+  for (const wish of aptUpgrade()) await assertResourceContract(root(), { wish })
   expect(await root().sh('apt-mark showauto')).toBe('demo-extra\ndemo-lib')
   const list: AnyResource[] = [aptPackagesAbsent(['demo-tool']), aptAutoremove()]
   expect((await runList(root(), list, true)).outcomes[1]).toBe('apt-autoremove unused packages: unknown')
   await root().sh('dpkg --purge demo-tool')
-  await obeysLaws(root(), { wish: aptAutoremove() })
+  await assertResourceContract(root(), { wish: aptAutoremove() })
   expect(await installed()).toBe('')
 })
 
@@ -59,11 +59,11 @@ test('a held package is not upgraded', async () => {
 })
 
 test('a target release, and a downgrade on request only', async () => {
-  await obeysLaws(root(), { wish: aptPackages(['demo-lib'], { release: 'backports' }) })
+  await assertResourceContract(root(), { wish: aptPackages(['demo-lib'], { release: 'backports' }) })
   expect(await installed()).toBe('lib 3')
   const old = [{ name: 'demo-lib', version: '1' }]
   expect(await refusalOf(root(), aptPackages(old))).toBe('package-newer')
-  await obeysLaws(root(), { wish: aptPackages(old, { downgrade: true }) })
+  await assertResourceContract(root(), { wish: aptPackages(old, { downgrade: true }) })
 })
 
 test('a .deb is installed with its dependencies, if it is the declared one', async () => {
@@ -73,6 +73,6 @@ test('a .deb is installed with its dependencies, if it is the declared one', asy
   }
   const app = (version: string) => aptPackages([{ name: 'demo-app', version, deb }])
   expect(await failureOf(root(), [app('2')])).toMatchObject({ code: 'package-mismatch' })
-  await obeysLaws(root(), { wish: app('1'), undo: aptPackagesAbsent(['demo-app']) })
+  await assertResourceContract(root(), { wish: app('1'), undo: aptPackagesAbsent(['demo-app']) })
   expect(await installed()).toBe('lib 2')
 })

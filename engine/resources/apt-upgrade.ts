@@ -11,9 +11,9 @@ import {
   type WillChange,
 } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { aptGet, aptUpdate, failIfBad, listsMarker, repairDpkg } from './apt-get.ts'
+import { aptGet, aptUpdate, listsMarker, repairDpkg, throwIfAptFailed } from './apt-get.ts'
 import { compare } from './content.ts'
-import { checkPackage, uncached } from './dpkg-probe.ts'
+import { checkPackage, noCacheOptions } from './dpkg-probe.ts'
 import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
 
 export interface AptUpgradeOptions {
@@ -60,7 +60,7 @@ export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): 
       const versions = upgrades.map(({ attribute, after }) => `${attribute}=${after}`)
       const args = [
         'install',
-        ...uncached,
+        ...noCacheOptions,
         '--only-upgrade',
         '--no-install-recommends',
         '--no-remove',
@@ -69,7 +69,7 @@ export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): 
       ]
       const result = await aptGet(on, args, `upgrade ${versions.length} packages`)
       if (automatic) await on.run(sh`apt-mark auto ${automatic.split('\n')}`, { what: "restore apt's marks" })
-      failIfBad(on, result, 'apt-get upgrade')
+      throwIfAptFailed(on, result, 'apt-get upgrade')
     },
   }
   return [packageLists(maxAgeHours), upgrade]
@@ -90,9 +90,9 @@ export function aptAutoremove(): Resource<SimulationState> {
     apply: async (on, current) => {
       const names = changesOf(current).map(({ attribute }) => attribute)
       await repairDpkg(on)
-      failIfBad(
+      throwIfAptFailed(
         on,
-        await aptGet(on, ['remove', ...uncached, '--', ...names], `remove ${names.join(' ')}`),
+        await aptGet(on, ['remove', ...noCacheOptions, '--', ...names], `remove ${names.join(' ')}`),
         'apt-get remove',
       )
     },
@@ -110,7 +110,7 @@ const simulationProbe = { of: 'host', keys: [], timeoutSeconds: 120 } satisfies 
 
 /** The real run skips apt's caches too, so both see the same packages. */
 const simulate = (...args: readonly string[]): string =>
-  sh`apt-get --simulate --no-install-recommends ${uncached} -o Dir::Log::Planner= ${args}`
+  sh`apt-get --simulate --no-install-recommends ${noCacheOptions} -o Dir::Log::Planner= ${args}`
 
 /** Reads `Inst name [old] (new ...)` and `Remv name [old]`. */
 function readSimulation(output: string, only?: readonly string[]): SimulationState {

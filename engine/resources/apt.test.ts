@@ -4,7 +4,7 @@ import { type AnyResource, absent, present } from '../resource/resource.ts'
 import { aptGet } from './apt-get.ts'
 import { aptHold, aptHoldAbsent, aptPackages, aptPackagesAbsent } from './apt-packages.ts'
 import { aptRepository, aptRepositoryAbsent } from './apt-repository.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
 // A real repository in the private root: three packages, signed by a new key. Other repositories and this machine's
@@ -52,18 +52,18 @@ beforeAll(async () => {
 })
 
 test('a repository obeys the laws, and its lists are fetched', async () => {
-  await obeysLaws(root(), { wish: repository(), undo: aptRepositoryAbsent('lab') })
+  await assertResourceContract(root(), { wish: repository(), undo: aptRepositoryAbsent('lab') })
   await repository().apply(root().writer, absent)
   expect(await root().sh('apt-cache policy andamio-base')).toContain('2.0-1')
 })
 
 test('missing lists are fetched again', async () => {
   await root().sh('rm -f /var/lib/apt/lists/*Release')
-  const is = await answerOf(root(), repository())
+  const is = await probeState(root(), repository())
   const changes = repository().diff(is, { change: () => false })
   expect(changes).toEqual([{ attribute: 'lists', before: null, after: '_srv_repo_._' }])
   await repository().apply(root().writer, is)
-  expect(repository().diff(await answerOf(root(), repository()), { change: () => false })).toEqual([])
+  expect(repository().diff(await probeState(root(), repository()), { change: () => false })).toEqual([])
 })
 
 test('a key other than the pinned one is refused before anything is written', () => {
@@ -86,7 +86,7 @@ test('address, suite, key and fingerprint may be late', () => {
 test('packages obey the laws, with their dependencies and in the declared version', async () => {
   const packages = ['andamio-tool', { name: 'andamio-base', version: '1.*' }]
   const undo = aptPackagesAbsent(['andamio-tool', 'andamio-base'])
-  await obeysLaws(root(), { wish: aptPackages(packages), undo })
+  await assertResourceContract(root(), { wish: aptPackages(packages), undo })
 })
 
 test('a declared version is reported without its wildcard', () => {
@@ -99,12 +99,12 @@ test('a declared version is reported without its wildcard', () => {
 
 test('a held package obeys the laws', async () => {
   await aptPackages(['andamio-base']).apply(root().writer, absent)
-  await obeysLaws(root(), { wish: aptHold(['andamio-base']), undo: aptHoldAbsent(['andamio-base']) })
+  await assertResourceContract(root(), { wish: aptHold(['andamio-base']), undo: aptHoldAbsent(['andamio-base']) })
 })
 
 test('packages are never downgraded', async () => {
   const older = aptPackages([{ name: 'andamio-base', version: '1.0' }])
-  const is = await answerOf(root(), older)
+  const is = await probeState(root(), older)
   expect(older.diff(is, { change: () => false })).toEqual([
     { attribute: 'andamio-base', before: '2.0-1', after: '1.0' },
   ])
@@ -118,20 +118,20 @@ test('an older version on hold is refused beforehand; without the hold, it is up
   const hold = 'apt-get -qq install --allow-downgrades -y andamio-base=1.0 >/dev/null; apt-mark hold andamio-base'
   await root().sh(`${hold}; apt-get -qq --allow-change-held-packages -y purge andamio-tool >/dev/null 2>&1 || :`)
   const newer = aptPackages([{ name: 'andamio-base', version: '2.0-*' }])
-  const held = await answerOf(root(), newer)
+  const held = await probeState(root(), newer)
   expect(newer.refuse?.(held, { change: () => false })).toMatchObject({ code: 'package-held' })
   await expect(newer.apply(root().writer, held)).rejects.toMatchObject({ failure: { code: 'apt-failed' } })
   await root().sh('apt-mark unhold andamio-base')
-  const free = await answerOf(root(), newer)
+  const free = await probeState(root(), newer)
   expect(newer.refuse?.(free, { change: () => false })).toBeUndefined()
   await newer.apply(root().writer, free)
-  expect(newer.diff(await answerOf(root(), newer), { change: () => false })).toEqual([])
+  expect(newer.diff(await probeState(root(), newer), { change: () => false })).toEqual([])
 })
 
 test('a removal removes only the named packages', async () => {
   await aptPackages(['andamio-tool']).apply(root().writer, absent)
   const removal = aptPackagesAbsent(['andamio-base'])
-  await expect(removal.apply(root().writer, await answerOf(root(), removal))).rejects.toMatchObject({
+  await expect(removal.apply(root().writer, await probeState(root(), removal))).rejects.toMatchObject({
     failure: {
       code: 'apt-failed',
       stderr: expect.arrayContaining([expect.stringContaining('andamio-tool depends on')]),
@@ -142,11 +142,11 @@ test('a removal removes only the named packages', async () => {
 test('the work of a killed dpkg is finished', async () => {
   await root().sh(`dpkg --unpack --force-downgrade /srv/repo/andamio-tool_1.5.deb >/dev/null 2>&1`)
   const wish = aptPackages(['andamio-tool'])
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   const before = '1.5, unpacked'
   expect(wish.diff(is, { change: () => false })).toEqual([{ attribute: 'andamio-tool', before, after: 'installed' }])
   await wish.apply(root().writer, is)
-  expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
+  expect(wish.diff(await probeState(root(), wish), { change: () => false })).toEqual([])
 })
 
 test('a package that was only unpacked is configured, though its script leaves a daemon (ansible#3421, ansible#7452)', async () => {
@@ -155,13 +155,13 @@ sed 's/andamio-base/andamio-daemon/' ../andamio-base/DEBIAN/control >DEBIAN/cont
 printf '#!/bin/sh\\nwhile [ -d /srv/daemon ]; do sleep 0.05; done &\\n' >DEBIAN/postinst; chmod 755 DEBIAN/postinst
 dpkg-deb --root-owner-group --build . ../daemon.deb; dpkg --unpack ../daemon.deb`)
   onTestFinished(async () => void (await root().sh('rm -r /srv/daemon; dpkg --purge andamio-daemon')))
-  await obeysLaws(root(), { wish: aptPackages(['andamio-daemon']) })
+  await assertResourceContract(root(), { wish: aptPackages(['andamio-daemon']) })
 })
 
 test('packages that an installation would remove are named by the check, and by a run without `replaces`', async () => {
   await aptPackages(['docker.io', 'containerd-user']).apply(root().writer, absent)
   const wish = aptPackages([{ name: 'containerd.io', version: '2.3.*', replaces: ['containerd', 'runc'] }])
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(wish.diff(is, { change: () => false })).toEqual([{ attribute: 'containerd.io', before: null, after: '2.3' }])
   expect(wish.refuse?.(is, { change: () => false })).toMatchObject({
     code: 'package-conflict',
@@ -175,11 +175,11 @@ test('packages that an installation would remove are named by the check, and by 
     },
   })
   await root().sh('dpkg --purge docker.io containerd-user containerd runc')
-  const free = await answerOf(root(), wish)
+  const free = await probeState(root(), wish)
   expect(free).toEqual(absent)
   await wish.apply(root().writer, free)
-  expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
-  expect(wish.refuse?.(await answerOf(root(), wish), { change: () => false })).toBeUndefined()
+  expect(wish.diff(await probeState(root(), wish), { change: () => false })).toEqual([])
+  expect(wish.refuse?.(await probeState(root(), wish), { change: () => false })).toBeUndefined()
 })
 
 test('a version of a kept series stays; an older series is upgraded, a newer one is refused', () => {
@@ -218,7 +218,7 @@ dpkg --purge andamio-tool andamio-base`)
   try {
     const wish = aptPackages(['andamio-tool'])
     await wish.apply(root().writer, absent)
-    expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
+    expect(wish.diff(await probeState(root(), wish), { change: () => false })).toEqual([])
     await expect(aptPackages(['andamio-nowhere']).apply(root().writer, absent)).rejects.toMatchObject({
       failure: { code: 'apt-failed', cause: expect.stringContaining('EXPKEYSIG') },
     })
@@ -234,7 +234,8 @@ test('an unknown package is reported after the lists were fetched once more', as
   })
 })
 
-const applying = async (wish: AnyResource): Promise<unknown> => wish.apply(root().writer, await answerOf(root(), wish))
+const applying = async (wish: AnyResource): Promise<unknown> =>
+  wish.apply(root().writer, await probeState(root(), wish))
 
 test.each<[string, string, () => Promise<unknown>]>([
   ['/var/lib/dpkg/lock-frontend', 'apt-get', () => aptGet(root().writer, ['install', 'andamio-base'], 'install')],
@@ -283,6 +284,6 @@ test('lists that were deleted and cannot be fetched fail the run, and no longer 
 
 test('a package is installed from a repository that went back to an older build of it', async () => {
   await revertRepository()
-  await obeysLaws(root(), { wish: aptPackages(['andamio-back']) })
+  await assertResourceContract(root(), { wish: aptPackages(['andamio-back']) })
   expect(await root().sh('dpkg --status andamio-back')).toContain('Description: yesterday')
 })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { type ArchiveOptions, archive, archiveAbsent } from './archive.ts'
 import { directory } from './directory.ts'
-import { obeysLaws } from './testing/laws.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf, runAsPredicted } from './testing/run-list.ts'
 
@@ -28,7 +28,7 @@ test.each([
 ])('obeys the laws, with another owner and mode than in the archive (ansible#57303, ansible#29682): %s', async script => {
   await clean()
   const wish = await packed(script, { owner: 'daemon', exclude: ['READ*'] })
-  await obeysLaws(root(), { wish, undo: archiveAbsent(path) })
+  await assertResourceContract(root(), { wish, undo: archiveAbsent(path) })
   await runAsPredicted(root(), wish)
   expect(await listing()).toBe('tool 755 daemon\ntool/bin 755 daemon\ntool/bin/tool 755 daemon\ntool/link 777 daemon')
 })

@@ -6,11 +6,11 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
-import { adaptToHost } from './existing.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
+import { adaptToHost } from './host-defaults.ts'
 import { checkName, checkPath, ownerPair } from './names.ts'
 import { untrustedLinkScript } from './obstacles.ts'
-import { accountsOf, prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { accountsOf, findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 
 export interface ArchiveOptions extends Download {
   /** The folder to unpack into. It is created if it is missing; other files in it stay. */
@@ -64,7 +64,7 @@ function archiveOf(options: ArchiveOptions): Resource<ArchiveState> {
     ]),
     diff: current =>
       current.is === 'absent' ? compare(desired, {}) : compare({ ...desired, files: 'as unpacked' }, current.state),
-    refuse: (current, will) => prerequisiteMissing(`archive ${id}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`archive ${id}`, current.lacks, will),
     apply: async on => {
       const script = sh`export LC_ALL=C; umask 022; folder=${path}; record=${record}
 ${raw(unpackScript(selection))}
@@ -73,7 +73,7 @@ name=$(cat "$stage/folders" "$record/folders" 2>/dev/null | ${raw(findUntrustedL
 chown -hR -- ${owner} .
 [ -d "$folder" ] || { mkdir -p -- "$folder"; chown -- ${owner} "$folder"; }
 ${raw(installScript)}
-printf '%s\n' ${[desired.archive, desired.options]} "$(${raw(sumFiles)})" >"$record/state"`
+printf '%s\n' ${[desired.archive, desired.options]} "$(${raw(hashMetadataScript)})" >"$record/state"`
       const problem = await fetchAndRun(on, options, path, script)
       if (problem === '') return
       throw new AndamioError({
@@ -93,7 +93,7 @@ export function archiveAbsent(path: string, { name }: Pick<ArchiveOptions, 'name
     kind: 'archive',
     id,
     probe: withPrerequisites(archiveProbe(path, record), [`trusted-path ${path}`, `writable ${path}`]),
-    refuse: (current, will) => prerequisiteMissing(`archive ${id}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`archive ${id}`, current.lacks, will),
     diff: current => (current.is === 'present' ? removal() : []),
     apply: async on => {
       const script = sh`folder=${path}; name=$(cat ${`${record}/folders`} | ${raw(findUntrustedLinks)})
@@ -120,7 +120,7 @@ function identify(path: string, name: string | undefined): { readonly id: string
 }
 
 /** Hashes metadata and not content, so that a probe of gigabytes is as quick as one of a few files. */
-const sumFiles = sh`{
+const hashMetadataScript = sh`{
   cd "$folder" && xargs -0r stat -c '%f %u:%g %s %.9Y %n' <"$record/files" && xargs -0r stat -c %n <"$record/folders"
 } 2>&1 | sha256sum`
 
@@ -129,7 +129,7 @@ const archiveProbe = (path: string, record: string): HostProbe<ArchiveState> => 
   keys: [],
   timeoutSeconds: 60,
   script: () => sh`folder=${path}; record=${record}
-if [ -s "$record/state" ]; then cat "$record/state" && ${raw(sumFiles)}; fi`,
+if [ -s "$record/state" ]; then cat "$record/state" && ${raw(hashMetadataScript)}; fi`,
   parse: output => {
     const [archive = '', options = '', recorded, current] = output.split('\n')
     return output === ''

@@ -4,7 +4,7 @@ import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { user } from './accounts.ts'
 import { authorizedKeys, authorizedKeysAbsent } from './authorized-keys.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf, refusalOf, runAsPredicted } from './testing/run-list.ts'
 
@@ -27,7 +27,7 @@ test('a key needs its user, is named by its fingerprint, and obeys the laws', as
   expect(await root().sh(`ssh-keygen -lf ${path}`)).toContain(` ${change?.attribute} `)
   expect(await root().sh(`stat -c '%a %U' /home/ana/.ssh ${path}`)).toBe('700 ana\n600 ana')
   const second = { user: 'ana', keys: [two] }
-  await obeysLaws(root(), { wish: authorizedKeys(second), undo: authorizedKeysAbsent(second) })
+  await assertResourceContract(root(), { wish: authorizedKeys(second), undo: authorizedKeysAbsent(second) })
 })
 
 test('options replace the line of the same key; only exclusive removes others', async () => {
@@ -41,7 +41,7 @@ test('options replace the line of the same key; only exclusive removes others', 
 
 test('a concurrent change stays, and a link leads to nothing that the user may not read', async () => {
   const key = authorizedKeys({ user: 'ana', keys: [two] })
-  const read = await answerOf(root(), key)
+  const read = await probeState(root(), key)
   await root().sh(`echo '# theirs' >>${path}`)
   await expect(key.apply(root().writer, read)).rejects.toMatchObject({ failure: { code: 'file-changed' } })
   await root().sh(`ln -sf /srv/ecdsa ${path}`)
@@ -62,7 +62,7 @@ test.each(['700', '755'])('root needs no rights in a home, as with root_squash o
   const exec: Connection['exec'] = (command, options) =>
     root().connection.exec(sh`setpriv --bounding-set -dac_override,-dac_read_search sh -c ${command}`, options)
   const key = authorizedKeys({ user: 'ana', keys: [two] })
-  const read = await answerOf({ connection: { exec } as Connection }, key)
+  const read = await probeState({ connection: { exec } as Connection }, key)
   expect(read).toMatchObject({ state: { text: `${one}\n` } })
   expect(key.refuse?.(read, { change: () => false })).toBeUndefined()
 })

@@ -9,7 +9,7 @@ import { checkAccount } from './accounts.ts'
 import { sha256 } from './content.ts'
 import { obstaclesAt, replacementWarnings } from './file-part.ts'
 import { batchScript, type PathState, readPath } from './path-state.ts'
-import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 import { concurrentEditError } from './replace-file.ts'
 
 export interface AuthorizedKeysOptions {
@@ -72,7 +72,7 @@ function keyFile(user: string, declared: Keys, update: (found: Keys) => Keys): R
     probe: withPrerequisites(keysProbe(user), [`user ${user}`]),
     diff: current => edit(current).changes,
     refuse: (current, will) =>
-      prerequisiteMissing(
+      findMissingPrerequisite(
         `The keys of ${user}`,
         current.is === 'present' ? obstaclesAt(current.state.path, current.state.file) : current.lacks,
         will,

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest'
-import { ask } from '../resource/ask.ts'
-import { convergeList, type Verdict } from '../resource/converge.ts'
+import { type ConvergeResult, convergeList } from '../resource/converge.ts'
+import { probeResources } from '../resource/probe-runner.ts'
 import { type AnyResource, present, type Resource } from '../resource/resource.ts'
 import { HostWriterOverSsh } from '../resource/writer.ts'
 import { sh } from '../shell/sh.ts'
@@ -14,7 +14,7 @@ beforeEach(() => root().sh('rm -rf /srv/*'))
 /** Converges a list as a play does; returns the outcomes in order, and the number of commands. */
 async function converge(list: readonly AnyResource[], check = false) {
   const { connection, writer } = root()
-  const verdicts: [string, Verdict][] = []
+  const verdicts: [string, ConvergeResult][] = []
   const before = connection.roundTrips
   const session = () => Promise.reject(new Error('no API here'))
   const ended = await convergeList(
@@ -22,11 +22,11 @@ async function converge(list: readonly AnyResource[], check = false) {
     {
       check,
       changed: new Set(),
-      ask: resources => ask(resources, { host: connection, session }),
+      ask: resources => probeResources(resources, { host: connection, session }),
       writerFor: async (_, bundle) =>
         new HostWriterOverSsh({ connection, facts: writer.facts, signal: writer.signal, emit, writerOf, bundle }),
     },
-    { starts: () => undefined, ends: ({ id }, verdict) => verdicts.push([id, verdict]) },
+    { onStart: () => undefined, onEnd: ({ id }, verdict) => verdicts.push([id, verdict]) },
   ).then(
     () => undefined,
     error => error.failure,

@@ -1,5 +1,5 @@
 import { didYouMean } from '../suggest.ts'
-import { declaring } from './declaring.ts'
+import { withCallSite } from './call-site.ts'
 import type { FirewallRule } from './firewall-rules.ts'
 import * as functions from './index.ts'
 import type { Edit } from './text-edits.ts'
@@ -246,7 +246,7 @@ const checks: { readonly [N in Name]?: Spec } = {
  * at its line instead of being ignored.
  */
 export const resources: Functions = Object.fromEntries(
-  Object.entries(functions).map(([name, make]) => [name, declaring(withValidation(name, make as Factory))]),
+  Object.entries(functions).map(([name, make]) => [name, withCallSite(withValidation(name, make as Factory))]),
 ) as unknown as Functions
 
 type Factory = (...args: readonly unknown[]) => unknown

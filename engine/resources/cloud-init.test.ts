@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises'
 import { afterEach, describe, expect, it } from 'vitest'
 import { factsScript, readFacts } from '../resource/facts.ts'
 import { cloudInitScript } from '../resource/host.ts'
-import { compose } from '../resource/questions.ts'
-import { whyNotRead } from '../shell/testing/read-only.ts'
+import { compose } from '../resource/host-query.ts'
+import { whyNotReadOnly } from '../shell/testing/read-only.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
 const root = usePrivateRoot()
@@ -115,6 +115,6 @@ describe('cloud-init', () => {
   })
 
   it('is not changed by the probe', () => {
-    expect(whyNotRead('sh -s', cloudInitScript)).toBeUndefined()
+    expect(whyNotReadOnly('sh -s', cloudInitScript)).toBeUndefined()
   })
 })

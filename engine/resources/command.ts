@@ -4,15 +4,15 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
-import { withOwnOutput } from '../shell/own-output.ts'
+import { withOutputPipe } from '../shell/output-pipe.ts'
 import { quote } from '../shell/quote.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { raw, sh } from '../shell/sh.ts'
+import { addRoleWarning } from './call-site.ts'
 import { bytes, type Content, compare, sha256 } from './content.ts'
-import { addRoleWarning } from './declaring.ts'
 import { pathProbe } from './file.ts'
 import { checkName, checkPath } from './names.ts'
-import { sumInputs } from './systemd-probe.ts'
+import { hashInputsScript } from './systemd-probe.ts'
 
 interface Common {
   /** Description for people and plans: `unpack the CNI plugins`. */
@@ -178,7 +178,7 @@ mv -fT -- ${`${path}.new`} ${path}`
     probe: {
       of: 'host',
       keys: [],
-      script: () => sh`${raw(sumInputs(inputs))}
+      script: () => sh`${raw(hashInputsScript(inputs))}
 if [ ! -f ${marker} ] || [ "$sums" != "$(cat ${marker})" ]; then echo stale
 elif [ -f ${definitionFile} ]; then cat ${definitionFile}
 else echo unrecorded; fi`,
@@ -193,7 +193,11 @@ else echo unrecorded; fi`,
     },
     // Hash the inputs first: the command may miss a change that happens while it runs.
     apply: on =>
-      execute(on, options, `${sumInputs(inputs)}\n${scriptOf(options)}${storeDefinition}${store('sums', marker)}`),
+      execute(
+        on,
+        options,
+        `${hashInputsScript(inputs)}\n${scriptOf(options)}${storeDefinition}${store('sums', marker)}`,
+      ),
   }
 }
 
@@ -206,7 +210,7 @@ function definitionOf({ run, user, cwd, env = {}, stdin = '' }: Common): string 
   return sha256(JSON.stringify([run, user, cwd, names, hashes]))
 }
 
-const scriptOf = (options: Common): string => withOwnOutput(inContext(options, options.run))
+const scriptOf = (options: Common): string => withOutputPipe(inContext(options, options.run))
 
 /** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
 function inContext({ user, cwd, env = {} }: Common, script: string): string {

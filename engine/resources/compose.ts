@@ -7,8 +7,8 @@ import { raw, sh } from '../shell/sh.ts'
 import { compare, removal } from './content.ts'
 import { checkName, checkPath } from './names.ts'
 import { heading, section } from './path-state.ts'
-import { prerequisiteMissing, whyUnpredictable, withPrerequisites, writesAt } from './prerequisites.ts'
-import { sumsOf } from './systemd-probe.ts'
+import { findMissingPrerequisite, mayWriteTo, whyUnpredictable, withPrerequisites } from './prerequisites.ts'
+import { checksumScript } from './systemd-probe.ts'
 
 export interface ComposeProjectOptions {
   /** The project's name. */
@@ -66,15 +66,15 @@ export function composeProject(options: ComposeProjectOptions): Resource<Compose
     },
     unsure: (current, will) =>
       current.is === 'present' && !watches.some(will.change)
-        ? whyUnpredictable(will, earlier => earlier.kind !== 'file' && writesAt(earlier, file))
+        ? whyUnpredictable(will, earlier => earlier.kind !== 'file' && mayWriteTo(earlier, file))
         : undefined,
-    refuse: (current, will) => prerequisiteMissing(`compose ${name}`, current.lacks, will),
+    refuse: (current, will) => findMissingPrerequisite(`compose ${name}`, current.lacks, will),
     apply: async (on, current, unseen) => {
       const hasNewInputs = inputs.some(id => unseen?.change({ kind: 'file', id }))
       const recreate =
         current.is === 'present' && (!current.state.hasInputs || hasNewInputs) ? ['--force-recreate'] : []
       const script = sh`${raw(defineCompose)}
-files=$( ${raw(sumsOf(files))} ); inputs=$( ${raw(sumsOf(inputs))} )
+files=$( ${raw(checksumScript(files))} ); inputs=$( ${raw(checksumScript(inputs))} )
 cd ${dirname(file)}
 docker ps --quiet ${filtersOf(name)} --filter status=paused | xargs -r docker unpause
 compose --project-name ${name} --file ${file} up --detach --build --remove-orphans ${recreate}
@@ -130,8 +130,8 @@ done
 recorded() { cat ${recordOf(name)}/"$1" 2>/dev/null; }
 ${raw(heading('expected'))}; recorded containers
 ${raw(heading('current'))}
-[ "$( ${raw(sumsOf(files))} )" != "$(recorded files)" ] || echo files
-[ "$( ${raw(sumsOf(inputs))} )" != "$(recorded inputs)" ] || echo inputs`
+[ "$( ${raw(checksumScript(files))} )" != "$(recorded files)" ] || echo files
+[ "$( ${raw(checksumScript(inputs))} )" != "$(recorded inputs)" ] || echo inputs`
   return {
     of: 'host',
     keys: [],

@@ -4,7 +4,7 @@ import { absent, present } from '../resource/resource.ts'
 import { assertion } from './assertion.ts'
 import { command } from './command.ts'
 import { file, fileAbsent } from './file.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf } from './testing/run-list.ts'
 import { waitFor } from './wait-for.ts'
@@ -14,7 +14,7 @@ const nothing = { change: () => false }
 
 test('a command that creates a path obeys the laws', async () => {
   const wish = command({ id: 'unpack it', run: 'echo once >/srv/unpacked', creates: '/srv/unpacked' })
-  await obeysLaws(root(), { wish, undo: fileAbsent('/srv/unpacked') })
+  await assertResourceContract(root(), { wish, undo: fileAbsent('/srv/unpacked') })
   await wish.apply(root().writer, absent)
   expect(await root().sh('cat /srv/unpacked')).toBe('once')
 })
@@ -34,24 +34,24 @@ test('a command returns what it has printed, in order and as a terminal shows it
 test('a fragment may decide whether a command has run; its other failures are unknown', async () => {
   const reason = 'it changes one line among many'
   const wish = (done: string) => command({ id: 'do it', run: ': >/srv/done', done, reason })
-  await obeysLaws(root(), { wish: wish('[ -e /srv/done ]'), undo: fileAbsent('/srv/done') }).catch(error =>
+  await assertResourceContract(root(), { wish: wish('[ -e /srv/done ]'), undo: fileAbsent('/srv/done') }).catch(error =>
     expect(String(error)).toContain('absent does not undo present'),
   )
-  await expect(answerOf(root(), wish('exit 3'))).rejects.toThrow('status 2')
+  await expect(probeState(root(), wish('exit 3'))).rejects.toThrow('status 2')
 })
 
 test('a command that reads files runs again when one of them has changed, and only then', async () => {
   const list = file({ path: '/srv/aliases', content: 'one' })
   const wish = command({ id: 'index it', run: 'cat /srv/aliases >>/srv/index', freshAfter: [list] })
   const run = async () => {
-    const is = await answerOf(root(), wish)
+    const is = await probeState(root(), wish)
     if (wish.diff(is, nothing).length > 0) await wish.apply(root().writer, is)
     return await root().sh('cat /srv/index')
   }
   await list.apply(root().writer, absent)
   expect(await run()).toBe('one')
   expect(await run()).toBe('one')
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(wish.diff(is, { change: ({ id }) => id === '/srv/aliases' })).toEqual([
     { attribute: 'done', before: false, after: true },
   ])
@@ -59,14 +59,14 @@ test('a command that reads files runs again when one of them has changed, and on
   expect(await run()).toBe('onetwo')
   const failing = command({ id: 'fail', run: 'false', freshAfter: [list] })
   await expect(failing.apply(root().writer, absent)).rejects.toThrow('fail failed on')
-  expect((await answerOf(root(), failing)).is).toBe('absent')
+  expect((await probeState(root(), failing)).is).toBe('absent')
 })
 
 test('an assertion that holds has no changes; one that does not reports what it found, and changes nothing', async () => {
   const wish = (expected: string) =>
     assertion({ id: 'the two agree', script: 'echo v2', expect: expected, next: 'Install v2.' })
-  expect(wish('v2').diff(await answerOf(root(), wish('v2')), nothing)).toEqual([])
-  const is = await answerOf(root(), wish('v3'))
+  expect(wish('v2').diff(await probeState(root(), wish('v2')), nothing)).toEqual([])
+  const is = await probeState(root(), wish('v3'))
   expect(wish('v3').diff(is, nothing)).toEqual([{ attribute: 'holds', before: false, after: true }])
   expect(wish('v3').refuse?.(is, nothing)).toMatchObject({
     code: 'assertion-failed',
@@ -91,23 +91,23 @@ test('what an assertion expects may be late', () => {
 test('waiting ends when the condition holds, and reports the current state meanwhile', async () => {
   const script = 'echo "not there"; [ -e /srv/arrived ]'
   const wish = waitFor({ id: 'it to arrive', script, limitSeconds: 30, everySeconds: 0.1, next: '' })
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(wish.diff(is, nothing)).toEqual([{ attribute: 'met', before: false, after: true }])
   const waiting = wish.apply(root().writer, is)
   await expect.poll(() => root().waits).toContain('it to arrive: not there')
   await root().sh(': >/srv/arrived')
   await waiting
-  expect(wish.diff(await answerOf(root(), wish), nothing)).toEqual([])
+  expect(wish.diff(await probeState(root(), wish), nothing)).toEqual([])
 })
 
 test('waiting has a limit, and an error is not a "not yet"', async () => {
   const wish = (script: string) =>
     waitFor({ id: 'nothing', script, limitSeconds: 0.2, everySeconds: 0.1, next: 'Look.' })
   const never = wish('echo still not; exit 1')
-  await expect(never.apply(root().writer, await answerOf(root(), never))).rejects.toMatchObject({
+  await expect(never.apply(root().writer, await probeState(root(), never))).rejects.toMatchObject({
     failure: { code: 'wait-timed-out', cause: 'still not', next: 'Look.' },
   })
-  await expect(answerOf(root(), wish('exit 7'))).rejects.toThrow('status 2')
+  await expect(probeState(root(), wish('exit 7'))).rejects.toThrow('status 2')
 })
 
 test.each([

@@ -3,9 +3,9 @@ import { AndamioError } from '../errors.ts'
 import { type AnyResource, flatResources, present, type Resource, type ResourceList } from '../resource/resource.ts'
 import { flatRefs, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
-import { strictly } from '../shell/placeholder.ts'
+import { inStrictMode } from '../shell/placeholder.ts'
 import { neverApplied } from './assertion.ts'
-import { textsWithUndefined } from './declaring.ts'
+import { textsWithUndefined } from './call-site.ts'
 
 export interface ReadOptions {
   /** What is read: `version of PostgreSQL`. */
@@ -65,7 +65,7 @@ export function resourcesWithin(
   outputs: readonly unknown[],
   declare: () => ResourceList,
 ): readonly AnyResource[] {
-  const { result, texts } = textsWithUndefined(() => strictly(declare))
+  const { result, texts } = textsWithUndefined(() => inStrictMode(declare))
   if (texts.length > 0 && !outputs.some(output => typeof output === 'string' && output.includes('undefined')))
     throw new AndamioError({
       code: 'playbook-invalid',

@@ -4,10 +4,10 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Resource, type WillChange } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { removal } from './content.ts'
-import { occupied } from './file-part.ts'
+import { findTypeConflict } from './file-part.ts'
 import { checkPath } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section, unescapeMount } from './path-state.ts'
-import { isWithin, prerequisiteMissing, withPrerequisites, writesAt } from './prerequisites.ts'
+import { findMissingPrerequisite, isWithin, mayWriteTo, withPrerequisites } from './prerequisites.ts'
 
 export interface DirectoryAbsentOptions {
   /** Removes its content too. Links are not followed, and a directory with a mount in it is refused. */
@@ -47,9 +47,9 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
     },
     refuse: (current, will) =>
       current.is === 'present'
-        ? (occupied(path, 'directory', current.state) ??
+        ? (findTypeConflict(path, 'directory', current.state) ??
           findContent(path, current.state, recursive, will) ??
-          prerequisiteMissing(path, current.lacks, will))
+          findMissingPrerequisite(path, current.lacks, will))
         : undefined,
     apply: async on => {
       const script = recursive ? sh`rm -rf --one-file-system -- ${path}` : sh`rmdir -- ${path}`
@@ -61,7 +61,7 @@ export function directoryAbsent(path: string, { recursive = false }: DirectoryAb
 function findContent(path: string, state: TreeState, recursive: boolean, will: WillChange): Failure | undefined {
   const earlier = will.earlier?.() ?? []
   // Stopping a unit removes its sockets and mounts.
-  const remains = (entry: string) => !earlier.some(one => one.kind === 'systemd-unit' || writesAt(one, entry))
+  const remains = (entry: string) => !earlier.some(one => one.kind === 'systemd-unit' || mayWriteTo(one, entry))
   const mount = state.mounts?.find(remains)
   const child = recursive ? undefined : state.children?.find(name => remains(`${path}/${name}`))
   if (mount === undefined && child === undefined) return undefined

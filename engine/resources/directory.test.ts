@@ -7,7 +7,7 @@ import { directory } from './directory.ts'
 import { directoryAbsent } from './directory-absent.ts'
 import { file, fileAbsent } from './file.ts'
 import { folder } from './folder.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -16,19 +16,19 @@ const nothing = { change: () => false }
 
 test('a directory obeys the laws, with its owner and mode', async () => {
   const wish = directory({ path: '/srv/share', owner: 10001, mode: '2770' })
-  await obeysLaws(root(), { wish, undo: directoryAbsent('/srv/share') })
+  await assertResourceContract(root(), { wish, undo: directoryAbsent('/srv/share') })
   await wish.apply(root().writer, absent)
   expect(await root().sh('stat -c "%a %u:%g" /srv/share')).toBe('2770 10001:10001')
 })
 
 test('missing parents are created, and readable for all', async () => {
-  await obeysLaws(root(), { wish: directory({ path: "/srv/a b/it's/deep", mode: '0700' }) })
+  await assertResourceContract(root(), { wish: directory({ path: "/srv/a b/it's/deep", mode: '0700' }) })
   expect(await root().sh('stat -c %a "/srv/a b" "/srv/a b/it\'s"')).toBe('755\n755')
 })
 
 test('a change of its mode keeps its content, and it is only removed if it is empty', async () => {
   await root().sh('mkdir -m 0700 /srv/full; echo kept >/srv/full/data')
-  await obeysLaws(root(), { wish: directory({ path: '/srv/full' }) })
+  await assertResourceContract(root(), { wish: directory({ path: '/srv/full' }) })
   expect(await refusalOf(root(), directoryAbsent('/srv/full'))).toBe('directory-not-empty')
   expect(await refusalOf(root(), directoryAbsent('/srv/full/data'))).toBe('path-occupied')
   expect(await refusalOf(root(), fileAbsent('/srv/full'))).toBe('path-occupied')
@@ -50,7 +50,7 @@ ln -s /srv/other '/srv/old tree/link'; mount --bind /srv/other '/srv/old tree/a/
 test.each(['echo data >/srv/taken', 'ln -s /etc /srv/taken'])('something else at its path is kept: %s', async make => {
   await root().sh(`rm -f /srv/taken; ${make}`)
   const wish = directory({ path: '/srv/taken', mode: '0700' })
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(wish.diff(is, nothing)[0]).toMatchObject({ attribute: 'type', after: 'directory' })
   await expect(wish.apply(root().writer, is)).rejects.toMatchObject({ failure: { code: 'command-failed' } })
   expect(await root().sh('stat -c %a /etc')).toBe('755')
@@ -78,7 +78,7 @@ test('a folder is copied with its content, and other files there stay', async ()
   ).toBe(
     'bin 755 daemon\nbin/run 755 daemon\nindex.html 644 daemon\nlogo.png 644 daemon\nother 644 root\nindex.html\n 89 50 ff 00',
   )
-  for (const each of list) expect(each.diff(await answerOf(host(), each), { change: () => false })).toEqual([])
+  for (const each of list) expect(each.diff(await probeState(host(), each), { change: () => false })).toEqual([])
 })
 
 test('hundreds of files are probed in batches, whatever their names', async () => {

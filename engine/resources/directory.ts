@@ -1,12 +1,12 @@
 import type { Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { adaptToHost, defaultWarnings, type FollowOption, type PreserveOption } from './existing.ts'
 import { findDanglingLink, followKeys, hasObstacle, pathProbe } from './file.ts'
-import { findFileBlocker, obstaclesAt, occupied, ownerAs, stateOf } from './file-part.ts'
+import { findFileBlocker, findTypeConflict, formatOwnerLike, obstaclesAt, stateOf } from './file-part.ts'
+import { adaptToHost, defaultPermissionWarnings, type FollowOption, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 
 export interface DirectoryOptions extends PreserveOption, FollowOption {
   readonly path: string
@@ -33,7 +33,7 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
       const { type, mode } = current.state
       return compare(
         desired,
-        type === 'directory' ? { type, mode, owner: ownerAs(desired.owner, current.state) } : { type },
+        type === 'directory' ? { type, mode, owner: formatOwnerLike(desired.owner, current.state) } : { type },
       )
     },
     refuse: (current, will) => {
@@ -41,12 +41,14 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
       // Its parents are created with it, and stay as they are if it exists.
       const lacks = (current.lacks ?? []).filter(({ kind }) => kind !== 'directory' && !(found && kind === 'writable'))
       return (
-        (follow && found?.target ? findDanglingLink(path, current, will) : occupied(path, 'directory', found)) ??
-        prerequisiteMissing(path, [...lacks, ...obstaclesAt(path, found)], will)
+        (follow && found?.target
+          ? findDanglingLink(path, current, will)
+          : findTypeConflict(path, 'directory', found)) ??
+        findMissingPrerequisite(path, [...lacks, ...obstaclesAt(path, found)], will)
       )
     },
     warnings(current) {
-      return this.site ? defaultWarnings(options, current, mode) : []
+      return this.site ? defaultPermissionWarnings(options, current, mode) : []
     },
     puts: current =>
       (current.is === 'present' && current.state.type !== 'directory') || hasObstacle(path, current)
@@ -70,7 +72,7 @@ export function symlink({ path, target }: { path: string; target: string }): Res
         { type: 'symlink', target },
         current.is === 'present' ? { type: current.state.type, target: current.state.target ?? null } : {},
       ),
-    refuse: (current, will) => occupied(path, 'link', stateOf(current)) ?? findFileBlocker(path, current, will),
+    refuse: (current, will) => findTypeConflict(path, 'link', stateOf(current)) ?? findFileBlocker(path, current, will),
     apply: async on => {
       const script = sh`
 parent=${path}; parent=\${parent%/*}; new=$(mktemp -u "$parent/.tmp-XXXXXXXX")

@@ -3,7 +3,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { sha256 } from './content.ts'
 import { copy, download } from './download.ts'
 import { file, fileAbsent } from './file.ts'
-import { obeysLaws } from './testing/laws.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf, refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -14,7 +14,10 @@ const given = (script: string) => root().sh(`rm -rf /srv/bin; mkdir /srv/bin; ec
 
 test('a download obeys the laws', async () => {
   await given('')
-  await obeysLaws(root(), { wish: download({ ...tool, mode: '4755', owner: 'daemon' }), undo: fileAbsent(tool.path) })
+  await assertResourceContract(root(), {
+    wish: download({ ...tool, mode: '4755', owner: 'daemon' }),
+    undo: fileAbsent(tool.path),
+  })
 })
 
 test('right content needs no server, also if its mode is wrong (ansible#65687, ansible#29614)', async () => {
@@ -40,7 +43,7 @@ const copied = () => copy({ from: '/srv/source', path: tool.path })
 
 test('a copy obeys the laws, is as private as its source, and shows no checksum', async () => {
   await given('chmod 0600 /srv/source')
-  await obeysLaws(root(), { wish: copied(), undo: fileAbsent(tool.path) })
+  await assertResourceContract(root(), { wish: copied(), undo: fileAbsent(tool.path) })
   expect(JSON.stringify(await runAsPredicted(root(), copied()))).not.toContain('sha256')
   expect(await root().sh('stat -c %a /srv/bin/tool')).toBe('600')
 })

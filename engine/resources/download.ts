@@ -1,17 +1,17 @@
 /** Files whose content does not come from the operator's machine. */
 import { dirname } from 'node:path/posix'
-import { listAsSecret, secretFiles } from '../connection/upload.ts'
+import { markSecretScript, secretFiles } from '../connection/upload.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, withoutHashes } from './content.ts'
-import { adaptToHost, defaultWarnings, type PreserveOption } from './existing.ts'
 import { checkDownload, type Download, fetchAndRun, stageScript } from './fetch.ts'
 import { pathProbe } from './file.ts'
 import { attributesOf, findFileBlocker, replacementWarnings, stateOf } from './file-part.ts'
+import { adaptToHost, defaultPermissionWarnings, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
-import { whyUnpredictable, writesAt } from './prerequisites.ts'
+import { mayWriteTo, whyUnpredictable } from './prerequisites.ts'
 import { installScript } from './replace-file.ts'
 
 export interface DownloadOptions extends Download, PreserveOption {
@@ -54,7 +54,7 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
     },
     refuse: (current, will) => findFileBlocker(path, current, will, hasContent(current)),
     warnings: current => [
-      ...defaultWarnings(options, current, mode),
+      ...defaultPermissionWarnings(options, current, mode),
       ...(hasContent(current) ? [] : replacementWarnings(path, stateOf(current))),
     ],
     apply: async (on, current) => {
@@ -109,19 +109,19 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
       return copiesMode ? [...changes, ...compare({ mode: sourceMode }, current.state)] : changes
     },
     unsure: (current, will) =>
-      current.is === 'present' && !once ? whyUnpredictable(will, earlier => writesAt(earlier, from)) : undefined,
+      current.is === 'present' && !once ? whyUnpredictable(will, earlier => mayWriteTo(earlier, from)) : undefined,
     refuse: (current, will) => findFileBlocker(path, current, will),
     warnings: (current, changes) =>
       changes.length === 0
         ? []
         : [
-            ...defaultWarnings(options, current, stateOf(current)?.sourceMode),
+            ...defaultPermissionWarnings(options, current, stateOf(current)?.sourceMode),
             ...replacementWarnings(path, stateOf(current)),
           ],
     apply: async on => {
       const script = sh`${raw(stageScript(dirname(path)))}
 file=$stage/copy; cp --preserve=mode -- ${from} "$file"
-if grep -qsxF -e ${from} -e "$(realpath -- ${from})" ${secretFiles}; then ${raw(listAsSecret(path))}; fi
+if grep -qsxF -e ${from} -e "$(realpath -- ${from})" ${secretFiles}; then ${raw(markSecretScript(path))}; fi
 ${raw(installScript(path, owner, mode, backup))}`
       await on.run(script, { what: `copy ${from} to ${path}`, timeoutSeconds })
     },

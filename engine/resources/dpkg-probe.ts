@@ -45,7 +45,7 @@ export const dpkgProbe = (names: readonly string[]): HostProbe<PackagesState> =>
  * For packages that must be installed. Also reads apt's marks, and counts a virtual package as installed if a provider
  * is.
  */
-export const wantedProbe = (names: readonly string[], mayBeVirtual: readonly string[]): HostProbe<PackagesState> => ({
+export const installProbe = (names: readonly string[], mayBeVirtual: readonly string[]): HostProbe<PackagesState> => ({
   ...dpkgProbe(names),
   keys: [...names, ...names.map(name => `wanted ${name}`)],
   parse: output => {
@@ -83,7 +83,7 @@ export const purgeProbe = (names: readonly string[]): HostProbe<PackagesState> =
 })
 
 /** Disables apt's cache files, which even a query would write. */
-export const uncached: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
+export const noCacheOptions: readonly string[] = ['-o', 'Dir::Cache::pkgcache=', '-o', 'Dir::Cache::srcpkgcache=']
 
 /** apt-cache is slow, so it runs only for a provided name, to check that no real package has that name. */
 function statesScript(keys: readonly string[]): string {
@@ -96,7 +96,7 @@ printf '%s\n' "$states"
 for name in ${wanted}; do
   case $states in (*"$name "?[nc]" "*)
     if dpkg-query -W -f='\${db:Status-Abbrev}, \${Provides},\n' | grep -q "^.i.*, $name[ ,]" &&
-      [ -z "$(apt-cache ${uncached} show "$name" 2>/dev/null)" ]; then echo "Provided: $name"; fi ;;
+      [ -z "$(apt-cache ${noCacheOptions} show "$name" 2>/dev/null)" ]; then echo "Provided: $name"; fi ;;
   esac
 done
 grep -sxF -A 2 ${wanted.flatMap(name => ['-e', `Package: ${withoutArchitecture(name)}`])} /var/lib/apt/extended_states || :`
@@ -147,7 +147,7 @@ states=$(${statesScript(names)}) || exit; printf '%s\\n' "$states"
 ${replacing.map(tableScript).join('\n')}`,
   parse: output => {
     const conflicting = replacing.flatMap(({ name, replaces }) =>
-      removedFor(replaces, section(output, name).split('\n').flatMap(readInstalled)),
+      findRemovedPackages(replaces, section(output, name).split('\n').flatMap(readInstalled)),
     )
     return resultOf({
       ...Object.fromEntries(
@@ -199,7 +199,7 @@ function relation(text: string): Relation {
 }
 
 /** Returns the packages with a replaced name, and those that depend on them, by name. */
-function removedFor(replaces: readonly string[], table: readonly Installed[]): readonly Installed[] {
+function findRemovedPackages(replaces: readonly string[], table: readonly Installed[]): readonly Installed[] {
   const has = ({ name, provides }: Installed, wanted: string): boolean => name === wanted || provides.includes(wanted)
   const removed = new Set(table.filter(one => replaces.some(name => has(one, name))))
   const isMet = ({ name, versioned }: Relation): boolean =>

@@ -4,7 +4,7 @@ import { Secret } from '../shell/secret.ts'
 import { command } from './command.ts'
 import { editFile } from './edit-file.ts'
 import { file } from './file.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { failureOf, refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -16,7 +16,10 @@ const files = () => root().sh('cd /srv/edit; grep -r "" . | sort')
 
 test('an edit obeys the laws, and keeps mode, owner and CRLF', async () => {
   await given("printf 'x\\r\\n' >conf; chown 12:34 conf; chmod 0640 conf")
-  await obeysLaws(root(), { wish: editFile({ path, edits }), undo: editFile({ path, edits: [{ remove: /^port/ }] }) })
+  await assertResourceContract(root(), {
+    wish: editFile({ path, edits }),
+    undo: editFile({ path, edits: [{ remove: /^port/ }] }),
+  })
 })
 
 test('edits of one path are joined, and the backup is the version before all of them', async () => {
@@ -60,7 +63,7 @@ test.each([
 test('a file that changes between read and write, or whose edit is not valid, stays', async () => {
   await given('echo x >conf')
   const edit = editFile({ path, edits })
-  const read = await answerOf(root(), edit)
+  const read = await probeState(root(), edit)
   await root().sh(`echo theirs >${path}`)
   await expect(edit.apply(root().writer, read)).rejects.toMatchObject({ failure: { code: 'file-changed' } })
   const invalid = editFile({ path, edits, validate: '! grep port "$file"' })
@@ -71,7 +74,7 @@ test('a file that changes between read and write, or whose edit is not valid, st
 test("neither the file's text nor a secret is in states and changes", async () => {
   await given('echo their-token >conf')
   const edit = editFile({ path, edits: [{ line: new Secret('our-token') }] })
-  const state = await answerOf(root(), edit)
+  const state = await probeState(root(), edit)
   expect(edit.texts?.(state)[0]?.after).toBeInstanceOf(Secret)
   expect(JSON.stringify([state, await runAsPredicted(root(), edit)])).not.toContain('token')
   expect(await files()).toContain('our-token')
@@ -79,9 +82,9 @@ test("neither the file's text nor a secret is in states and changes", async () =
 
 test('a whole file can be written once, or with a backup that only new content replaces', async () => {
   await given('')
-  await obeysLaws(root(), { wish: file({ path, content: 'first', once: true }) })
+  await assertResourceContract(root(), { wish: file({ path, content: 'first', once: true }) })
   expect(await runAsPredicted(root(), file({ path, content: 'other', once: true }))).toEqual([])
-  await obeysLaws(root(), { wish: file({ path, content: 'second', backup: true }) })
+  await assertResourceContract(root(), { wish: file({ path, content: 'second', backup: true }) })
   expect(await files()).toBe('./conf:second\n./conf~:first')
 })
 

@@ -5,13 +5,13 @@ import type { HostProbe } from '../resource/probe.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { bytes, compare, isSecret, sha256 } from './content.ts'
-import { adaptToHost, type FollowOption } from './existing.ts'
 import { followedPaths, followKeys, pathProbe } from './file.ts'
-import { obstaclesAt, ownerAs, partText, replacementWarnings, stateOf } from './file-part.ts'
+import { formatOwnerLike, obstaclesAt, partText, replacementWarnings, stateOf } from './file-part.ts'
+import { adaptToHost, type FollowOption } from './host-defaults.ts'
 import { completeIniEdit, EditError, findMisspelledSections } from './ini-edits.ts'
 import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
-import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
+import { findMissingPrerequisite, mayWriteTo, whyUnpredictable } from './prerequisites.ts'
 import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
 import { applyEdit, changeOf, type Edit, findEarlierMatch, isInsertion, textOf } from './text-edits.ts'
 
@@ -70,12 +70,12 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
     join: later => ('editing' in later ? joinEdits(options, (later as EditedFile).editing) : undefined),
     diff: current => {
       if (current.is === 'absent') return needsFile ? [...edits.map(changeOf), ...compare(attributes, {})] : []
-      const found = { mode: current.state.mode, owner: owner ? ownerAs(owner, current.state) : null }
+      const found = { mode: current.state.mode, owner: owner ? formatOwnerLike(owner, current.state) : null }
       return [...planEdits(options, current).changes, ...compare(attributes, found)]
     },
     unsure: (current, will) => {
       if (current.is === 'absent')
-        return edits.every(isInsertion) ? undefined : whyUnpredictable(will, earlier => writesAt(earlier, path))
+        return edits.every(isInsertion) ? undefined : whyUnpredictable(will, earlier => mayWriteTo(earlier, path))
       const isRecorded = current.state.type === 'file' && !contents.has(current.state)
       return isRecorded ? 'its text can be read once the host exists' : undefined
     },
@@ -87,7 +87,7 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
       const { problem } = planEdits(options, current)
       return problem
         ? notEditable(path, problem)
-        : prerequisiteMissing(current.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
+        : findMissingPrerequisite(current.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
     warnings: (current, changes) => {
       const { text, problem, warnings = [] } = planEdits(options, current)

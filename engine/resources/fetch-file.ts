@@ -10,7 +10,7 @@ import { type Answer, absent, onOperator, present, type Resource, unknown } from
 import { sh } from '../shell/sh.ts'
 import { expandHome } from '../state/home.ts'
 import { checkPath } from './names.ts'
-import { prerequisiteMissing, whyUnpredictable, writesAt } from './prerequisites.ts'
+import { findMissingPrerequisite, mayWriteTo, whyUnpredictable } from './prerequisites.ts'
 
 export interface FetchFileOptions {
   /** A file on the host, or a link to one. */
@@ -57,11 +57,11 @@ export function fetchFile({ from, into, name = basename(from) }: FetchFileOption
     },
     unsure: (current, will) =>
       current.is === 'present' && current.state.copy
-        ? whyUnpredictable(will, earlier => writesAt(earlier, from))
+        ? whyUnpredictable(will, earlier => mayWriteTo(earlier, from))
         : undefined,
     refuse: (current, will) =>
       current.is === 'present' && !current.state.hasSource
-        ? prerequisiteMissing('fetchFile', [{ kind: 'file', id: from }], will)
+        ? findMissingPrerequisite('fetchFile', [{ kind: 'file', id: from }], will)
         : undefined,
     adviseOn: () => `${from} is still being written. Fetch a copy of it that stays as it is.`,
     apply: on => receive(on, from, path),

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { type Asked, ask } from '../resource/ask.ts'
 import { converge } from '../resource/converge.ts'
 import { Late } from '../resource/late.ts'
-import { type AnyResource, longestText } from '../resource/resource.ts'
-import { readTexts } from '../resource/show-texts.ts'
+import { type Probeable, probeResources } from '../resource/probe-runner.ts'
+import { type AnyResource, maxDiffBytes } from '../resource/resource.ts'
+import { readTexts } from '../resource/text-diffs.ts'
 import { Secret } from '../shell/secret.ts'
-import { whyNotRead } from '../shell/testing/read-only.ts'
+import { whyNotReadOnly } from '../shell/testing/read-only.ts'
 import { aptRepository } from './apt-repository.ts'
 import { directory, symlink } from './directory.ts'
 import { file } from './file.ts'
@@ -15,7 +15,7 @@ import { kernelModules } from './kernel-modules.ts'
 import { mount } from './mount.ts'
 import { nfsExport } from './nfs-export.ts'
 import { sysctl } from './sysctl.ts'
-import { answerOf } from './testing/laws.ts'
+import { probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { systemdUnit } from './unit.ts'
 
@@ -25,11 +25,11 @@ const nothing = { change: () => false }
 /** Returns what a run with `--diff` would report for one resource, and the paths whose content was read for it. */
 async function changesOf(resource: AnyResource) {
   const travelled: string[] = []
-  const answer = await answerOf(host(), resource)
+  const answer = await probeState(host(), resource)
   const sources = { host: host().connection, session: () => Promise.reject(new Error('no API here')) }
-  const explain = await readTexts(new Map([[resource, answer]]), (asked: readonly Asked[]) => {
+  const explain = await readTexts(new Map([[resource, answer]]), (asked: readonly Probeable[]) => {
     travelled.push(...asked.map(({ id }) => id))
-    return ask(asked, sources)
+    return probeResources(asked, sources)
   })
   const changes = explain(resource, resource.diff(answer, nothing))
   return { travelled, changes, text: changes[0]?.text, noText: changes[0]?.noText }
@@ -78,13 +78,13 @@ test('a secret in the text of another file is masked', async () => {
 })
 
 test('large and binary content is not shown, with the reason', async () => {
-  await host().sh(`head -c ${longestText + 1} /dev/zero | tr '\\0' x >/etc/large; printf 'a\\0b' >/etc/binary`)
+  await host().sh(`head -c ${maxDiffBytes + 1} /dev/zero | tr '\\0' x >/etc/large; printf 'a\\0b' >/etc/binary`)
   await host().sh(`printf '\\377\\376' >/etc/latin`)
   const noTexts: (string | undefined)[] = []
   for (const name of ['large', 'binary', 'latin'])
     noTexts.push((await changesOf(file({ path: `/etc/${name}`, content: 'x' }))).noText)
   expect(noTexts).toEqual(['too large (131 kB)', 'binary, 3 B', 'binary, 2 B'])
-  const { noText } = await changesOf(file({ path: '/etc/wished', content: 'x'.repeat(longestText + 1) }))
+  const { noText } = await changesOf(file({ path: '/etc/wished', content: 'x'.repeat(maxDiffBytes + 1) }))
   expect(noText).toBe('too large (131 kB)')
 })
 
@@ -106,7 +106,7 @@ test('the text of a file within another resource belongs to the change of that a
 
 test('reading texts passes the gate of check mode', () => {
   const probe = fileTextProbe("/etc/it's")
-  expect(whyNotRead('sh -s', probe.script(["/etc/it's", '/etc/b']))).toBeUndefined()
+  expect(whyNotReadOnly('sh -s', probe.script(["/etc/it's", '/etc/b']))).toBeUndefined()
 })
 
 const root = usePrivateRoot()
@@ -127,13 +127,13 @@ const puts: readonly (readonly [path: string, by: 'mkdir -p' | 'touch', wish: ()
 test.each(puts)('something else at %s is refused, in check mode as in the run', async (path, by, wish) => {
   await root().sh(`rm -f ${path}; ${by} ${path}`)
   const resource = wish()
-  const is = await answerOf(root(), resource)
+  const is = await probeState(root(), resource)
   for (const check of [true, false]) {
     const refused = converge(resource, {
       check,
-      start: () => is,
-      now: async () => is,
-      again: unmade,
+      initialAnswer: () => is,
+      currentAnswer: async () => is,
+      probeAgain: unmade,
       will: { change: () => false },
       alteredBy: () => undefined,
       writerFor: unmade,

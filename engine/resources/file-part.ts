@@ -5,21 +5,21 @@ import type { HostProbe } from '../resource/probe.ts'
 import {
   type Absent,
   absent,
-  longestText,
+  maxDiffBytes,
   type Present,
   present,
   type Ref,
   type Resource,
-  shownText,
   type TextPart,
   type TextState,
+  toDisplayText,
   type WillChange,
 } from '../resource/resource.ts'
 import { Secret } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import { bytes, type Content, compare, digest, isSecret, removal, withoutHashes } from './content.ts'
 import { type PathState, readPath, section } from './path-state.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 
 /** A file as part of a resource: all of it, or the part that makes a live setting persistent. */
 export interface FilePart {
@@ -44,7 +44,7 @@ export const rootFile = (path: string, content: Content, mode = '0644'): FilePar
 })
 
 /** Returns the current owner in the notation of the desired one: by number if that has a number. */
-export function ownerAs(desired: string, found: PathState): string {
+export function formatOwnerLike(desired: string, found: PathState): string {
   const [names, ids] = [found.names.split(':'), found.ids.split(':')]
   return desired
     .split(':')
@@ -56,7 +56,7 @@ export function ownerAs(desired: string, found: PathState): string {
 export const attributesOf = (found: PathState, owner: string) => ({
   content: found.sha256 ?? null,
   mode: found.mode,
-  owner: ownerAs(owner, found),
+  owner: formatOwnerLike(owner, found),
 })
 
 /** Returns changes of content, mode and owner, and of the type if the path is not a file. */
@@ -128,7 +128,7 @@ for path in ${paths}; do
   printf '%s\n' "= $path" "$size"
   set --; while [ -n "$real" ]; do set -- "$@" "$real"; real=\${real%/*}; done
   stat --printf '%a ' -- "$@" && echo || exit
-  if [ "$size" -le ${longestText} ]; then base64 -w 0 -- "$path" || exit; fi
+  if [ "$size" -le ${maxDiffBytes} ]; then base64 -w 0 -- "$path" || exit; fi
   echo
 done`,
   parse: output => {
@@ -139,7 +139,7 @@ done`,
     const [size, modes = '', content = ''] = lines.slice(at + 1, at + 4)
     const isPublic = /^\d*[4-7]( \d*[1357])* $/.test(modes)
     if (!isPublic && !showPrivate) return present({ hidden: 'a private file' })
-    return present(shownText(Buffer.from(content, 'base64'), Number(size)))
+    return present(toDisplayText(Buffer.from(content, 'base64'), Number(size)))
   },
 })
 
@@ -147,7 +147,7 @@ done`,
  * Returns why a path cannot be written: an existing directory, or something else of the wrong type. A file or a link
  * replaces anything except a directory; a directory replaces nothing.
  */
-export function occupied(
+export function findTypeConflict(
   path: string,
   desired: 'file' | 'link' | 'directory',
   found: PathState | null,
@@ -181,8 +181,8 @@ export const findFileBlocker = (
   will: WillChange,
   inPlace = false,
 ): Failure | undefined =>
-  occupied(path, 'file', stateOf(current)) ??
-  prerequisiteMissing(path, [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current), inPlace)], will)
+  findTypeConflict(path, 'file', stateOf(current)) ??
+  findMissingPrerequisite(path, [...(current.lacks ?? []), ...obstaclesAt(path, stateOf(current), inPlace)], will)
 
 /** Warns of what a file loses when a new one replaces it. */
 export function replacementWarnings(path: string, found: PathState | null): readonly string[] {
@@ -219,7 +219,7 @@ export const partWarnings =
 export const removalBlocker =
   (path: string) =>
   (current: WithFile, will: WillChange): Failure | undefined =>
-    prerequisiteMissing(path, obstaclesAt(path, stateOf(current)?.file ?? null), will)
+    findMissingPrerequisite(path, obstaclesAt(path, stateOf(current)?.file ?? null), will)
 
 interface BootFile<S> {
   readonly kind: string

@@ -4,7 +4,7 @@ import { absent } from '../resource/resource.ts'
 import { Secret } from '../shell/secret.ts'
 import { sha256 } from './content.ts'
 import { file, fileAbsent } from './file.ts'
-import { obeysLaws } from './testing/laws.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
 const host = usePrivateRoot()
@@ -12,13 +12,13 @@ const nothing = { change: () => false }
 
 test('a file obeys the laws, with any name', async () => {
   for (const path of ['/etc/plain.conf', "/srv/it's a $HOME `name`", '/etc/mnt-a\\x2db.mount', '/srv/späť']) {
-    await obeysLaws(host(), { wish: file({ path, content: 'one\ntwo\n' }), undo: fileAbsent(path) })
+    await assertResourceContract(host(), { wish: file({ path, content: 'one\ntwo\n' }), undo: fileAbsent(path) })
   }
 })
 
 test('owner and mode are compared, by name or by number', async () => {
   const wish = file({ path: '/etc/owned', content: new Secret('hush'), mode: '0640', owner: '10001:daemon' })
-  await obeysLaws(host(), { wish, undo: fileAbsent('/etc/owned') })
+  await assertResourceContract(host(), { wish, undo: fileAbsent('/etc/owned') })
   await wish.apply(host().writer, absent)
   expect(await host().sh('stat -c "%a %u:%G" /etc/owned')).toBe('640 10001:daemon')
 })
@@ -38,7 +38,7 @@ test('differences are reported by attribute, content by its hash', async () => {
 test('a symbolic link at its path is replaced, and its target is not changed', async () => {
   await host().sh('printf kept >/etc/pointed-at; ln -s pointed-at /etc/link')
   const wish = file({ path: '/etc/link', content: 'own' })
-  await obeysLaws(host(), { wish, undo: fileAbsent('/etc/link') }).catch(error => {
+  await assertResourceContract(host(), { wish, undo: fileAbsent('/etc/link') }).catch(error => {
     // After replacing a link, `fileAbsent` cannot restore the link: this law does not hold here.
     expect(String(error)).toContain('absent does not undo present')
   })
@@ -48,12 +48,14 @@ test('a symbolic link at its path is replaced, and its target is not changed', a
 test('a directory at its path is reported as an error', async () => {
   await host().sh('mkdir /srv/folder')
   const wish = file({ path: '/srv/folder', content: '' })
-  await expect(obeysLaws(host(), { wish })).rejects.toThrow('/srv/folder must be a file, but is a directory')
+  await expect(assertResourceContract(host(), { wish })).rejects.toThrow(
+    '/srv/folder must be a file, but is a directory',
+  )
 })
 
 test('binary content is written unchanged', async () => {
   const content = Uint8Array.from({ length: 256 }, (_, byte) => byte)
-  await obeysLaws(host(), { wish: file({ path: '/srv/bytes', content }), undo: fileAbsent('/srv/bytes') })
+  await assertResourceContract(host(), { wish: file({ path: '/srv/bytes', content }), undo: fileAbsent('/srv/bytes') })
   await file({ path: '/srv/bytes', content }).apply(host().writer, absent)
   expect(await host().sh('sha256sum </srv/bytes')).toBe(`${sha256(content).slice(7)}  -`)
 })
@@ -66,7 +68,7 @@ test('invalid new content does not replace the old', async () => {
       mode: '0600',
       validate: 'grep -q good "$file" || { echo "no good in it"; exit 1; }',
     })
-  await obeysLaws(host(), { wish: wish('good'), undo: fileAbsent('/etc/checked') })
+  await assertResourceContract(host(), { wish: wish('good'), undo: fileAbsent('/etc/checked') })
   await wish('good').apply(host().writer, absent)
   await expect(wish('bad').apply(host().writer, absent)).rejects.toMatchObject({
     failure: { code: 'command-failed', stderr: expect.arrayContaining(['no good in it']) },

@@ -14,7 +14,6 @@ import {
 import { raw, sh } from '../shell/sh.ts'
 import { type Content, removal } from './content.ts'
 import { cronWarnings } from './cron-syntax.ts'
-import { adaptToHost, defaultWarnings, type FollowOption, type PreserveOption } from './existing.ts'
 import {
   type FilePart,
   fileChanges,
@@ -27,10 +26,11 @@ import {
   stateOf,
   uploadOf,
 } from './file-part.ts'
+import { adaptToHost, defaultPermissionWarnings, type FollowOption, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
 import { batchScript, type PathState, pathScript, readMark, readPath } from './path-state.ts'
-import { accountsOf, parseMissing, prerequisiteMissing, prerequisitesScript } from './prerequisites.ts'
+import { accountsOf, findMissingPrerequisite, parseMissing, prerequisitesScript } from './prerequisites.ts'
 import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
 
 export interface FileOptions extends PreserveOption, FollowOption, WriteOptions {
@@ -134,7 +134,7 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
       return [
         ...ignored,
         // Warn only about users' roles: built-in roles use the default modes on purpose.
-        ...(this.site ? defaultWarnings({ ...options, path }, current, part.mode) : []),
+        ...(this.site ? defaultPermissionWarnings({ ...options, path }, current, part.mode) : []),
         ...(inPlace ? [] : replacementWarnings(path, stateOf(current))),
       ]
     },
@@ -168,7 +168,7 @@ export function findDanglingLink(
   const target = stateOf(current)?.target
   return target === undefined
     ? undefined
-    : prerequisiteMissing(`The link ${path}`, [{ kind: 'path', id: resolve(dirname(path), target) }], will)
+    : findMissingPrerequisite(`The link ${path}`, [{ kind: 'path', id: resolve(dirname(path), target) }], will)
 }
 
 /** Removes a file or symbolic link. A directory is refused. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { Late } from '../resource/late.ts'
-import { admits, type FirewallRule, renderRules } from './firewall-rules.ts'
+import { allowsConnection, type FirewallRule, renderRules } from './firewall-rules.ts'
 
 const connection = { from: '192.0.2.7', port: 2222, interface: 'eth0' }
 
@@ -15,8 +15,8 @@ test.each<[FirewallRule, boolean]>([
   [{ interface: 'eth0' }, true],
   [{ port: 2222, interface: 'wg0' }, false],
 ])('%j matches the connection: %s', (rule, matches) => {
-  expect(admits({ allow: [rule], deny: [] }, connection)).toBe(matches)
-  expect(admits({ allow: [{ port: 2222 }], deny: [rule] }, connection)).toBe(!matches)
+  expect(allowsConnection({ allow: [rule], deny: [] }, connection)).toBe(matches)
+  expect(allowsConnection({ allow: [{ port: 2222 }], deny: [rule] }, connection)).toBe(!matches)
 })
 
 test.each([

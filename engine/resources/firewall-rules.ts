@@ -83,7 +83,7 @@ function parseNetwork(network: string) {
 }
 
 /** Whether the same connection could be opened again under these rules. */
-export function admits({ allow, deny }: Rules, connection: Inbound): boolean {
+export function allowsConnection({ allow, deny }: Rules, connection: Inbound): boolean {
   const { family } = parseNetwork(connection.from)
   const matches = (rule: FirewallRule): boolean => {
     const [first, last] = parsePorts(rule.port ?? connection.port)

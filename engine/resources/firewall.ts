@@ -5,9 +5,9 @@ import { present, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
 import { partBlocker, partChanges, partText, partWarnings, putFile, removalBlocker, rootFile } from './file-part.ts'
-import { admits, type FirewallRule, type Inbound, type Rules, renderRules, table } from './firewall-rules.ts'
+import { allowsConnection, type FirewallRule, type Inbound, type Rules, renderRules, table } from './firewall-rules.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
-import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 import { replaceFile } from './replace-file.ts'
 
 export interface FirewallOptions {
@@ -82,8 +82,8 @@ export function firewall({ allow, deny = [] }: FirewallOptions): Resource<Firewa
     },
     refuse: (current, will) => {
       const connection = current.is === 'present' && current.state.connection
-      if (connection && renderRules(rules) && !admits(rules, connection)) return lockout(connection)
-      return partBlocker(file)(current, will) ?? prerequisiteMissing('The firewall', current.lacks, will)
+      if (connection && renderRules(rules) && !allowsConnection(rules, connection)) return lockout(connection)
+      return partBlocker(file)(current, will) ?? findMissingPrerequisite('The firewall', current.lacks, will)
     },
     warnings: partWarnings(file),
     texts: current => [partText('rules', file, current.is === 'present' ? current.state.file : null)],

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { beforeAll, expect, test } from 'vitest'
 import { AndamioError } from '../errors.ts'
-import { ask } from '../resource/ask.ts'
 import { convergeList } from '../resource/converge.ts'
+import { probeResources } from '../resource/probe-runner.ts'
 import type { AnyResource } from '../resource/resource.ts'
 import { group, user } from './accounts.ts'
 import { command } from './command.ts'
@@ -35,14 +35,14 @@ async function account(check: boolean): Promise<readonly string[]> {
   const target = {
     check,
     ask: (resources: readonly AnyResource[]) =>
-      ask(resources, { host: root().connection, session: () => Promise.reject(new Error('no API here')) }),
+      probeResources(resources, { host: root().connection, session: () => Promise.reject(new Error('no API here')) }),
     writerFor: () =>
       check ? Promise.reject(new Error('check mode asked for a writer')) : Promise.resolve(root().writer),
     changed: new Set<string>(),
   }
   await convergeList(list, target, {
-    starts: () => undefined,
-    ends: ({ kind, id }, { changes }) => {
+    onStart: () => undefined,
+    onEnd: ({ kind, id }, { changes }) => {
       for (const { attribute, before, after } of changes)
         reported.push(`${kind} ${id}: ${attribute} ${JSON.stringify(before)} -> ${JSON.stringify(after)}`)
     },

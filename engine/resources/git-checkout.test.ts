@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { directoryAbsent } from './directory-absent.ts'
 import { type GitCheckoutOptions, gitCheckout } from './git-checkout.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -24,7 +24,10 @@ beforeEach(async () => {
 
 test('a checkout of another user obeys the laws', async () => {
   await root().sh('chown -R daemon /srv/origin')
-  await obeysLaws(root(), { wish: checkout({ user: 'daemon' }), undo: directoryAbsent(path, { recursive: true }) })
+  await assertResourceContract(root(), {
+    wish: checkout({ user: 'daemon' }),
+    undo: directoryAbsent(path, { recursive: true }),
+  })
 })
 
 test('a shallow tag (ansible#29531, pyinfra#1340), a new branch (pyinfra#160), a new address (pyinfra#1763)', async () => {
@@ -39,7 +42,7 @@ test('a shallow tag (ansible#29531, pyinfra#1340), a new branch (pyinfra#160), a
 
 test('a branch that moves during the run does not change the commit', async () => {
   const resource = checkout({ ref: 'main' })
-  await answerOf(root(), resource)
+  await probeState(root(), resource)
   await inside('/srv/origin', 'commit 3')
   await runList(root(), [resource])
   expect(await version()).toBe('2')

@@ -8,9 +8,9 @@ import { checkAccount } from './accounts.ts'
 import { compare } from './content.ts'
 import { refusePassword } from './fetch.ts'
 import { checkName, checkPath } from './names.ts'
-import { lacksForUser } from './obstacles.ts'
+import { missingPrerequisitesFor } from './obstacles.ts'
 import { heading, section } from './path-state.ts'
-import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 
 export interface GitCheckoutOptions {
   /** A URL that the host can fetch without a prompt. */
@@ -80,7 +80,7 @@ ${raw(asUser(user, [environment, resolved ? '' : resolve, stateScript(path)].joi
       if (current.is === 'present' && current.state.local) return localChanges(path, current.state.local)
       return resolved === null
         ? unknownRef(repository, ref)
-        : prerequisiteMissing(`git ${path}`, lacksForUser(user, current), will)
+        : findMissingPrerequisite(`git ${path}`, missingPrerequisitesFor(user, current), will)
     },
     apply: async on => {
       const checkOut = sh`${raw(environment)}; cd ${path}

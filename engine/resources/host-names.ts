@@ -55,7 +55,7 @@ export const hostNamesAbsent = (lab: string, path = hostsFile): Resource<Lines, 
 })
 
 /** Returns the names that are missing from this machine's /etc/hosts. */
-export function namesWithoutHost(names: readonly string[], path = hostsFile): readonly string[] {
+export function findNamesNotInHostsFile(names: readonly string[], path = hostsFile): readonly string[] {
   const known = new Set(readFileSync(path, 'latin1').replace(/#.*/g, '').split(/\s+/))
   return names.filter(name => !known.has(name))
 }

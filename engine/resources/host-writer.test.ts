@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Connection, ExecOptions, UploadFile } from '../connection/connection.ts'
 import type { HostWriter } from '../resource/host.ts'
-import { guard, HostWriterOverSsh, LeaseRefused, type Permission, type Permit } from '../resource/writer.ts'
+import { guard, HostWriterOverSsh, LeaseRefused, type Permit, type WritePermission } from '../resource/writer.ts'
 import { sh } from '../shell/sh.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
@@ -29,7 +29,10 @@ const ways: readonly [string, (on: HostWriter, name: string) => Promise<unknown>
   ['a script after a file', (on, name) => on.run(sh`test -s ${`/srv/${name}`}`, { what: 'test', file: file(name) })],
 ]
 
-function permission(permits: readonly Permit[], over: Partial<Permission> = {}): Permission & { verified: number } {
+function permission(
+  permits: readonly Permit[],
+  over: Partial<WritePermission> = {},
+): WritePermission & { verified: number } {
   const left = [...permits]
   return {
     verified: 0,
@@ -42,7 +45,7 @@ function permission(permits: readonly Permit[], over: Partial<Permission> = {}):
 }
 
 const writer = (
-  allowed: Permission,
+  allowed: WritePermission,
   connection: Connection = root().connection,
   ahead = 0,
   signal = new AbortController().signal,

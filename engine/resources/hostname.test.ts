@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Late } from '../resource/late.ts'
 import { absent } from '../resource/resource.ts'
 import { type HostsEntry, hostname, hostsEntries } from './hostname.ts'
-import { answerOf, obeysLaws } from './testing/laws.ts'
+import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
 const root = usePrivateRoot()
@@ -12,7 +12,7 @@ test('the host resolves its own name and the others', async () => {
     { address: '10.0.0.7', names: ['nfs.lab', 'nfs'] },
     { address: 'fd00::7', names: ['six'] },
   ]
-  await obeysLaws(root(), { wish: hostsEntries(entries) })
+  await assertResourceContract(root(), { wish: hostsEntries(entries) })
   const looked = await root().sh('for name in localhost nfs.lab nfs six; do getent ahosts $name | head -1; done')
   expect(looked.split('\n').map(line => line.split(/\s+/)[0])).toEqual(['::1', '10.0.0.7', '10.0.0.7', 'fd00::7'])
 })
@@ -23,15 +23,15 @@ test('cloud-init, which writes the file at each boot on some images, is configur
 printf 'users: [default]\n' >cloud.cfg; printf 'manage_etc_hosts: true\n' >cloud.cfg.d/01_debian_cloud.cfg
 printf 'datasource_list: [NoCloud]\n' >cloud.cfg.d/90_dpkg.cfg`)
   const wish = hostsEntries([{ address: '10.0.0.8', names: ['web'] }])
-  await obeysLaws(root(), { wish })
+  await assertResourceContract(root(), { wish })
   await root().sh('rm /etc/cloud/cloud.cfg.d/99-hosts-file.cfg')
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(wish.diff(is, { change: () => false })).toEqual([
     { attribute: 'at boot', before: 'written by cloud-init', after: 'kept' },
   ])
   for (const output of ['false', '"no"', 'False # ours', '']) {
     await root().sh(`printf 'manage_etc_hosts: ${output}\n' >/etc/cloud/cloud.cfg.d/99-own.cfg`)
-    expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
+    expect(wish.diff(await probeState(root(), wish), { change: () => false })).toEqual([])
   }
 })
 
@@ -44,7 +44,7 @@ test('entries may be late, and a name that would add a line is refused', () => {
 test('a host name obeys the laws where /proc/sys is read-only, as in a container', async () => {
   await root().sh('mount --bind -o ro /proc/sys /proc/sys')
   try {
-    await obeysLaws(root(), { wish: hostname('in-container') })
+    await assertResourceContract(root(), { wish: hostname('in-container') })
   } finally {
     await root().sh('umount /proc/sys')
   }

@@ -43,7 +43,7 @@ const header = /^[ \t]*\[[ \t]*([^\]]*?)[ \t]*\][ \t]*(?:[;#].*)?\s*$/
 const commentMark = /^[ \t]*[;#]+/
 const isSetting = (line: string): boolean => /^[ \t]*[^\s;#]/.test(line)
 const indentOf = (line: string): string => /^[ \t]*/.exec(line)?.[0] ?? ''
-export const terminated = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
+export const withNewline = (line: string): string => (line.endsWith('\n') ? line : `${line}\n`)
 
 /** Sets the key to exactly these values. Lines include their newline. Throws `EditError`. */
 export function setKey(rawLines: readonly string[], values: readonly string[], edit: IniEdit): readonly string[] {
@@ -57,7 +57,7 @@ export function setKey(rawLines: readonly string[], values: readonly string[], e
     const similar = listSections(lines).find(name => name.toLowerCase() === section?.toLowerCase())
     if (similar) throw new EditError(`the section [${section}] is spelled [${similar}] there`)
     const gap = /\S/.test(lines.at(-1) ?? '') ? ['\n'] : []
-    return [...lines.map(terminated), ...gap, `[${section}]\n`, ...renderLike(lines, key, values)]
+    return [...lines.map(withNewline), ...gap, `[${section}]\n`, ...renderLike(lines, key, values)]
   }
   const [start, end] = range
   const body = lines.slice(start, end)
@@ -70,7 +70,7 @@ export function setKey(rawLines: readonly string[], values: readonly string[], e
     throw new EditError(`${key} needs its section: this file has no keys outside of one`)
   const at = start + findInsertionIndex(body, pattern)
   const added = renderLike(body.some(isSetting) ? body : lines, key, values)
-  return [...lines.slice(0, at).map(terminated), ...added, ...lines.slice(at)]
+  return [...lines.slice(0, at).map(withNewline), ...added, ...lines.slice(at)]
 }
 
 const listSections = (lines: readonly string[]): readonly string[] =>
@@ -147,7 +147,7 @@ function replaceValues(body: readonly string[], values: readonly string[], edit:
     const comment = syntax === 'ini' && commentOf(value) === '' ? commentOf(old) : ''
     const edited = name + separator + value + (value !== '' && /^;/.test(comment) ? ' ' : '') + comment + end
     const more = number === indexes.length - 1 ? values.slice(indexes.length) : []
-    return more.length > 0 ? [terminated(edited), ...renderLike([line], key, more)] : edited
+    return more.length > 0 ? [withNewline(edited), ...renderLike([line], key, more)] : edited
   })
 }
 

@@ -4,7 +4,7 @@ import { compare } from './content.ts'
 import { bootFileAbsent, partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 
 export type ModulesState = {
   /** The given modules that are loaded or built into the kernel. */
@@ -49,7 +49,7 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
       ]
     },
     refuse: (current, will) =>
-      partBlocker(file)(current, will) ?? prerequisiteMissing(`kernel-modules ${name}`, current.lacks, will),
+      partBlocker(file)(current, will) ?? findMissingPrerequisite(`kernel-modules ${name}`, current.lacks, will),
     warnings: partWarnings(file),
     texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
     apply: async (on, current) => {

@@ -60,7 +60,7 @@ until [ -z "$link" ] || [ -L "$link" ]; do link=\${link%/*}; done
 done`
 
 /** Skips the symlink check for an existing folder of `user`: root only creates it, and never writes in it. */
-export const lacksForUser = (user: string, current: Present<Json> | Absent): readonly Ref[] | undefined =>
+export const missingPrerequisitesFor = (user: string, current: Present<Json> | Absent): readonly Ref[] | undefined =>
   user !== 'root' && current.is === 'present'
     ? current.lacks?.filter(({ kind }) => kind !== 'trusted-path')
     : current.lacks

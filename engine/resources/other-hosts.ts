@@ -1,5 +1,5 @@
 /** Resources that involve another host: they read a value there, or act there before and after a change. */
-import { foldNames } from '../report/text.ts'
+import { formatNameRanges } from '../report/text.ts'
 import type { ApiTarget, Reach } from '../resource/probe.ts'
 import {
   type AnyResource,
@@ -72,7 +72,7 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       `readFrom has no host to read ${options.id} from`,
       'Check the name of the group, and its hosts in the inventory. If there may be none, add allowEmpty: true.',
     )
-  const id = `${options.id} of ${foldNames(names) || 'no host'}`
+  const id = `${options.id} of ${formatNameRanges(names) || 'no host'}`
   const resultsOf = (current: { readonly is: string; readonly state?: readonly ReadResult[] }) => current.state ?? []
   const firstMissing = (current: Parameters<typeof resultsOf>[0]) => resultsOf(current).find(({ problem }) => problem)
   return {
@@ -107,7 +107,7 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
           throw roleError('the function of readFrom returns nothing', 'Return a list of resources.')
         return list
       }
-      return refuseJoined(resourcesWithin(id, Object.values(values), declare), 'readFrom')
+      return rejectSharedResources(resourcesWithin(id, Object.values(values), declare), 'readFrom')
     },
     apply: neverApplied,
   }
@@ -179,8 +179,8 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   const listOf = (list: ResourceList) => flatResources([list], 'around')
   const surround: Surround = {
     on: hostNames(on, 'around: on must be a host, or a list of hosts'),
-    before: refuseJoined(listOf(before), 'before'),
-    afterwards: refuseJoined(listOf(afterwards), 'afterwards'),
+    before: rejectSharedResources(listOf(before), 'before'),
+    afterwards: rejectSharedResources(listOf(afterwards), 'afterwards'),
   }
   if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
     throw new TypeError('before and afterwards cannot contain another around')
@@ -189,12 +189,12 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
       'around has no host in on, so nothing would be drained',
       'Check the name of the group, and its hosts in the inventory. Where there is none, list the resources without around.',
     )
-  for (const list of [surround.before, surround.afterwards]) refuseRunningOnce(list)
+  for (const list of [surround.before, surround.afterwards]) rejectRunOnceCommands(list)
   return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
 }
 
 /** `freshAfter` cannot see changes on another host, so a second update would leave a server drained. */
-function refuseRunningOnce(list: readonly AnyResource[]): void {
+function rejectRunOnceCommands(list: readonly AnyResource[]): void {
   const isListed = (ref: Ref) => list.some(({ kind, id }) => kind === ref.kind && id === ref.id)
   const once = list.find(({ kind, watches }) => kind === 'command' && watches && !watches.some(isListed))
   if (once)
@@ -205,7 +205,7 @@ function refuseRunningOnce(list: readonly AnyResource[]): void {
 }
 
 /** Here a firewall would not be joined with those of other roles, and would close their ports. */
-function refuseJoined(list: readonly AnyResource[], where: string): readonly AnyResource[] {
+function rejectSharedResources(list: readonly AnyResource[], where: string): readonly AnyResource[] {
   const joined = list.find(resource => resource.joinsAcrossPlays)
   if (joined) throw new TypeError(`${where} cannot contain a ${joined.kind}: it would replace that of other roles`)
   return list

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Secret } from '../shell/secret.ts'
 import { user, userAbsent } from './accounts.ts'
-import { obeysLaws } from './testing/laws.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { runAsPredicted } from './testing/run-list.ts'
 
@@ -9,7 +9,10 @@ const root = usePrivateRoot()
 const withPassword = (text: string) => user({ name: 'ana', comment: 'Lab account', password: new Secret(text) })
 
 test('a user with a password and a comment obeys the laws, and is removed with the home', async () => {
-  await obeysLaws(root(), { wish: withPassword('first word'), undo: userAbsent('ana', { removeHome: true }) })
+  await assertResourceContract(root(), {
+    wish: withPassword('first word'),
+    undo: userAbsent('ana', { removeHome: true }),
+  })
   expect(await root().sh('ls /home')).not.toMatch(/^ana$/m)
 })
 

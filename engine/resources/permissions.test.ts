@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { user } from './accounts.ts'
 import { file, fileAbsent } from './file.ts'
 import { type PermissionsOptions, permissions } from './permissions.ts'
-import { obeysLaws } from './testing/laws.ts'
+import { assertResourceContract } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
@@ -11,7 +11,7 @@ const root = usePrivateRoot()
 test('a tree obeys the laws, and links are not followed (ansible#74918)', async () => {
   await root().sh('cd /srv; mkdir -p tree/a out; touch tree/a/f out/f; chmod g+s tree/a; ln -s ../out ../out/f tree')
   const wish = permissions({ path: '/srv/tree', recursive: true, owner: 'daemon', mode: '0750', fileMode: '0640' })
-  await obeysLaws(root(), { wish })
+  await assertResourceContract(root(), { wish })
   expect(await root().sh('cd /srv; stat -c "%a %U" tree/a tree/a/f out out/f')).toBe(
     '750 daemon\n640 daemon\n755 root\n644 root',
   )

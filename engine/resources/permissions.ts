@@ -4,9 +4,15 @@ import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { adaptToHost, userWithoutGroup } from './existing.ts'
+import { adaptToHost, userWithoutGroup } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
-import { accountsOf, prerequisiteMissing, whyUnpredictable, withPrerequisites, writesAt } from './prerequisites.ts'
+import {
+  accountsOf,
+  findMissingPrerequisite,
+  mayWriteTo,
+  whyUnpredictable,
+  withPrerequisites,
+} from './prerequisites.ts'
 
 export interface PermissionsOptions {
   /** An existing file or directory. */
@@ -74,11 +80,11 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
     },
     unsure: (current, will) =>
       recursive && current.is === 'present' && Object.keys(current.state).length === 0
-        ? whyUnpredictable(will, earlier => writesAt(earlier, path))
+        ? whyUnpredictable(will, earlier => mayWriteTo(earlier, path))
         : undefined,
     refuse: (current, will) => {
       const lacks = [...(current.is === 'absent' ? [{ kind: 'path', id: path }] : []), ...(current.lacks ?? [])]
-      return prerequisiteMissing(`permissions ${path}`, lacks, will)
+      return findMissingPrerequisite(`permissions ${path}`, lacks, will)
     },
     apply: async on => {
       // With -execdir, a user cannot redirect the command by swapping a directory for a symlink meanwhile.

@@ -5,8 +5,8 @@ import { raw, sh } from '../shell/sh.ts'
 import { checkAccount } from './accounts.ts'
 import { refusePassword } from './fetch.ts'
 import { checkPath } from './names.ts'
-import { lacksForUser } from './obstacles.ts'
-import { prerequisiteMissing, withPrerequisites } from './prerequisites.ts'
+import { missingPrerequisitesFor } from './obstacles.ts'
+import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 
 export interface PipOptions {
   /** The virtual environment. It is created if it is missing, for which the host needs the package python3-venv. */
@@ -42,7 +42,7 @@ export function pipPackages(packages: readonly string[], options: PipOptions): R
         const isMet = before !== null && (version === undefined || isSameVersion(before, version))
         return isMet ? [] : { attribute: name, before, after: version ?? 'installed' }
       }),
-    refuse: (current, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, current), will),
+    refuse: (current, will) => findMissingPrerequisite(`pip ${venv}`, missingPrerequisitesFor(user, current), will),
     apply: async on => {
       // Pass all requirements, so that pip keeps the declared version of a package that another depends on.
       const install = sh`[ -x ${`${venv}/bin/pip`} ] || python3 -m venv ${venv}
@@ -62,7 +62,7 @@ export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOpt
     ...identify(names.map(parseRequirement), options),
     diff: current =>
       Object.entries(versionsOf(current)).map(([attribute, before]) => ({ attribute, before, after: null })),
-    refuse: (current, will) => prerequisiteMissing(`pip ${venv}`, lacksForUser(user, current), will),
+    refuse: (current, will) => findMissingPrerequisite(`pip ${venv}`, missingPrerequisitesFor(user, current), will),
     apply: async on => {
       await on.run(asUser(user, sh`${pip(venv)} uninstall --yes -- ${names}`), {
         what: `pip uninstall ${names.join(' ')}`,

@@ -69,14 +69,14 @@ function mayRemoveObstacle(earlier: Ref, { kind, id, detail }: MissingPrerequisi
 }
 
 /** Whether an earlier change may create, alter or remove something at or below `path`. */
-export function writesAt(earlier: Ref, path: string): boolean {
+export function mayWriteTo(earlier: Ref, path: string): boolean {
   if (earlier.kind === 'file' || earlier.kind === 'directory') return isWithin(earlier.id, path)
   return earlier.kind !== 'systemd-unit' && mayProvide(earlier, { kind: 'file', id: path })
 }
 
 /** Whether an earlier change may alter the installed or the available packages. */
 export const mayAlterPackages = (earlier: Ref): boolean =>
-  earlier.kind.startsWith('apt-') || (earlier.kind !== 'compose' && writesAt(earlier, '/etc/apt'))
+  earlier.kind.startsWith('apt-') || (earlier.kind !== 'compose' && mayWriteTo(earlier, '/etc/apt'))
 
 /** For `unsure`: names the last earlier change that `matters`. */
 export function whyUnpredictable(will: WillChange, matters: (earlier: Ref) => boolean): string | undefined {
@@ -107,7 +107,7 @@ const descriptions: Readonly<Record<string, { readonly name: string; readonly ne
  * Returns why `subject` cannot reach its desired state: a prerequisite is missing, and no earlier resource may provide
  * it.
  */
-export function prerequisiteMissing(
+export function findMissingPrerequisite(
   subject: string,
   lacks: readonly Ref[] | undefined,
   will: WillChange,

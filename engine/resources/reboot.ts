@@ -6,7 +6,7 @@ import type { HostProbe } from '../resource/probe.ts'
 import { present, type Resource } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { sumInputs } from './systemd-probe.ts'
+import { hashInputsScript } from './systemd-probe.ts'
 
 export interface RebootOptions {
   /** Tells several reboots of a play apart. Default `host`. */
@@ -74,7 +74,7 @@ export function reboot({
         : undefined,
     async apply(on) {
       const record = sh`${raw(identifyBoot)}
-${raw(sumInputs(inputs))}
+${raw(hashInputsScript(inputs))}
 mkdir -p /var/lib/andamio; (umask 077; printf '%s\n%s\n' "$boot" "$sums" >${marker}); sync ${marker}
 echo "$boot"`
       const boot = await on.run(record, { what: 'record the current boot' })

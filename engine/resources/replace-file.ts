@@ -1,6 +1,6 @@
 /** Puts a new version of a file in place, after the checks that `file`, `editFile`, `download` and `copy` share. */
 import { basename, dirname, join } from 'node:path/posix'
-import { keepAttributes, listAsSecret } from '../connection/upload.ts'
+import { keepAttributes, markSecretScript } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { Absent, Present } from '../resource/resource.ts'
@@ -93,7 +93,9 @@ export async function adoptSecret(
   current: Present<PathState> | Absent,
 ): Promise<void> {
   if (current.is === 'absent' || current.state.type !== 'file' || current.state.secret) return
-  await (await writer()).run(listAsSecret(current.state.resolved ?? path), { what: `record that ${path} has a secret` })
+  await (await writer()).run(markSecretScript(current.state.resolved ?? path), {
+    what: `record that ${path} has a secret`,
+  })
 }
 
 /** Renames `$file` to `path`. A backup ends in a tilde, which apt, cron, sudo and systemd ignore in their folders. */

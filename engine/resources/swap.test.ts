@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { swapOff } from './swap.ts'
-import { answerOf } from './testing/laws.ts'
+import { probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
 const root = usePrivateRoot()
@@ -52,11 +52,11 @@ test('services that enable swap at boot are found by the command that they call,
   await root().sh(packages)
   await root().sh(systemctl)
   const wish = swapOff()
-  const is = await answerOf(root(), wish)
+  const is = await probeState(root(), wish)
   expect(is).toMatchObject({ state: { atBoot: true, services: ['dphys-swapfile.service', 'zramswap.service'] } })
   await wish.apply(root().writer, is)
   expect(await root().sh('cat /srv/called')).toBe(
     'disable -- dphys-swapfile.service zramswap.service\nmask swap.target',
   )
-  expect(wish.diff(await answerOf(root(), wish), { change: () => false })).toEqual([])
+  expect(wish.diff(await probeState(root(), wish), { change: () => false })).toEqual([])
 })

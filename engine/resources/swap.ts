@@ -52,7 +52,7 @@ fi
 :`
 
 /** Their scripts call `swapon` only on hosts without systemd, and a host needs them for its disks. */
-const withoutSwap = ['open-iscsi.service']
+const exemptServices = ['open-iscsi.service']
 
 function readSwap(output: string): SwapState {
   const lines = output.split('\n').filter(line => line !== '' && !line.startsWith('Filename'))
@@ -61,7 +61,7 @@ function readSwap(output: string): SwapState {
   const started = lines.filter(line => line.startsWith('starts ')).map(line => line.split(' '))
   const services = started
     .flatMap(([, unit = '', program = '']) => (callers.has(unit) || callers.has(program) ? [basename(unit)] : []))
-    .filter(name => !withoutSwap.includes(name))
+    .filter(name => !exemptServices.includes(name))
   const active = lines.flatMap(line => /^(\/\S*)\s/.exec(line)?.[1] ?? [])
   return {
     active,

@@ -14,7 +14,7 @@ import {
 } from './file-part.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 
 export type SysctlState = {
   /** The declared settings that the kernel has. */
@@ -37,9 +37,9 @@ function procPath(setting: string): string {
  * Sorts after all usual names, and repeats the settings that other files override: such a file, e.g. for hardening,
  * belongs to the host's owner and stays unchanged.
  */
-const lastFile = (name: string): string => `/etc/sysctl.d/zz-${name}.conf`
+const overrideFile = (name: string): string => `/etc/sysctl.d/zz-${name}.conf`
 
-const normal = (value: string): string => value.trim().split(/\s+/).join(' ')
+const normalizeSpaces = (value: string): string => value.trim().split(/\s+/).join(' ')
 
 /** Kernel settings now, and at boot through /etc/sysctl.d/NAME.conf, e.g. `{ name: '90-kubernetes' }`. */
 export function sysctl(
@@ -48,7 +48,9 @@ export function sysctl(
 ): Resource<SysctlState> {
   for (const [setting, value] of Object.entries(values))
     if (value === undefined || Number.isNaN(value)) throw new TypeError(`sysctl: ${setting} is ${value}`)
-  const desired = Object.fromEntries(Object.entries(values).map(([setting, value]) => [setting, normal(String(value))]))
+  const desired = Object.fromEntries(
+    Object.entries(values).map(([setting, value]) => [setting, normalizeSpaces(String(value))]),
+  )
   for (const value of Object.values(desired)) checkName('sysctl value', value, /^[\x20-\x7e]+$/)
   const paths = new Map(Object.keys(desired).map(setting => [setting, procPath(setting)]))
   const lines = Object.entries(desired).map(([setting, value]) => `${setting} = ${value}\n`)
@@ -65,7 +67,7 @@ export function sysctl(
         const found = new Map(section(output, 'live').split('\n').map(splitAtColon))
         const live = [...paths].flatMap(([setting, path]) => {
           const value = found.get(path)
-          return value === undefined ? [] : [[setting, normal(value)]]
+          return value === undefined ? [] : [[setting, normalizeSpaces(value)]]
         })
         const overridden = overrides(section(output, 'boot'), file.path, desired)
         return present({
@@ -88,7 +90,7 @@ export function sysctl(
       const live = current.is === 'present' ? current.state.live : desired
       const missing = Object.keys(desired).filter(setting => live[setting] === undefined)
       const lacks = missing.map(id => ({ kind: 'kernel-setting', id }))
-      return partBlocker(file)(current, will) ?? prerequisiteMissing(`sysctl ${name}`, lacks, will)
+      return partBlocker(file)(current, will) ?? findMissingPrerequisite(`sysctl ${name}`, lacks, will)
     },
     warnings: partWarnings(file),
     texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
@@ -98,7 +100,7 @@ export function sysctl(
       const set = differing.map(setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
       const overridden = Object.keys(state?.overridden ?? {})
       const repeated = overridden.map(setting => `${setting} = ${desired[setting]}\n`)
-      if (repeated.length > 0) set.push(sh`printf %s ${repeated.join('')} >>${lastFile(name)}`)
+      if (repeated.length > 0) set.push(sh`printf %s ${repeated.join('')} >>${overrideFile(name)}`)
       if (set.length === 0) return putFile(on, file)
       await on.run(set.join('\n'), {
         what: `set ${[...new Set([...differing, ...overridden])].join(' ')}`,
@@ -115,7 +117,7 @@ export const sysctlAbsent = (name: string): Resource<SysctlState> =>
     id: name,
     script: sysctlScript,
     path: confFile(name),
-    alsoRemoves: lastFile(name),
+    alsoRemoves: overrideFile(name),
     state: file => ({ live: {}, file }),
   })
 
@@ -153,7 +155,7 @@ function overrides(output: string, ownPath: string, desired: Readonly<Record<str
     for (const [, line] of lines.filter(([path]) => path === file)) {
       const [, key = '', value = ''] = /^\s*-?\s*([^\s=#;][^\s=]*)\s*=(.*)$/.exec(line) ?? []
       const setting = settings.get(bootPath(key))
-      if (setting !== undefined && file !== undefined) last.set(setting, { value: normal(value), file })
+      if (setting !== undefined && file !== undefined) last.set(setting, { value: normalizeSpaces(value), file })
     }
   return Object.fromEntries(
     [...last].flatMap(([setting, { value, file }]) =>

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
-import { sumInputs, sumsOf } from './systemd-probe.ts'
+import { checksumScript, hashInputsScript } from './systemd-probe.ts'
 
 suiteNeeds('linux')
 
@@ -18,9 +18,9 @@ test('only regular files are hashed: reading a pipe would block', () => {
   execFileSync('mkfifo', [at('pipe')])
   symlinkSync(at('pipe'), at('to the pipe'))
   const paths = ['pipe', "a 'file'", 'to the pipe', 'gone', '.', 'link'].map(at)
-  const lines = shell(sumsOf(paths)).trim().split('\n')
+  const lines = shell(checksumScript(paths)).trim().split('\n')
   expect(lines.map(line => line.slice(66))).toEqual([at("a 'file'"), at('link')])
   expect(new Set(lines.map(line => line.slice(0, 64))).size).toBe(1)
-  expect(shell(sumsOf([at('pipe')]))).toBe('')
-  expect(shell(`${sumInputs([at('link'), at('pipe')])}\necho "<$sums>"`)).toBe(`<${lines[1]}>\n`)
+  expect(shell(checksumScript([at('pipe')]))).toBe('')
+  expect(shell(`${hashInputsScript([at('link'), at('pipe')])}\necho "<$sums>"`)).toBe(`<${lines[1]}>\n`)
 })

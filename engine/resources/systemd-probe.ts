@@ -59,7 +59,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): Host
         enabled:
           file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
-          ...readFreshness(output, unit, properties.InvocationID ?? '', reads, file),
+          ...findStaleInputs(output, unit, properties.InvocationID ?? '', reads, file),
           ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
@@ -84,11 +84,16 @@ function hasUnloadedDropIns(output: string, unit: string, { LoadState, DropInPat
   return found.some(path => path.includes(`/${unit}.d/`) && !read.has(basename(path)))
 }
 
-const of = (kind: string, keys: readonly string[]): string[] =>
+const keysOfKind = (kind: string, keys: readonly string[]): string[] =>
   keys.filter(key => key.startsWith(`${kind} `)).map(key => key.slice(kind.length + 1))
 
 function unitScript(keys: readonly string[]): string {
-  const [units, markers, inputs, mounts] = [of('unit', keys), of('marker', keys), of('input', keys), of('where', keys)]
+  const [units, markers, inputs, mounts] = [
+    keysOfKind('unit', keys),
+    keysOfKind('marker', keys),
+    keysOfKind('input', keys),
+    keysOfKind('where', keys),
+  ]
   const properties = 'Id,Names,LoadState,ActiveState,UnitFileState,InvocationID,NeedDaemonReload,DropInPaths'
   return [
     sh`command -v systemctl >/dev/null || { echo 'no systemctl'; exit 0; }`,
@@ -103,13 +108,13 @@ done`,
     bootScript(units),
     missingLinksScript(units),
     heading('files'),
-    pathScript(of('file', keys)),
+    pathScript(keysOfKind('file', keys)),
     heading('markers'),
     markers.length > 0 ? sh`grep -s '' /dev/null ${markers.map(markerOf)}; [ $? -le 2 ] || exit` : '',
     heading('times'),
     inputs.length > 0 ? sh`stat -c '%Z %n' -- ${[...markers.map(invocationLink), ...inputs]} 2>/dev/null` : '',
     heading('sums'),
-    inputs.length > 0 ? sumsOf(inputs) : '',
+    inputs.length > 0 ? checksumScript(inputs) : '',
     heading('mounts'),
     mounts.length > 0 ? sh`grep -F ${mounts.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
     ':',
@@ -198,7 +203,7 @@ const invocationLink = (unit: string): string => `/run/systemd/units/invocation:
  * Returns the `inputs`, including the unit's `own` file, of which the unit has read an older version. Empty if it does
  * not run.
  */
-export function readFreshness(
+export function findStaleInputs(
   output: string,
   unit: string,
   invocation: string,
@@ -231,14 +236,14 @@ function byPath(output: string, pattern: RegExp): ReadonlyMap<string, string> {
 }
 
 /** Prints checksums in the format of sha256sum, only of regular files: reading a pipe would block. */
-export const sumsOf = (paths: readonly string[]): string => sh`(
+export const checksumScript = (paths: readonly string[]): string => sh`(
 set --
 for path in ${paths}; do if [ -f "$path" ]; then set -- "$@" "$path"; fi; done
 [ $# -eq 0 ] || sha256sum -- "$@" 2>/dev/null
 )`
 
 /** Runs before the unit starts, and hashes what it is about to read. The unit has not read any later change. */
-export const sumInputs = (inputs: readonly string[]): string => `sums=$( ${sumsOf(inputs)} ) || :`
+export const hashInputsScript = (inputs: readonly string[]): string => `sums=$( ${checksumScript(inputs)} ) || :`
 
 /** Runs after it has started, and writes the marker atomically. */
 export function writeMarker(unit: string): string {

@@ -5,8 +5,8 @@ import { Eta } from 'eta'
 import { AndamioError } from '../errors.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import { Secret } from '../shell/secret.ts'
+import { addRoleWarning } from './call-site.ts'
 import type { Content } from './content.ts'
-import { addRoleWarning } from './declaring.ts'
 
 /** Data for a template: plain values, with late values and secrets at any depth. */
 export type TemplateData = { readonly [name: string]: unknown }

@@ -3,7 +3,7 @@ import type { Change } from '../report/events.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { bytes, sha256 } from './content.ts'
-import { EditError, type IniEdit, setKey, terminated } from './ini-edits.ts'
+import { EditError, type IniEdit, setKey, withNewline } from './ini-edits.ts'
 import { checkName } from './names.ts'
 
 /** A line that the file must have. */
@@ -159,13 +159,13 @@ function setBlock(lines: readonly string[], body: string, edit: BlockEdit): read
   const positions = (marker: string) => lines.flatMap((line, index) => (matches(line, marker) ? index : []))
   const [begins, ends] = [positions(begin), positions(end)]
   if (begins.length + ends.length === 0)
-    return body === '' ? lines : insert(lines, `${begin}\n${terminated(body)}${end}\n`, edit)
+    return body === '' ? lines : insert(lines, `${begin}\n${withNewline(body)}${end}\n`, edit)
   const [[first = 0], [last = 0]] = [begins, ends]
   if (begins.length !== 1 || ends.length !== 1 || last < first)
     throw new EditError(`the lines "${begin}" and "${end}" must each occur once, in this order`)
   return body === ''
     ? lines.toSpliced(first, last - first + 1)
-    : lines.toSpliced(first + 1, last - first - 1, terminated(body))
+    : lines.toSpliced(first + 1, last - first - 1, withNewline(body))
 }
 
 function markersOf({ name = 'andamio', comment = '# {}' }: BlockEdit): readonly [begin: string, end: string] {
@@ -177,5 +177,5 @@ function insert(lines: readonly string[], text: string, { after, before }: LineE
   const previous = lines.findLastIndex(line => matches(line, after))
   const next = lines.findIndex(line => matches(line, before))
   const at = previous >= 0 ? previous + 1 : next >= 0 ? next : lines.length
-  return [...lines.slice(0, at).map(terminated), text, ...lines.slice(at)]
+  return [...lines.slice(0, at).map(withNewline), text, ...lines.slice(at)]
 }

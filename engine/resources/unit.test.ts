@@ -4,7 +4,7 @@ import { absent, present, type WillChange } from '../resource/resource.ts'
 import { sha256 } from './content.ts'
 import { file } from './file.ts'
 import { mount, mountUnit } from './mount.ts'
-import { readFreshness, type UnitState, unitProbe } from './systemd-probe.ts'
+import { findStaleInputs, type UnitState, unitProbe } from './systemd-probe.ts'
 import { systemdUnit, unitRef } from './unit.ts'
 
 const nothing = { change: () => false }
@@ -104,7 +104,7 @@ test('without a marker for this invocation, timestamps decide; equal ones count 
 test("for a unit without a process, and thus without a start time, systemd's own state decides", () => {
   const [own, other] = ['/etc/systemd/system/a.timer', '/etc/a.conf']
   const output = (link: string) => `%% markers\n%% times\n${link}9 ${own}\n9 ${other}\n%% sums\n%% mounts`
-  const read = (link: string) => readFreshness(output(link), 'a.timer', 'abc1', [other, own], own)
+  const read = (link: string) => findStaleInputs(output(link), 'a.timer', 'abc1', [other, own], own)
   expect(read('')).toEqual([other])
   expect(read('5 /run/systemd/units/invocation:a.timer\n')).toEqual([other, own])
 })

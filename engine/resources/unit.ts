@@ -16,11 +16,11 @@ import {
   withFile,
 } from './file-part.ts'
 import { checkName } from './names.ts'
-import { prerequisiteMissing } from './prerequisites.ts'
+import { findMissingPrerequisite } from './prerequisites.ts'
 import {
+  hashInputsScript,
   markerOf,
   missingLinksScript,
-  sumInputs,
   type UnitState,
   unitFiles,
   unitProbe,
@@ -171,7 +171,7 @@ function startCommands(
 ): readonly string[] {
   const reads = file ? [...inputs, file.path] : inputs
   return [
-    ...(reads.length > 0 ? [sumInputs(reads)] : []),
+    ...(reads.length > 0 ? [hashInputsScript(reads)] : []),
     // Earlier failures count against the restart limit; an explicit start resets them.
     ...(isNew ? [] : [sh`systemctl reset-failed -- ${unit} 2>/dev/null || :`]),
     sh`systemctl ${verb} -- ${unit} || {
@@ -254,7 +254,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
       file
         ? partBlocker(file)(current, will)
         : current.is === 'absent' && (enabled || running)
-          ? prerequisiteMissing(`systemd-unit ${unit}`, [{ kind: 'systemd-unit', id: unit }], will)
+          ? findMissingPrerequisite(`systemd-unit ${unit}`, [{ kind: 'systemd-unit', id: unit }], will)
           : undefined,
     ...(file && { warnings: partWarnings(file) }),
     texts: current => (file ? [partText('file', file, current.is === 'present' ? current.state.file : null)] : []),

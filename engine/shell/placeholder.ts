@@ -9,7 +9,7 @@ let strict = false
 export const isStrict = (): boolean => strict
 
 /** Runs synchronous `work` in strict mode: converting a secret or a late value to a string throws. */
-export function strictly<T>(work: () => T): T {
+export function inStrictMode<T>(work: () => T): T {
   const before = strict
   strict = true
   try {

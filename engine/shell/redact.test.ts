@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { forLog, redact, redactKeepingControls } from './redact.ts'
+import { redact, redactKeepingControls, sanitizeForLog } from './redact.ts'
 import { Secret } from './secret.ts'
 
 const canary = 'p4ss w/ö+rd\'"%'
@@ -87,13 +87,15 @@ describe('redact', () => {
   })
 })
 
-describe('forLog', () => {
+describe('sanitizeForLog', () => {
   test('removes sequences that could control the terminal', () => {
-    expect(forLog('\u001b[31mred\u001b[0m \u001b]0;title\u0007a\bb\r\nc\td\u202ee\u009b31m')).toBe('red ab\nc\tde')
+    expect(sanitizeForLog('\u001b[31mred\u001b[0m \u001b]0;title\u0007a\bb\r\nc\td\u202ee\u009b31m')).toBe(
+      'red ab\nc\tde',
+    )
   })
 
   test('finds a secret that an escape sequence splits', () => {
-    expect(forLog('hunter\u001b[1m2-long', ['hunter2-long'])).toBe('***')
+    expect(sanitizeForLog('hunter\u001b[1m2-long', ['hunter2-long'])).toBe('***')
   })
 })
 

@@ -33,7 +33,7 @@ export function redact(text: string, secrets?: Iterable<string>): string {
  * Cleans untrusted output for a log or a terminal: first removes escape sequences and control characters, so that a
  * host cannot control the screen, then masks secrets, which an escape sequence could have split.
  */
-export function forLog(text: string, secrets?: Iterable<string>): string {
+export function sanitizeForLog(text: string, secrets?: Iterable<string>): string {
   return redact(stripControls(text), secrets)
 }
 

@@ -67,20 +67,20 @@ export const everyHost = ({ hosts }: LabLayout, names: readonly string[]): reado
 ]
 
 /** Converts `512M` or `3G`; the inventory has checked the format. */
-export function inBytes(size: string): number {
+export function sizeToBytes(size: string): number {
   return Number.parseInt(size, 10) * (size.endsWith('G') ? 2 ** 30 : 2 ** 20)
 }
 
 export const formatGiB = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`
 
 /** The identity record: it says which lab this state folder belongs to. */
-export const recordName = 'identity.json'
+export const identityFileName = 'identity.json'
 
 /** The entries of a state folder, without its lock and its record. */
 export const listContents = (folder: string): readonly string[] =>
-  foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== recordName)
+  foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== identityFileName)
 
 /** The record is removed last, so that the folder can still be identified after an interrupted `down`. */
-export function removeUnusedRecord(folder: string): void {
-  if (listContents(folder).length === 0) rmSync(join(folder, recordName), { force: true })
+export function removeUnusedIdentityFile(folder: string): void {
+  if (listContents(folder).length === 0) rmSync(join(folder, identityFileName), { force: true })
 }

@@ -40,11 +40,11 @@ export function addressIn(subnet: Cidr, number: number): string {
   return [24, 16, 8, 0].map(shift => Math.floor(address / 2 ** shift) % 256).join('.')
 }
 
-export const operatorNumber = 1
+export const operatorAddressIndex = 1
 /** Ports at the operator's address from which hosts get packages and images. */
 export const operatorPorts = { apt: 8040, registry: 5040 } as const
 /** Address of the switch itself, for programs inside the lab's namespace. */
-export const switchNumber = 2
+export const switchAddressIndex = 2
 
 /**
  * Assigns an address to each host: the requested one, the previous one, or the lowest free one from .10 on. Hosts that
@@ -102,7 +102,7 @@ export function forgetAddress(file: string, host: string): void {
 export const removeRecord = (file: string): void => rmSync(file, { force: true })
 
 /** Subnets of the operator's other labs, running or not: a stopped lab needs its addresses again. */
-export async function subnetsOfOthers(file: string): Promise<string[]> {
+export async function subnetsOfOtherLabs(file: string): Promise<string[]> {
   const own = dirname(file)
   const entries = await readdir(dirname(own), { withFileTypes: true }).catch(() => [])
   return entries

@@ -2,7 +2,7 @@ import type { ServerHttp2Stream } from 'node:http2'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { makeAuthority } from '../../engine/pki/x509.ts'
+import { createCaCertificate } from '../../engine/pki/x509.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
 import { ApiClient, withRetries } from './client.ts'
 import { ClusterReader } from './reader.ts'
@@ -115,7 +115,7 @@ describe('the connection', () => {
 
   test('a connection that breaks is opened again', async () => {
     server.script.push(
-      { request: getNode, instead: stream => stream.session?.destroy() },
+      { request: getNode, handler: stream => stream.session?.destroy() },
       { request: getNode, body: nodeAnswer },
     )
     expect(await new ClusterReader(client).get(node)).toEqual(nodeAnswer)
@@ -123,7 +123,7 @@ describe('the connection', () => {
 
   test('a request without an answer times out', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    server.script.push({ request: getNode, instead: () => vi.advanceTimersByTime(200) })
+    server.script.push({ request: getNode, handler: () => vi.advanceTimersByTime(200) })
     const answer = wire.send({ method: 'GET', path: '/api/v1/nodes/cp', timeoutSeconds: 0.2 })
     await expect(answer.finally(() => vi.useRealTimers())).rejects.toThrow('no answer within 0.2 s')
   })
@@ -133,19 +133,21 @@ describe('the connection', () => {
       stream.respond({ ':status': 200 })
       stream.write('{"metadata":', () => stream.session?.destroy())
     }
-    server.script.push({ request: getNode, instead: cut }, { request: getNode, body: nodeAnswer })
+    server.script.push({ request: getNode, handler: cut }, { request: getNode, body: nodeAnswer })
     expect(await new ClusterReader(client).get(node)).toEqual(nodeAnswer)
   })
 
   test('sends nothing to a server of another authority, and does not report absent', async () => {
-    const untrusting = new ApiClient(new Transport(server.endpoint((await makeAuthority('other', 1)).certificate)))
+    const untrusting = new ApiClient(
+      new Transport(server.endpoint((await createCaCertificate('other', 1)).certificate)),
+    )
     const reading = new ClusterReader(untrusting).get(node)
     await expect(reading).rejects.toMatchObject({ failure: { code: 'cluster-unreachable' }, exit: 69 })
     untrusting.close()
   })
 
   test('reads changed credentials again, once for all pending requests', async () => {
-    const old = new Transport(server.endpoint((await makeAuthority('other', 1)).certificate))
+    const old = new Transport(server.endpoint((await createCaCertificate('other', 1)).certificate))
     let reads = 0
     const renewing = new ApiClient(old, async () => {
       reads++

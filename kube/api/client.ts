@@ -9,7 +9,7 @@ import { builtInKind, groupPath, type ServedKind } from './kinds.ts'
 import type { KindRef } from './objects.ts'
 import { ResponseTooLarge, type Transport, type TransportRequest, type TransportResponse } from './transport.ts'
 
-interface Call {
+interface ApiRequest {
   readonly method: TransportRequest['method']
   readonly path: string
   readonly query?: Readonly<Record<string, string | undefined>>
@@ -30,41 +30,41 @@ export class ApiClient {
   /** Returns a new connection if the cluster's credentials have changed. */
   readonly #renew: () => Promise<Transport | undefined>
   /** Rejects if this run may no longer write, or cannot know whether it may; the write then fails with that error. */
-  readonly #mayWrite: () => Promise<void>
+  readonly #assertMayWrite: () => Promise<void>
   readonly #kinds = new Map<string, Promise<readonly ServedKind[]>>()
   readonly #limit = pLimit(concurrentWrites)
   /** A request to a closed port is not retried. */
   readonly #failsFast: boolean
-  #wire: Transport
+  #transport: Transport
   #earlierRoundTrips = 0
   #renewing: Promise<void> | undefined
 
   constructor(
-    wire: Transport,
+    transport: Transport,
     renew: () => Promise<Transport | undefined> = async () => undefined,
     mayWrite: () => Promise<void> = async () => undefined,
     { failsFast = false } = {},
   ) {
     this.#failsFast = failsFast
-    this.#wire = wire
+    this.#transport = transport
     this.#renew = renew
-    this.#mayWrite = mayWrite
+    this.#assertMayWrite = mayWrite
   }
 
   get endpoint(): Transport['endpoint'] {
-    return this.#wire.endpoint
+    return this.#transport.endpoint
   }
 
   get roundTrips(): number {
-    return this.#earlierRoundTrips + this.#wire.roundTrips
+    return this.#earlierRoundTrips + this.#transport.roundTrips
   }
 
   close(): void {
-    this.#wire.close()
+    this.#transport.close()
   }
 
   /** Throws `ApiRefusal` on a status of 400 and above, `ApiUnreachable` if there was no complete response. */
-  async call<T>(call: Call): Promise<T> {
+  async call<T>(call: ApiRequest): Promise<T> {
     let parsed: unknown
     const { status, body } = await this.send(call, response => {
       if (response.status < 400) parsed = parseBody(response.body)
@@ -74,14 +74,17 @@ export class ApiClient {
   }
 
   /** The body of a GET as it arrives, without retries. Throws `ApiRefusal` on a status of 400 and above. */
-  async stream(path: string, query: Call['query']): Promise<Readable> {
-    const { status, body } = await this.#wire.stream(path + queryOf(query))
+  async stream(path: string, query: ApiRequest['query']): Promise<Readable> {
+    const { status, body } = await this.#transport.stream(path + queryOf(query))
     if (status >= 400) throw new ApiRefusal(`GET ${path}`, status, readStatus(await text(body)))
     return body
   }
 
   /** Returns any status. `check` throws for an invalid response; the request is then retried. */
-  async send(call: Call, check: (response: TransportResponse) => void = () => undefined): Promise<TransportResponse> {
+  async send(
+    call: ApiRequest,
+    check: (response: TransportResponse) => void = () => undefined,
+  ): Promise<TransportResponse> {
     const request: TransportRequest = {
       method: call.method,
       path: call.path + queryOf(call.query),
@@ -92,51 +95,51 @@ export class ApiClient {
       },
       ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
     }
-    const wire = this.#wire
+    const transport = this.#transport
     const policy = {
       conflicts: call.method === 'PATCH',
-      hasPeers: wire.endpoint.hasPeers ?? false,
+      hasPeers: transport.endpoint.hasPeers ?? false,
       failsFast: this.#failsFast,
     }
     const exchange = async (): Promise<TransportResponse> => {
       if (isWrite(call))
-        await this.#mayWrite().catch((reason: unknown) => {
-          throw new NotPermitted(reason)
+        await this.#assertMayWrite().catch((reason: unknown) => {
+          throw new WriteNotPermitted(reason)
         })
-      const response = await sendWithStartupCheck(wire, request)
+      const response = await sendWithStartupCheck(transport, request)
       check(response)
       return response
     }
     const attempt = call.method === 'GET' ? exchange : () => this.#limit(exchange)
     try {
       const response = await (call.noRetry ? attempt() : withRetries(attempt, policy))
-      return response.status === 401 && (await this.#renewed(wire)) ? this.send(call, check) : response
+      return response.status === 401 && (await this.#renewCredentials(transport)) ? this.send(call, check) : response
     } catch (error) {
-      if (error instanceof NotPermitted) throw error.reason
-      if (isCertificateError(error) && (await this.#renewed(wire))) return this.send(call, check)
+      if (error instanceof WriteNotPermitted) throw error.reason
+      if (isCertificateError(error) && (await this.#renewCredentials(transport))) return this.send(call, check)
       const { host, port } = this.endpoint
       throw new ApiUnreachable(`${host}:${port}`, (error as Error).message, { cause: error })
     }
   }
 
   /** True if the cluster's credentials differ from those that `used` was opened with: the cluster was reset. */
-  async #renewed(used: Transport): Promise<boolean> {
+  async #renewCredentials(used: Transport): Promise<boolean> {
     // Concurrent requests fail together; the first of them reads the credentials again.
-    if (this.#wire === used) {
+    if (this.#transport === used) {
       this.#renewing ??= this.#reconnect(used)
       await this.#renewing.finally(() => {
         this.#renewing = undefined
       })
     }
-    return this.#wire !== used
+    return this.#transport !== used
   }
 
   async #reconnect(used: Transport): Promise<void> {
-    const wire = await this.#renew()
-    if (!wire || wire.endpoint.ca + wire.endpoint.cert === used.endpoint.ca + used.endpoint.cert) return
+    const transport = await this.#renew()
+    if (!transport || transport.endpoint.ca + transport.endpoint.cert === used.endpoint.ca + used.endpoint.cert) return
     used.close()
     this.#earlierRoundTrips += used.roundTrips
-    this.#wire = wire
+    this.#transport = transport
   }
 
   /** How the API serves a kind. Throws `unknown-kind` if it does not. */
@@ -176,12 +179,12 @@ export class ApiClient {
  * answers 403 to everyone, its own administrator included. `/readyz` distinguishes this from a real refusal: every user
  * may read it (`system:public-info-viewer`), and it is not 200 before the roles are loaded.
  */
-async function sendWithStartupCheck(wire: Transport, request: TransportRequest): Promise<TransportResponse> {
-  const response = await wire.send(request)
+async function sendWithStartupCheck(transport: Transport, request: TransportRequest): Promise<TransportResponse> {
+  const response = await transport.send(request)
   if (response.status !== 403) return response
   const isReadiness = request.path.startsWith(readiness.path)
   // If the server is ready by now, retry: the roles may have been loaded since the refusal.
-  if (!isReadiness && (await wire.send(readiness)).status === 200) return wire.send(request)
+  if (!isReadiness && (await transport.send(readiness)).status === 200) return transport.send(request)
   const { message = '' } = readStatus(response.body)
   const body = { reason: 'ServiceUnavailable', message: `the API server is not ready and refuses everyone: ${message}` }
   return { ...response, status: 503, body: JSON.stringify(body) }
@@ -193,9 +196,9 @@ const readiness: TransportRequest = { method: 'GET', path: '/readyz', timeoutSec
  * A dry run counts as a read, whatever its method: probes make them, and asking for permission to write is itself a
  * write.
  */
-const isWrite = ({ method, query }: Call): boolean => method !== 'GET' && query?.dryRun !== 'All'
+const isWrite = ({ method, query }: ApiRequest): boolean => method !== 'GET' && query?.dryRun !== 'All'
 
-function queryOf(query: Call['query']): string {
+function queryOf(query: ApiRequest['query']): string {
   const entries = Object.entries(query ?? {}).filter((entry): entry is [string, string] => entry[1] !== undefined)
   return entries.length === 0 ? '' : `?${new URLSearchParams(entries)}`
 }
@@ -236,7 +239,7 @@ interface RetryPolicy {
 }
 
 /** Nothing was sent: this run may not write, or its lease cannot tell whether it may. */
-class NotPermitted extends Error {
+class WriteNotPermitted extends Error {
   readonly reason: unknown
   constructor(reason: unknown) {
     super('not permitted')
@@ -278,7 +281,7 @@ export async function withRetries(
         if (error instanceof TransientError && retriesLeft > 0) await sleep(retryAfterSeconds(error.response) * 1000)
       },
       shouldRetry: ({ error, retriesConsumed }) => {
-        if ((isCertificateError(error) && !hasPeers) || error instanceof NotPermitted) return false
+        if ((isCertificateError(error) && !hasPeers) || error instanceof WriteNotPermitted) return false
         if (error instanceof ResponseTooLarge) return false
         if (failsFast && /ECONNREFUSED|connection refused/i.test(error.message)) return false
         const isReachable = error instanceof TransientError || (error as NodeJS.ErrnoException).code === 'ECONNRESET'

@@ -36,13 +36,15 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
   name: 'cluster',
   group: controlPlaneGroup,
   async open(lab: Reach): Promise<Answer<ApiSession<ClusterReader, ClusterWriter>>> {
-    const found = await adminConf(lab)
+    const found = await fetchAdminConf(lab)
     if (found.is !== 'present') return found
     const renew = async (): Promise<Transport | undefined> => {
-      const reloaded = await adminConf(lab)
-      return reloaded.is === 'present' ? wireTo(lab, reloaded.state) : undefined
+      const reloaded = await fetchAdminConf(lab)
+      return reloaded.is === 'present' ? createTransport(lab, reloaded.state) : undefined
     }
-    const client = new ApiClient(wireTo(lab, found.state), renew, lab.mayWrite, { failsFast: lab.isCheck ?? false })
+    const client = new ApiClient(createTransport(lab, found.state), renew, lab.mayWrite, {
+      failsFast: lab.isCheck ?? false,
+    })
     return present({
       reader: new ClusterReader(client),
       writerFor: target =>
@@ -60,7 +62,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
   },
 }
 
-export interface ReachedAdminConf {
+export interface AdminAccess {
   readonly conf: AdminConf
   /** The control plane that it is from. */
   readonly host: string
@@ -76,7 +78,7 @@ const graceMs = 2000
  * Reads admin.conf over SSH, in one round trip, from the first control plane whose API server runs. It is kept in
  * memory only.
  */
-export async function adminConf(lab: Reach): Promise<Answer<ReachedAdminConf>> {
+export async function fetchAdminConf(lab: Reach): Promise<Answer<AdminAccess>> {
   const hosts = lab.hostsOf(controlPlaneGroup)
   const reads = hosts.map(host => readFrom(lab, host))
   const serving = reads.map(async read => {
@@ -97,7 +99,7 @@ export async function adminConf(lab: Reach): Promise<Answer<ReachedAdminConf>> {
   return found ?? Promise.all(reads).then(() => absent)
 }
 
-async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<ReachedAdminConf>; isServing: boolean }> {
+async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<AdminAccess>; isServing: boolean }> {
   // An API server whose own etcd is down holds every request until it times out.
   const serving =
     "if pidof -q kube-apiserver && { [ ! -d /var/lib/etcd/member ] || pidof -q etcd; }; then echo '# serving'; fi\n"
@@ -106,17 +108,17 @@ async function readFrom(lab: Reach, host: string): Promise<{ answer: Answer<Reac
   const output = await lab.readOn(host, script)
   if (output.is !== 'present') return { answer: output, isServing: false }
   const text = output.state.replace(/^# serving/, '')
-  const answer = parseReachedConf(lab, host, text)
+  const answer = parseAdminAccess(lab, host, text)
   return { answer, isServing: answer.is === 'present' && text !== output.state }
 }
 
-function parseReachedConf(lab: Reach, host: string, text: string): Answer<ReachedAdminConf> {
+function parseAdminAccess(lab: Reach, host: string, text: string): Answer<AdminAccess> {
   if (text.trim() === '')
     return lab.takesPart(host) ? absent : unknown(`until ${host}, which is outside --limit, is a control plane`)
   const address = lab.addressOf(host)
   if (address === undefined) return unknown(`the address of ${host} is not known`)
   try {
-    const conf = readAdminConf(text)
+    const conf = parseAdminConf(text)
     return present({ conf, host, address, port: lab.publishedPort?.(host, conf.port) ?? conf.port })
   } catch (error) {
     return unknown((error as Error).message)
@@ -127,7 +129,7 @@ function parseReachedConf(lab: Reach, host: string, text: string): Answer<Reache
  * Each new connection goes to the next control plane that accepts it, so a retried request fails over from a dead one.
  * The API's certificate is verified on both routes, directly and through SSH.
  */
-function wireTo(lab: Reach, { conf, host, address, port }: ReachedAdminConf): Transport {
+function createTransport(lab: Reach, { conf, host, address, port }: AdminAccess): Transport {
   const { ca, cert, key } = conf
   const hosts = new Set([host, ...lab.hostsOf(controlPlaneGroup)])
   const tunnels = [...hosts].flatMap(name => lab.tunnelTo(name) ?? [])
@@ -177,7 +179,7 @@ export interface AdminConf {
 export const adminConfPath = '/etc/kubernetes/admin.conf'
 
 /** Throws if a part is missing, as in a file that a killed kubeadm wrote only partly. */
-export function readAdminConf(text: string): AdminConf {
+export function parseAdminConf(text: string): AdminConf {
   const config = parse(text) as {
     clusters?: { name: string; cluster: Record<string, string> }[]
     users?: { user: Record<string, string> }[]

@@ -57,7 +57,7 @@ describe.each(parts)('an answer that ends after %s', (_, text) => {
 
   test.each(cuts)('is an error if %s', async (_, cut) => {
     const { instead, begun } = answerPart(text)
-    server.script.push({ request: 'GET /half', instead }, { request: 'GET /silent', instead: () => undefined })
+    server.script.push({ request: 'GET /half', handler: instead }, { request: 'GET /silent', handler: () => undefined })
     const half = wire.send(get('/half')).then(
       ({ body }) => `accepted: ${body}`,
       (error: Error) => error.message,
@@ -76,13 +76,13 @@ describe('a list that the server ends early', () => {
   }
 
   test.each(parts)('is requested again after %s', async (_, text) => {
-    server.script.push({ request, instead: ends(text) }, { request, body: { items: [{ metadata: { name: 'cp' } }] } })
+    server.script.push({ request, handler: ends(text) }, { request, body: { items: [{ metadata: { name: 'cp' } }] } })
     expect(await new ClusterReader(new ApiClient(wire)).list(nodes)).toEqual([{ ...nodes, metadata: { name: 'cp' } }])
     expect(server.script).toEqual([])
   })
 
   test('is reported as an unreachable API if that continues', async () => {
-    for (let i = 0; i < 5; i++) server.script.push({ request, instead: ends('') })
+    for (let i = 0; i < 5; i++) server.script.push({ request, handler: ends('') })
     await expect(new ClusterReader(new ApiClient(wire)).list(nodes)).rejects.toMatchObject({
       exit: 69,
       failure: { code: 'cluster-unreachable', cause: 'its response is empty' },

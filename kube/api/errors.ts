@@ -75,12 +75,12 @@ export const isCertificateError = (error: unknown): boolean =>
 
 /** The API refuses a Service because its NodePort is in use. */
 export const isPortTaken = (error: unknown): error is ApiRefusal =>
-  error instanceof ApiRefusal && error.status === 422 && namesTakenPort(error.failure.cause ?? '')
+  error instanceof ApiRefusal && error.status === 422 && mentionsPortConflict(error.failure.cause ?? '')
 
-export const namesTakenPort = (cause: string): boolean => cause.includes('provided port is already allocated')
+export const mentionsPortConflict = (cause: string): boolean => cause.includes('provided port is already allocated')
 
 /** Whether another Service in this list has one of the NodePorts that this one wants. */
-export function isHeldByAnother(desired: AnyObject, services: readonly AnyObject[]): boolean {
+export function hasNodePortConflict(desired: AnyObject, services: readonly AnyObject[]): boolean {
   const ports = new Set(nodePortsOf(desired))
   const others = services.filter(
     ({ metadata: { namespace, name } }) => namespace !== desired.metadata.namespace || name !== desired.metadata.name,

@@ -4,7 +4,7 @@ import { stringify } from 'yaml'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { expectPresent } from '../nodes/target.ts'
-import { adminConf, cluster } from './cluster.ts'
+import { cluster, fetchAdminConf } from './cluster.ts'
 import { refusal, ScriptedServer } from './testing/scripted-server.ts'
 
 /** The fields of kubeadm's admin.conf that are read, as on one of several control planes. */
@@ -47,7 +47,7 @@ test.each([
   ['blank unreachable blank', 'no route'],
   ['blank absent blank', 'absent'],
 ])('control planes that are %s give %s', async (words, expected) => {
-  const found = adminConf(reach(index => states[words.split(' ')[index] as keyof typeof states]())).then(
+  const found = fetchAdminConf(reach(index => states[words.split(' ')[index] as keyof typeof states]())).then(
     answer => (answer.is === 'present' ? `${answer.state.host}:${answer.state.port}` : answer.is),
     error => error.message,
   )

@@ -14,7 +14,7 @@ const defineKinds = (apiVersion: string, namespaced: boolean, kinds: Readonly<Re
  * Kinds that every supported Kubernetes minor version serves at the same path, so that reading them needs no discovery.
  * Any other kind is looked up in the API's discovery document.
  */
-export const builtIn: readonly ServedKind[] = [
+export const builtInKinds: readonly ServedKind[] = [
   ...defineKinds('v1', false, { Namespace: 'namespaces', Node: 'nodes', PersistentVolume: 'persistentvolumes' }),
   ...defineKinds('v1', true, {
     ConfigMap: 'configmaps',
@@ -58,7 +58,7 @@ export const rareCoreKinds: readonly ServedKind[] = defineKinds('v1', true, {
 })
 
 const builtInGroups: ReadonlySet<string> = new Set([
-  ...builtIn.map(groupOf),
+  ...builtInKinds.map(groupOf),
   ...['certificates', 'coordination', 'discovery', 'flowcontrol.apiserver', 'resource'].map(name => `${name}.k8s.io`),
 ])
 
@@ -68,7 +68,7 @@ export const isCustom = (kind: KindRef): boolean => !builtInGroups.has(groupOf(k
 export const kindOf = (kind: KindRef): string => (isCustom(kind) ? 'custom' : kind.kind)
 
 const keyOf = ({ apiVersion, kind }: KindRef): string => `${apiVersion} ${kind}`
-const builtInByKey: ReadonlyMap<string, ServedKind> = new Map(builtIn.map(kind => [keyOf(kind), kind]))
+const builtInByKey: ReadonlyMap<string, ServedKind> = new Map(builtInKinds.map(kind => [keyOf(kind), kind]))
 
 export const builtInKind = (kind: KindRef): ServedKind | undefined => builtInByKey.get(keyOf(kind))
 

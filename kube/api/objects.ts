@@ -53,10 +53,10 @@ export interface AnyObject extends KubeObject {
   readonly [field: string]: Json | ObjectMeta | undefined
 }
 
-type Deep<T> = T extends object ? { readonly [field in keyof T]: Deep<T[field]> } : T
+type DeepReadonly<T> = T extends object ? { readonly [field in keyof T]: DeepReadonly<T[field]> } : T
 
 /** An object of the API's schema as the server sends it: with a name, and with `spec` and `status` if its kind has them. */
-type Served<T> = KubeObject & Deep<Omit<T, keyof KubeObject> & Required<Pick<T, keyof T & ('spec' | 'status')>>>
+type Served<T> = KubeObject & DeepReadonly<Omit<T, keyof KubeObject> & Required<Pick<T, keyof T & ('spec' | 'status')>>>
 
 export type ConfigMap = Served<core.ConfigMap>
 export type CronJob = Served<batch.CronJob>
@@ -75,10 +75,10 @@ export type PodDisruptionBudget = Served<policy.PodDisruptionBudget>
 export type Service = Served<core.Service>
 export type StorageClass = Served<storage.StorageClass>
 
-export type Condition = Deep<core.PodCondition>
-export type ContainerStatus = Deep<core.ContainerStatus>
-export type JobSpec = Deep<batch.JobSpec>
-export type Taint = Deep<core.Taint>
+export type Condition = DeepReadonly<core.PodCondition>
+export type ContainerStatus = DeepReadonly<core.ContainerStatus>
+export type JobSpec = DeepReadonly<batch.JobSpec>
+export type Taint = DeepReadonly<core.Taint>
 
 /** Identifies one object. */
 export interface ObjectRef {

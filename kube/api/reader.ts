@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SubjectAccessReviewSpec } from 'kubernetes-types/authorization/v1.js'
 import type { ApiClient } from './client.ts'
 import { ApiRefusal, isAlreadyExists, isNotFound, isUnknownKind } from './errors.ts'
-import { builtIn, groupPath, pathOf, type ServedKind } from './kinds.ts'
+import { builtInKinds, groupPath, pathOf, type ServedKind } from './kinds.ts'
 import type { AnyObject, KindRef, KubeObject, ObjectRef, Pod } from './objects.ts'
 
 /** Field manager of the fields that we apply. */
@@ -11,7 +11,7 @@ export const fieldManager = 'andamio'
 /** The API server's own limit. A small host may need most of it to validate a CRD of a megabyte. */
 export const applyTimeoutSeconds = 60
 
-export interface Where {
+export interface ListOptions {
   readonly namespace?: string | undefined
   readonly labelSelector?: string
   readonly fieldSelector?: string
@@ -90,7 +90,7 @@ export class ClusterReader {
     }
   }
 
-  async list<T extends KubeObject = AnyObject>(of: KindRef, where: Where = {}): Promise<readonly T[]> {
+  async list<T extends KubeObject = AnyObject>(of: KindRef, where: ListOptions = {}): Promise<readonly T[]> {
     const kind = await this.client.servedKind(of)
     return this.#items<T>(kind, where)
   }
@@ -102,11 +102,11 @@ export class ClusterReader {
   }
 
   /** Objects of a kind, metadata only. */
-  listMetadata(kind: ServedKind, where: Where): Promise<readonly KubeObject[]> {
+  listMetadata(kind: ServedKind, where: ListOptions): Promise<readonly KubeObject[]> {
     return this.#items<KubeObject>(kind, where, metadataOnly)
   }
 
-  async #items<T extends KubeObject>(kind: ServedKind, where: Where, accept?: string): Promise<readonly T[]> {
+  async #items<T extends KubeObject>(kind: ServedKind, where: ListOptions, accept?: string): Promise<readonly T[]> {
     const { namespace, labelSelector, fieldSelector } = where
     const { items } = await this.client.call<{ items: readonly T[] | null }>({
       method: 'GET',
@@ -283,7 +283,9 @@ const neverInManifests = new Set(['events.k8s.io Event', 'apps ControllerRevisio
 /** The preferred version comes first; the others show the same objects. */
 function kindsOfGroup({ metadata, versions }: DiscoveredGroup): readonly ServedKind[] {
   const group = metadata?.name ?? ''
-  const seen = new Set(builtIn.filter(({ apiVersion }) => apiVersion.startsWith(`${group}/`)).map(({ kind }) => kind))
+  const seen = new Set(
+    builtInKinds.filter(({ apiVersion }) => apiVersion.startsWith(`${group}/`)).map(({ kind }) => kind),
+  )
   return versions.flatMap(({ version, resources }) =>
     (resources ?? []).flatMap(({ resource, responseKind: { kind } = {}, scope, verbs }) => {
       if (!kind || seen.has(kind) || neverInManifests.has(`${group} ${kind}`)) return []

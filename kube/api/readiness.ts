@@ -16,9 +16,9 @@ export function countReady(workload: AnyObject | undefined): number {
 }
 
 /** Why a Node of a restored cluster is not ready, until its host has joined again. */
-export const restored = 'it was restored from a backup'
+export const restoredNodeMessage = 'it was restored from a backup'
 
-export function readiness(node: Node): Readiness {
+export function nodeReadiness(node: Node): Readiness {
   const condition = conditionOf(node.status.conditions, 'Ready')
   if (condition?.status === 'True') return ready
   return notReady(condition?.message ?? 'its kubelet has not reported yet')

@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { knownHostLine } from '../../engine/connection/known-hosts.ts'
-import { reconnecting } from '../../engine/connection/reconnect.ts'
+import { connectWithReconnect } from '../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type FaultyProxy, startFaultyProxy } from '../../engine/connection/testing/faulty-proxy.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
@@ -27,8 +27,8 @@ suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 const folder = useSharedFolder()
 /** An address of this machine where nothing listens: a request that bypasses the tunnel is refused. */
 const unreachable = '127.9.9.9'
-const authority = await makeAuthority('cluster', 1)
-const identity = await makeServer(authority, ['kubernetes'], 1)
+const authority = await createCaCertificate('cluster', 1)
+const identity = await createServerCertificate(authority, ['kubernetes'], 1)
 let user: KeyPair
 let bastion: Sshd
 let controlPlane: Sshd
@@ -77,7 +77,7 @@ function runBehind(jump: readonly SshEndpoint[]): Run {
     lab,
     stateFolder: folder,
     provider: strictProvider({ cp: found }),
-    connect: host => reconnecting(() => connectSsh(host, found.endpoint)),
+    connect: host => connectWithReconnect(() => connectSsh(host, found.endpoint)),
   })
 }
 
@@ -138,7 +138,7 @@ test('without a jump host the API is reached directly', async () => {
 })
 
 test('refuses a server of another authority behind the tunnel, and sends it no request', async () => {
-  const { reader, close } = await session(adminConf((await makeAuthority('other', 1)).certificate))
+  const { reader, close } = await session(adminConf((await createCaCertificate('other', 1)).certificate))
   await expect(reader.get(node('a'))).rejects.toMatchObject({
     exit: 69,
     failure: { code: 'cluster-unreachable', cause: expect.stringMatching(/certificate/i) },

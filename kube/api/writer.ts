@@ -4,13 +4,13 @@ import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import { type Answer, absent, type Reach } from '../../engine/resource/probe.ts'
 import type { ApiClient } from './client.ts'
-import { watchControlPlane } from './control-plane-trouble.ts'
-import { ApiRefusal, isAlreadyExists, isHeldByAnother, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
+import { watchControlPlane } from './control-plane-health.ts'
+import { ApiRefusal, hasNodePortConflict, isAlreadyExists, isNotFound, isPortTaken, reasonToWait } from './errors.ts'
 import { pathOf } from './kinds.ts'
 import type { AnyObject, ObjectRef } from './objects.ts'
 import { applyTimeoutSeconds, ClusterReader, fieldManager } from './reader.ts'
 
-export type Waiting = (what: string, limitSeconds: number, detail?: string) => void
+export type ReportWait = (what: string, limitSeconds: number, detail?: string) => void
 
 type Notify = NonNullable<Reach['notify']>
 
@@ -26,7 +26,7 @@ export type ConditionResult = true | string
 /** Write access to the cluster, including reads. */
 export class ClusterWriter extends ClusterReader {
   /** Reports what is being waited for, its time limit, and its current state. */
-  readonly waiting: Waiting
+  readonly waiting: ReportWait
   readonly notify: Notify
   readonly consent: Reach['consent']
   readonly #signal: AbortSignal
@@ -34,7 +34,7 @@ export class ClusterWriter extends ClusterReader {
 
   constructor(
     client: ApiClient,
-    waiting: Waiting,
+    waiting: ReportWait,
     signal: AbortSignal,
     readOnHost: ReadOnHost = noHost,
     notify: Notify = () => undefined,
@@ -50,7 +50,7 @@ export class ClusterWriter extends ClusterReader {
   }
 
   /** Output of a read-only script on the control plane's host, for data that the API does not have. */
-  async onControlPlane(script: string): Promise<string> {
+  async readOnControlPlane(script: string): Promise<string> {
     const answer = await this.#readOnHost(script)
     if (answer.is === 'present') return answer.state
     throw new Error(answer.is === 'unknown' ? answer.why : 'the control plane has no host')
@@ -67,7 +67,7 @@ export class ClusterWriter extends ClusterReader {
     } catch (error) {
       if (!isPortTaken(error)) throw error
       const services = await this.list<AnyObject>({ apiVersion: 'v1', kind: 'Service' })
-      if (isHeldByAnother(object, services)) throw error
+      if (hasNodePortConflict(object, services)) throw error
     }
     let applied: AnyObject | undefined
     await this.until(`the port of Service ${object.metadata.name}`, portLimitSeconds, async () => {

@@ -108,9 +108,9 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
   parser.end()
   const files = new Map(await Promise.all(entries))
   const text = files.get(indexName)?.toString()
-  if (text === undefined) throw damaged(file, `it has no ${indexName}`)
+  if (text === undefined) throw damagedBackupError(file, `it has no ${indexName}`)
   const parsed = index.safeParse(JSON.parse(text))
-  if (!parsed.success) throw damaged(file, `this release of andamio does not understand its ${indexName}`)
+  if (!parsed.success) throw damagedBackupError(file, `this release of andamio does not understand its ${indexName}`)
   const [encryption] = encryptionNames.flatMap(name => files.get(name) ?? [])
   for (const name of [indexName, ...encryptionNames]) files.delete(name)
   const state = new Map([...files].map(([path, content]) => [path.replace('state/', ''), content]))
@@ -118,7 +118,7 @@ export async function readBackup(file: string, key: BackupKey): Promise<Backup> 
 }
 
 /** Whether this key decrypts the file. Reads only its first chunk. */
-export async function opensWith(file: string, key: BackupKey): Promise<boolean> {
+export async function canDecrypt(file: string, key: BackupKey): Promise<boolean> {
   try {
     for await (const _ of decrypt(file, key)) return true
   } catch {
@@ -130,7 +130,7 @@ export async function opensWith(file: string, key: BackupKey): Promise<boolean> 
 /** The tar entries of one section. */
 export async function* readSection({ file, key, sections }: Backup, name: string): AsyncGenerator<Uint8Array> {
   const section = sections[name]
-  if (!section) throw damaged(file, `it has no ${name}`)
+  if (!section) throw damagedBackupError(file, `it has no ${name}`)
   const end = section.start + section.bytes
   let position = 0
   for await (const chunk of decrypt(file, key)) {
@@ -139,7 +139,7 @@ export async function* readSection({ file, key, sections }: Backup, name: string
     position += chunk.length
     if (position >= end) return
   }
-  throw damaged(file, `it ends within ${name}`)
+  throw damagedBackupError(file, `it ends within ${name}`)
 }
 
 async function* decrypt(file: string, key: BackupKey): AsyncGenerator<Buffer> {
@@ -152,14 +152,17 @@ async function* decrypt(file: string, key: BackupKey): AsyncGenerator<Buffer> {
       yield Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length)
   } catch (error) {
     const { message, syscall } = error as NodeJS.ErrnoException
-    if (message.includes('no identity matched')) throw wrongKey(file, key)
-    throw damaged(file, syscall ? message : `it is truncated, altered, or not encrypted with age (${message})`)
+    if (message.includes('no identity matched')) throw wrongKeyError(file, key)
+    throw damagedBackupError(
+      file,
+      syscall ? message : `it is truncated, altered, or not encrypted with age (${message})`,
+    )
   } finally {
     input.destroy()
   }
 }
 
-const damaged = (file: string, cause: string): AndamioError =>
+const damagedBackupError = (file: string, cause: string): AndamioError =>
   usageError({
     code: 'backup-damaged',
     message: `${file} cannot be read as a backup`,
@@ -168,7 +171,7 @@ const damaged = (file: string, cause: string): AndamioError =>
     next: 'Check the path, copy the file again, or take another backup.',
   })
 
-const wrongKey = (file: string, key: BackupKey): AndamioError =>
+const wrongKeyError = (file: string, key: BackupKey): AndamioError =>
   usageError({
     code: 'backup-key-wrong',
     message: `${file} was not encrypted for the key ${key.file}`,

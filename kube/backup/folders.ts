@@ -128,7 +128,7 @@ export interface Usage {
 }
 
 /** A smaller difference between two clocks may be only the latency of the request. */
-export const leastLagSeconds = 5
+export const minClockLagSeconds = 5
 
 /**
  * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
@@ -142,7 +142,7 @@ echo $(($(stat -fc '%a * %S' "$parent/")))
 cd ${folder} 2>/dev/null || exit 0
 du -sB1 . 2>/dev/null | cut -f 1
 behind=$((${Math.floor(Date.now() / 1000)} - $(date +%s)))
-if [ "$behind" -lt ${Math.max(leastLagSeconds, lagSeconds)} ]; then behind=${lagSeconds}; fi
+if [ "$behind" -lt ${Math.max(minClockLagSeconds, lagSeconds)} ]; then behind=${lagSeconds}; fi
 since=@$((${Math.floor(since.getTime() / 1000)} - behind)).${String(since.getMilliseconds()).padStart(3, '0')}
 find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
   -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c

@@ -34,14 +34,14 @@ async function deleteVolume(api: ClusterWriter, volume: PersistentVolume): Promi
 }
 
 /** The kind of the resources that apply a new NFS address. Each has the id of its volume, claim or workload. */
-export const followerKind = 'storage-address'
+export const storageAddressKind = 'storage-address'
 
 /**
  * Adapts a manifest resource to objects that were moved to a new NFS address earlier in the run. In check mode a volume
  * still has its old server, which its manifest would refuse. In both modes, these objects have to become ready again.
  */
 export function afterAddressChange(resource: AnyResource): AnyResource {
-  const wasMoved = (will: WillChange, id: string): boolean => will.change({ kind: followerKind, id })
+  const wasMoved = (will: WillChange, id: string): boolean => will.change({ kind: storageAddressKind, id })
   if (resource.kind === 'manifest' && resource.id.startsWith('PersistentVolume '))
     return {
       ...resource,

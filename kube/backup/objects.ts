@@ -2,10 +2,10 @@
 
 import { resolve } from 'node:path/posix'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
-import { builtIn } from '../api/kinds.ts'
+import { builtInKinds } from '../api/kinds.ts'
 import { type KubeObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { restored } from '../api/readiness.ts'
+import { restoredNodeMessage } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { isKubernetesManager, isMadeByKubernetes } from '../manifest/ownership.ts'
 import { isDataFolder } from '../nodes/data.ts'
@@ -16,7 +16,7 @@ const listVolumes = (api: ClusterReader) => api.list<PersistentVolume>({ apiVers
  * The PersistentVolumes, and the hostPath folders that pods write to, which are in none of these `places`: folders of
  * the nodes, and `SERVER:PATH` for NFS.
  */
-export async function volumesOutside(api: ClusterReader, places: readonly string[]): Promise<readonly string[]> {
+export async function listVolumesOutside(api: ClusterReader, places: readonly string[]): Promise<readonly string[]> {
   const [volumes, hostPaths] = await Promise.all([listVolumes(api), listHostPaths(api)])
   const persistent = volumes.map(({ metadata, spec: { nfs, local, hostPath, csi } }) => {
     const place = nfs ? `${nfs.server}:${nfs.path}` : (local?.path ?? hostPath?.path ?? csi?.driver ?? 'the files')
@@ -71,8 +71,8 @@ interface Times {
 }
 
 /** Objects that were created or edited since `time`, as `Secret shop/db`. Without those of Kubernetes itself. */
-export async function editedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
-  const kinds = [...builtIn, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
+export async function listEditedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
+  const kinds = [...builtInKinds, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
   const objects = await Promise.all(kinds.map(kind => api.listMetadata(kind, {})))
   function isNewer({ creationTimestamp, managedFields = [] }: Times): boolean {
     const edits = managedFields
@@ -94,8 +94,8 @@ export async function editedSince(api: ClusterReader, time: Date): Promise<reado
  * The Nodes of a snapshot are Ready, although no kubelet serves them. This marks all but `initHost` as restored, so
  * that their hosts can join as these Nodes, even if they are other machines now.
  */
-export async function releaseNodes(api: ClusterWriter, initHost: string): Promise<void> {
-  const conditions = [{ type: 'Ready', status: 'Unknown', reason: 'Restored', message: restored }]
+export async function markNodesRestored(api: ClusterWriter, initHost: string): Promise<void> {
+  const conditions = [{ type: 'Ready', status: 'Unknown', reason: 'Restored', message: restoredNodeMessage }]
   for (const node of await api.list<Node>({ apiVersion: 'v1', kind: 'Node' })) {
     if (node.spec.unschedulable) await api.patch(refOf(node), { spec: { unschedulable: null } })
     if (node.metadata.name !== initHost) await api.patch(refOf(node), { status: { conditions } }, 'status')

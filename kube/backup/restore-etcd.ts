@@ -12,8 +12,8 @@ import { type Backup, controlPlaneSection, readSection } from './archive.ts'
 import { copyOutput, unpackFolder } from './folders.ts'
 import type { StoredSnapshot } from './stored-snapshots.ts'
 
-const { ours, etcdMember, kubernetes, initConfig, joinBegun } = nodePaths()
-const stagingDir = `${ours}/restore`
+const { stateDir, etcdMember, kubernetes, initConfig, joinMarker } = nodePaths()
+const stagingDir = `${stateDir}/restore`
 
 /** Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image. */
 const inImageScript = (image: string): string => sh`
@@ -111,7 +111,7 @@ export const installEtcd = (on: HostShell): Promise<void> =>
 
 /** Prepares the host as the first member of this lab's external etcd. The next play starts the member. */
 export function installExternalEtcd(on: HostShell, lab: string): Promise<void> {
-  const mark = sh`: >${joinBegun}; echo ${`clusterName: ${lab}`} >${initConfig}`
+  const mark = sh`: >${joinMarker}; echo ${`clusterName: ${lab}`} >${initConfig}`
   return install(on, "replace etcd's data", etcdCaFiles, `${mark}\n${moveDataScript}`)
 }
 

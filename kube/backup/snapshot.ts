@@ -9,16 +9,16 @@ import { type Contents, controlPlaneSection } from './archive.ts'
 import { copyOutput, packFolder } from './folders.ts'
 
 /** Where the systemd timer saves etcd snapshots on the storage host. */
-export const timerFolder = '/var/backups/etcd-snapshots'
+export const scheduledSnapshotFolder = '/var/backups/etcd-snapshots'
 
 /** Defines the shell function `intact FILE`. A snapshot ends with the SHA-256 of the rest. */
-export const intactScript = `intact() {
+export const verifyChecksumScript = `intact() {
   [ "$(head -c -32 "$1" | sha256sum | cut -c -64)" = "$(tail -c 32 "$1" | od -An -vtx1 | tr -d ' \\n')" ]
 }`
 
 /** Defines the shell function `save_snapshot FILE`, for a script under `set -e` on a host that runs etcd. */
 export const saveScript = `${etcdctlScript}
-${intactScript}
+${verifyChecksumScript}
 save_snapshot() {
   etcdctl snapshot save "$1" >&2
   intact "$1" || { echo "$1 has a wrong checksum" >&2; exit 1; }
@@ -48,35 +48,35 @@ export function parseIdentity(output: string): Identity {
   return { kubernetesVersion, serviceSubnet, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
 }
 
-const work = `${nodePaths().ours}/backup`
-const snapshot = `${work}/snapshot.db`
-const emptyWorkScript = sh`rm -rf ${work}; mkdir -p -m 0700 ${work}`
+const workDir = `${nodePaths().stateDir}/backup`
+const snapshot = `${workDir}/snapshot.db`
+const resetWorkDirScript = sh`rm -rf ${workDir}; mkdir -p -m 0700 ${workDir}`
 const takeSnapshotScript = sh`${raw(saveScript)}
-${raw(emptyWorkScript)}
+${raw(resetWorkDirScript)}
 save_snapshot ${snapshot}`
 
 /** The keys of a control plane, with a snapshot of `member`, which is the same host unless etcd is external. */
 export async function* packControlPlane(on: HostShell, member = on): AsyncIterable<Uint8Array> {
   const isExternal = member.host !== on.host
   if (isExternal) await fetchSnapshot(member, on)
-  const enter = sh`trap ${`rm -rf ${work}`} EXIT
+  const enter = sh`trap ${`rm -rf ${workDir}`} EXIT
 trap 'exit 143' HUP INT TERM PIPE
-${raw(isExternal ? `${intactScript}\nintact ${snapshot}` : takeSnapshotScript)}
+${raw(isExternal ? `${verifyChecksumScript}\nintact ${snapshot}` : takeSnapshotScript)}
 for file in ${sharedFiles}; do
-  if [ -e "$file" ]; then (cd /; cp -p --parents ".$file" ${work}); fi
+  if [ -e "$file" ]; then (cd /; cp -p --parents ".$file" ${workDir}); fi
 done
 ${raw(saveEncryptionScript)}
-save_encryption ${work}
-cd ${work}`
+save_encryption ${workDir}
+cd ${workDir}`
   yield* packFolder(on, enter, controlPlaneSection)
 }
 
 async function fetchSnapshot(member: HostShell, to: HostShell): Promise<void> {
   try {
     await member.run(takeSnapshotScript, { what: 'etcdctl snapshot save', timeoutSeconds: 600 })
-    await to.run(emptyWorkScript, { what: `create ${work}` })
+    await to.run(resetWorkDirScript, { what: `create ${workDir}` })
     await copyOutput(member, sh`cat ${snapshot}`, to, snapshot)
   } finally {
-    await member.run(sh`rm -rf ${work}`, { what: `remove ${work}` })
+    await member.run(sh`rm -rf ${workDir}`, { what: `remove ${workDir}` })
   }
 }

@@ -5,9 +5,9 @@ import type { Reach } from '../../engine/resource/probe.ts'
 import { unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { parseMapping } from '../kubeadm/compare.ts'
-import { identity } from '../kubeadm/encryption-config.ts'
+import { identityProvider } from '../kubeadm/encryption-config.ts'
 import { expectPresent, parseFiles } from '../nodes/target.ts'
-import { intactScript, timerFolder } from './snapshot.ts'
+import { scheduledSnapshotFolder, verifyChecksumScript } from './snapshot.ts'
 
 const automaticFolder = '/var/backups/andamio'
 
@@ -28,11 +28,11 @@ export interface StoredSnapshot extends ListedSnapshot {
   readonly isDataFolder: boolean
   readonly bytes: number
   readonly kubernetesVersion: string | undefined
-  /** The encryption keys of its Secrets, as `keysOf` names them. */
+  /** The encryption keys of its Secrets, as `encryptionKeyNames` names them. */
   readonly keys: readonly string[]
 }
 
-const listScript = sh`for file in ${timerFolder}/etcd-*.db ${automaticFolder}/etcd-*.tar.gz \
+const listScript = sh`for file in ${scheduledSnapshotFolder}/etcd-*.db ${automaticFolder}/etcd-*.tar.gz \
   ${automaticFolder}/*/etcd.db ${automaticFolder}/*/member/snap/db; do
   if [ -f "$file" ]; then echo "$file"; fi
 done`
@@ -75,7 +75,7 @@ export async function findSnapshot(
   const isDataFolder = !file.endsWith('.db')
   const print = file.endsWith('.tar.gz') ? sh`tar -xzOf ${file} member/snap/db` : sh`cat ${file}`
   const script = sh`export LC_ALL=C
-${raw(intactScript)}
+${raw(verifyChecksumScript)}
 ${raw(isDataFolder ? print : sh`intact ${file}`)} >/dev/null || echo damaged:
 ${raw(print)} | grep -qF -e ${ca.trim().split('\n').at(-3) ?? ''} || echo foreign:
 echo "bytes:$(${raw(print)} | wc -c)"
@@ -95,7 +95,7 @@ ${raw(print)} | grep -aoP ${searchPatterns.join('|')} | tr -d '\002\006\022' | s
       .get('kubernetesVersion')
       ?.match(/[\d.]+/g)
       ?.at(-1),
-    keys: [...encrypted, ...(/^v1Secret$/m.test(output) ? [identity] : [])],
+    keys: [...encrypted, ...(/^v1Secret$/m.test(output) ? [identityProvider] : [])],
   }
 }
 
@@ -113,12 +113,14 @@ interface EncryptionConfiguration {
 }
 
 /** The keys with which an EncryptionConfiguration can read: `key1 (secretbox)`, `identity`. */
-export function keysOf(config: string): readonly string[] {
+export function encryptionKeyNames(config: string): readonly string[] {
   const { resources = [] } = (parseMapping(config) ?? {}) as EncryptionConfiguration
   return resources
     .flatMap(({ providers = [] }) => providers.flatMap(provider => Object.entries(provider)))
     .flatMap(([type, settings]) =>
-      type === identity ? [identity] : (settings?.keys ?? [settings]).map(key => `${key?.name} (${type})`),
+      type === identityProvider
+        ? [identityProvider]
+        : (settings?.keys ?? [settings]).map(key => `${key?.name} (${type})`),
     )
 }
 

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { copyVolume, folderOfCopy, hasRoomForCopy, pauseScript } from './volume-copy.ts'
+import { copyVolume, folderOfCopy, hasSpaceForCopy, pauseScript } from './volume-copy.ts'
 
 suiteNeeds('linux')
 
@@ -97,7 +97,7 @@ test.each([
   await runScript(`touch . ${marks.join(' ')}`, root)
   const stat = `stat() { echo "$2" | sed 's/%a/660000/; s/%b/4000000/; s/%S/4096/'; }`
   const on = { run: (script: string) => runScript(`${stat}\n${script}`) } as unknown as HostShell
-  const fits = [1e6, 1e9, 3e9].map(bytes => hasRoomForCopy(on, bytes, paths))
+  const fits = [1e6, 1e9, 3e9].map(bytes => hasSpaceForCopy(on, bytes, paths))
   expect(await Promise.all(fits)).toEqual([true, fitsLarge, false])
 })
 

@@ -9,7 +9,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { nodePaths } from '../kubeadm/config.ts'
 
 /** With the default probes, the kubelet restarts a container that has not answered for 20 to 30 s. */
-export const longestPauseSeconds = 15
+export const maxPauseSeconds = 15
 
 const copySeconds = 24 * 3600
 
@@ -62,7 +62,7 @@ done 2>/dev/null | sort -u`
 const reserveBytes = 2e8
 
 /** A node also keeps 15 % of its disk free, below which the kubelet evicts pods. In a container it evicts none. */
-export async function hasRoomForCopy(on: HostShell, bytes: number, paths: CopyPaths = copyPaths): Promise<boolean> {
+export async function hasSpaceForCopy(on: HostShell, bytes: number, paths: CopyPaths = copyPaths): Promise<boolean> {
   const script = sh`rm -rf ${paths.work}
 if [ -e ${paths.kubelet} ] && [ ! -e ${paths.container} ]; then percent=15; else percent=0; fi
 echo $(($(stat -fc "(%a - %b * $percent / 100) * %S" ${dirname(paths.work)})))`
@@ -127,7 +127,7 @@ export async function removeCopy(on: HostShell, { trims }: { readonly trims: boo
  * Freezes the pods' cgroups. First starts a timer that thaws them, in its own session and without the host's lock, so
  * the pods resume even if the run is killed or its connection breaks. A pod that has ended since is no error.
  */
-export const pauseScript = (record: string, cgroups: readonly string[], seconds = longestPauseSeconds): string => sh`
+export const pauseScript = (record: string, cgroups: readonly string[], seconds = maxPauseSeconds): string => sh`
 mkdir -p ${dirname(record)}
 printf '%s\n' ${cgroups} >${record}
 setsid -f sh -c ${`sleep ${seconds}\n${resumeScript(record)}`} </dev/null >/dev/null 2>&1 9>&-

@@ -72,7 +72,7 @@ export async function until(
 }
 
 /** Deletes an object if it exists, and waits for its finalizers. */
-export async function untilGone(run: Run, ref: ObjectRef): Promise<void> {
+export async function deleteAndWait(run: Run, ref: ObjectRef): Promise<void> {
   const writer = await writerOf(run)
   await writer.delete(ref)
   await until(run, `${showRef(ref)} to be gone`, 300, async () =>
@@ -90,7 +90,7 @@ interface VolumeOrClaim extends AnyObject {
 }
 
 /** Describes the volume that all pods share. The check fails unless it is bound to its claim. */
-export async function boundTo(
+export async function expectVolumeBound(
   run: Run,
   { volume: name, claim: claimName, namespace }: { volume: string; claim: string; namespace: string },
 ): Promise<string> {

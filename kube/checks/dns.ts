@@ -26,18 +26,18 @@ export async function resolveAt(ports: Ports, server: string, name: string, port
 }
 
 /** Every cluster has this name. */
-export const clusterName = 'kubernetes.default.svc.cluster.local'
+export const apiServiceDnsName = 'kubernetes.default.svc.cluster.local'
 
 /** RFC 1035, 4.1: a header with one question, the name's labels, then type A and class IN. */
-const clusterNameQuery = Buffer.concat([
+const apiServiceQuery = Buffer.concat([
   Buffer.from('000101000001000000000000', 'hex'),
-  ...clusterName.split('.').map(label => Buffer.concat([Buffer.of(label.length), Buffer.from(label)])),
+  ...apiServiceDnsName.split('.').map(label => Buffer.concat([Buffer.of(label.length), Buffer.from(label)])),
   Buffer.from('0000010001', 'hex'),
 ])
 
 const responseCodes: Readonly<Record<number, string>> = { 0: 'no address', 2: 'SERVFAIL', 3: 'NXDOMAIN', 5: 'REFUSED' }
 
-export interface Reply {
+export interface DnsResult {
   /** `not sent`: SSH has failed, or sshd does not forward connections. That says nothing about the server. */
   readonly is: 'resolved' | 'unresolved' | 'refused' | 'unreachable' | 'not sent'
   readonly why: string
@@ -45,8 +45,8 @@ export interface Reply {
   readonly isProhibited?: true
 }
 
-/** Resolves `clusterName` over a connection that sshd opens. The connection and the response each have `seconds`. */
-export async function lookUp(connect: () => Promise<Duplex>, seconds: number): Promise<Reply> {
+/** Resolves `apiServiceDnsName` over a connection that sshd opens. The connection and the response each have `seconds`. */
+export async function queryClusterDns(connect: () => Promise<Duplex>, seconds: number): Promise<DnsResult> {
   const stream = await openWithTimeout(seconds, connect()).catch((error: Error) => error)
   if (stream instanceof Error) {
     const why = stream.message.replace('(SSH) Channel open failure: ', '').replace(' to it', '')
@@ -56,7 +56,7 @@ export async function lookUp(connect: () => Promise<Duplex>, seconds: number): P
     return { is: 'not sent', why, ...(/open failed|prohibited/i.test(why) && { isProhibited: true }) }
   }
   const timer = setTimeout(() => stream.destroy(), seconds * 1000)
-  const response = await queryByTcp(stream, clusterNameQuery).catch(() => Buffer.of())
+  const response = await queryByTcp(stream, apiServiceQuery).catch(() => Buffer.of())
   clearTimeout(timer)
   stream.destroy()
   if (response.length < 12) return { is: 'unresolved', why: 'it does not answer' }

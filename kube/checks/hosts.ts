@@ -3,7 +3,7 @@ import { hosts } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { adviseUp } from '../../engine/play/run-parts.ts'
 import type { Node, Pod } from '../api/objects.ts'
-import { type Boot, bootScript, readBoot } from '../nodes/node-reported.ts'
+import { type BootInfo, bootScript, parseBootInfo } from '../nodes/node-reported.ts'
 import { clusterOf, until } from './cluster-reader.ts'
 import { findUnready } from './nodes.ts'
 
@@ -13,11 +13,11 @@ const rebootSeconds = 600
 const settleSeconds = ({ lab }: Run): number => (lab.provider === 'local' ? 1200 : 600)
 
 /** Whether a host that powers off can be started again from here. With `hours`, EC2 terminates it. */
-export const canStart = (run: Run): boolean => !run.provider.hostsStay && run.lab.settings.hours === undefined
+export const canRestartHosts = (run: Run): boolean => !run.provider.hostsStay && run.lab.settings.hours === undefined
 
 /** For a check that powers a worker off: skips it unless another worker stays, and `up` can start the host again. */
-export function needsSpareWorker(run: Run, check: Check): Check {
-  if (!canStart(run)) return { ...check, skip: 'needs hosts that can be started again after a poweroff' }
+export function skipWithoutSpareWorker(run: Run, check: Check): Check {
+  if (!canRestartHosts(run)) return { ...check, skip: 'needs hosts that can be started again after a poweroff' }
   return skipUnless((run.lab.groups.get('workers') ?? []).length > 1, 'needs two workers', check)
 }
 
@@ -50,7 +50,7 @@ async function cutPower(run: Run, host: string): Promise<void> {
 }
 
 /** Cuts a worker's power while `write` sends load through another one, if there is one. Returns `write`'s summary. */
-export async function underPowerFailure(
+export async function writeDuringPowerFailure(
   run: Run,
   worker: string,
   write: (run: Run, fault: () => Promise<unknown>, through: string) => Promise<string>,
@@ -62,7 +62,7 @@ export async function underPowerFailure(
 
 /** Reboots hosts, all at once, and waits for them. */
 export async function rebootHosts(run: Run, names: readonly string[]): Promise<void> {
-  const before = await readBoots(run, names)
+  const before = await readBootInfos(run, names)
   // A container ends instead of rebooting.
   const inContainers = run.provider.name === 'docker'
   await Promise.all(
@@ -70,7 +70,7 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
   )
   if (inContainers) await startHosts(run)
   await until(run, `${names.join(', ')} to reboot`, rebootSeconds, async () => {
-    const now = await readBoots(run, names)
+    const now = await readBootInfos(run, names)
     const waiting = names.filter(host => (now.get(host)?.id ?? before.get(host)?.id) === before.get(host)?.id)
     return waiting.length === 0 ? true : `${waiting.join(', ')} did not reboot yet`
   })
@@ -80,10 +80,10 @@ export async function rebootHosts(run: Run, names: readonly string[]): Promise<v
 export async function waitUntilLabReady(run: Run): Promise<number> {
   const nodes = run.lab.groups.get('cluster') ?? []
   const reader = await clusterOf(run)
-  let boots: ReadonlyMap<string, Boot> = new Map()
+  let boots: ReadonlyMap<string, BootInfo> = new Map()
   return until(run, 'nodes and pods', settleSeconds(run), async () => {
     // Polling the hosts every second would take 10% of the CPU that they need to start their pods.
-    if (boots.size < nodes.length) boots = await readBoots(run, nodes)
+    if (boots.size < nodes.length) boots = await readBootInfos(run, nodes)
     const unreachable = nodes.filter(node => !boots.has(node))
     if (unreachable.length > 0) return `${unreachable.join(', ')} does not answer`
     const [liveNodes, pods] = await Promise.all([
@@ -95,14 +95,14 @@ export async function waitUntilLabReady(run: Run): Promise<number> {
 }
 
 /** Current boot of each host that answers. */
-async function readBoots(run: Run, names: readonly string[]): Promise<ReadonlyMap<string, Boot>> {
+async function readBootInfos(run: Run, names: readonly string[]): Promise<ReadonlyMap<string, BootInfo>> {
   const answers = await Promise.all(
-    names.map(async (host): Promise<(readonly [string, Boot])[]> => {
+    names.map(async (host): Promise<(readonly [string, BootInfo])[]> => {
       const answer = await run
         .reach()
         .readOn(host, bootScript)
         .catch(() => undefined)
-      return answer?.is === 'present' ? [[host, readBoot(answer.state)]] : []
+      return answer?.is === 'present' ? [[host, parseBootInfo(answer.state)]] : []
     }),
   )
   return new Map(answers.flat())

@@ -55,7 +55,7 @@ export async function sendRequest(
     else outgoing.end()
     return await waitForResponse(outgoing)
   } catch (error) {
-    throw new NoResponse(`${method} ${url}: ${reason(error, timeout)}`)
+    throw new NoResponse(`${method} ${url}: ${describeRequestError(error, timeout)}`)
   }
 }
 
@@ -82,7 +82,7 @@ export async function readBodyPrefix(response: IncomingMessage): Promise<string>
 }
 
 /** The signal has the reason for the abort; the error does not. */
-export function reason(error: unknown, timeout?: AbortSignal): string {
+export function describeRequestError(error: unknown, timeout?: AbortSignal): string {
   if (timeout?.aborted) return (timeout.reason as Error).message
   const { message, code } = error as NodeJS.ErrnoException
   return message || code || String(error)

@@ -3,12 +3,12 @@ import { createServer } from 'node:https'
 import { setTimeout } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { listen, serve } from '../../engine/connection/testing/http.ts'
-import { openAuthority } from '../../engine/pki/authority.ts'
+import { openCa } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { describeLoad, expectServed, noneLost, underLoad } from './load.ts'
+import { describeLoad, expectNoLostWrites, expectServed, underLoad } from './load.ts'
 
 suiteNeeds('ssh-keygen')
 
@@ -31,7 +31,7 @@ function counting(answer: RequestListener) {
 
 it('reaches a host by its name without name resolution, and trusts the given authority only', async () => {
   const folder = writeFolder()
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { key, certificate } = await authority.server('web', ['*.lab.test'])
   const { listener, got } = counting(({ headers }, answer) => answer.end(headers.host))
   const port = await listen(createServer({ key: key.reveal(), cert: certificate }, listener))
@@ -96,9 +96,9 @@ it('counts a write as lost if it is missing, or if a later one got its number', 
     pauseSeconds: 0,
     acknowledged,
   })
-  expect(noneLost(writes('1', '2'), ['1', '2', '3'])).toContain('2 acknowledged, 0 lost')
-  expect(() => noneLost(writes('1', '2'), ['1'])).toThrow('1 lost')
-  expect(() => noneLost(writes('1', '2', '2'), ['1', '2'])).toThrow('1 lost')
+  expect(expectNoLostWrites(writes('1', '2'), ['1', '2', '3'])).toContain('2 acknowledged, 0 lost')
+  expect(() => expectNoLostWrites(writes('1', '2'), ['1'])).toThrow('1 lost')
+  expect(() => expectNoLostWrites(writes('1', '2', '2'), ['1', '2'])).toThrow('1 lost')
 })
 
 it('a load was not served if every request failed, or if the pause was too long', () => {

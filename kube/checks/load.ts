@@ -2,7 +2,7 @@ import { setInterval } from 'node:timers/promises'
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { until } from './cluster-reader.ts'
-import { type ConnectOptions, readBodyPrefix, reason, sendRequest } from './http.ts'
+import { type ConnectOptions, describeRequestError, readBodyPrefix, sendRequest } from './http.ts'
 
 interface Request extends ConnectOptions {
   readonly method?: 'GET' | 'POST' | 'PUT'
@@ -77,7 +77,7 @@ type Writes = Load & { readonly acknowledged: readonly string[] }
  * Writes before, during and after a fault. `idOf` extracts the id of an acknowledged write from its response, so that
  * the caller can verify it afterwards.
  */
-export async function underWrites(
+export async function writeDuringFault(
   run: Run,
   { idOf, ...request }: Omit<Request, 'answered'> & { idOf(response: string): string },
   fault: () => Promise<unknown>,
@@ -95,7 +95,7 @@ export async function underWrites(
 }
 
 /** Describes the writes. The check fails unless each acknowledged one is among those that were kept. */
-export function noneLost(writes: Writes, kept: readonly string[]): string {
+export function expectNoLostWrites(writes: Writes, kept: readonly string[]): string {
   const unclaimed = new Set(kept)
   // A database that has lost a row may give its number to a later one.
   const lost = writes.acknowledged.filter(id => !unclaimed.delete(id))
@@ -127,7 +127,7 @@ async function tryRequest(run: Run, request: Request): Promise<string | undefine
     answered?.(text)
     return undefined
   } catch (error) {
-    return reason(error).replace(`${method} ${url}: `, '')
+    return describeRequestError(error).replace(`${method} ${url}: `, '')
   }
 }
 

@@ -1,7 +1,7 @@
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { builtIn } from '../api/kinds.ts'
+import { builtInKinds } from '../api/kinds.ts'
 import {
   type CronJob,
   type HorizontalPodAutoscaler,
@@ -14,16 +14,16 @@ import {
   showRef,
 } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
-import { clusterOf, until, untilGone, writerOf } from './cluster-reader.ts'
+import { clusterOf, deleteAndWait, until, writerOf } from './cluster-reader.ts'
 import { describeLoad, underLoad } from './load.ts'
-import { kubectlOf } from './scene.ts'
+import { runKubectl } from './scene.ts'
 
 /** Seconds until new pods run, on a lab of small hosts. */
 export const limitSeconds = 300
 
 /** Looks up a built-in kind by its name. */
 export function kindOf(kind: string): KindRef {
-  const found = builtIn.find(known => known.kind === kind)
+  const found = builtInKinds.find(known => known.kind === kind)
   if (!found) throw new TypeError(`${kind} is not a built-in kind`)
   return { apiVersion: found.apiVersion, kind }
 }
@@ -68,13 +68,13 @@ export class Namespace {
 
   /** Output of a command in a pod, or in one of a workload: `deployment/api`. */
   exec(run: Run, pod: string, ...command: readonly string[]): Promise<string> {
-    return kubectlOf(run, ['-n', this.name, 'exec', pod, '--', ...command], limitSeconds)
+    return runKubectl(run, ['-n', this.name, 'exec', pod, '--', ...command], limitSeconds)
   }
 
   /** Deletes a pod of a StatefulSet without a grace period, and waits until its successor is ready. */
   async replacePod(run: Run, name: string): Promise<void> {
     const before = await this.get<Pod>(run, 'Pod', name)
-    await kubectlOf(run, ['-n', this.name, 'delete', 'pod', name, '--force', '--grace-period=0'])
+    await runKubectl(run, ['-n', this.name, 'delete', 'pod', name, '--force', '--grace-period=0'])
     await until(run, `a new pod ${name}`, limitSeconds, async () => {
       const pod = await (await clusterOf(run)).get<Pod>(this.ref('Pod', name))
       if (!pod || pod.metadata.uid === before.metadata.uid) return 'there is none yet'
@@ -133,9 +133,9 @@ export class Namespace {
     const [job, namespace] = [this.ref('Job', name), this.name]
     const template = (await this.get<CronJob>(run, 'CronJob', cronJob)).spec.jobTemplate.spec
     const spec = command ? withCommand(template, command) : template
-    await untilGone(run, job)
+    await deleteAndWait(run, job)
     await writer.create({ ...kindOf('Job'), metadata: { name, namespace }, spec })
-    const log = () => kubectlOf(run, ['-n', namespace, 'logs', `job/${name}`, '--tail=1'])
+    const log = () => runKubectl(run, ['-n', namespace, 'logs', `job/${name}`, '--tail=1'])
     try {
       await until(run, name, limitSeconds, async () => {
         const { status } = await this.get<Job>(run, 'Job', name)

@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { unreachable } from '../../engine/connection/failures.ts'
 import { present } from '../../engine/resource/resource.ts'
-import type { ClusterReader, Where } from '../api/reader.ts'
+import type { ClusterReader, ListOptions } from '../api/reader.ts'
 import { checkNetwork } from './network.ts'
 
 const nodes = ['cp', 'worker1', 'worker2']
@@ -52,7 +52,7 @@ function check({ hosts = nodes, dns = ['cp', 'worker1'], routes, reply, withoutA
     NetworkPolicy: [{ spec: { podSelector: hasPolicy ? {} : { matchLabels: { app: 'other' } } } }],
   }
   const reader = {
-    list: async ({ kind }: { kind: string }, _: Where) => lists[kind],
+    list: async ({ kind }: { kind: string }, _: ListOptions) => lists[kind],
     get: async () => ({ spec: { clusterIP: service } }),
   }
   const tableOf = (host: string) =>

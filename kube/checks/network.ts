@@ -12,7 +12,7 @@ import { isReady } from '../api/readiness.ts'
 import { addons } from '../kubeadm/addons.ts'
 import { matches } from '../manifest/lint/selectors.ts'
 import { flannelPods } from '../nodes/pod-network.ts'
-import { clusterName, lookUp, type Reply } from './dns.ts'
+import { apiServiceDnsName, type DnsResult, queryClusterDns } from './dns.ts'
 
 export interface NodeAccess {
   read(host: string, script: string): Promise<Answer<string>>
@@ -42,7 +42,7 @@ export interface NetworkState {
 const namespace = 'kube-system'
 
 /** The pods of Flannel and kube-proxy. */
-export async function listAgents(reader: ClusterReader): Promise<readonly (readonly Pod[])[]> {
+export async function listNetworkPods(reader: ClusterReader): Promise<readonly (readonly Pod[])[]> {
   const kind = { apiVersion: 'v1', kind: 'Pod' }
   return Promise.all([
     reader.list<Pod>(kind, { namespace: flannelPods.namespace, labelSelector: flannelPods.selector }),
@@ -56,9 +56,9 @@ export async function checkNetwork(
   reader: ClusterReader,
   hosts: readonly string[],
 ): Promise<NetworkState> {
-  const [nodes, agents, service, slices, tables] = await Promise.all([
+  const [nodes, networkPods, service, slices, tables] = await Promise.all([
     reader.list<Node>({ apiVersion: 'v1', kind: 'Node' }),
-    listAgents(reader),
+    listNetworkPods(reader),
     reader.get<Service>({ apiVersion: 'v1', kind: 'Service', namespace, name: 'kube-dns' }),
     reader.list<EndpointSlice>(
       { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
@@ -67,14 +67,14 @@ export async function checkNetwork(
     // A host that does not answer is reported as such.
     Promise.all(hosts.map(host => access.read(host, 'cat /proc/net/route').catch(() => undefined))),
   ])
-  const members = hosts.map((name, index): Member => {
+  const members = hosts.map((name, index): NetworkNode => {
     const [node, table] = [nodes.find(({ metadata }) => metadata.name === name), tables[index]]
-    const hasAgents = agents.every(pods => pods.some(pod => pod.spec.nodeName === name && isReady(pod)))
+    const hasNetworkPods = networkPods.every(pods => pods.some(pod => pod.spec.nodeName === name && isReady(pod)))
     return {
       name,
       podRange: node?.spec.podCIDR,
       routes: table?.is === 'present' ? parseRoutes(table.state) : [],
-      isReady: table?.is === 'present' && node !== undefined && isReady(node) && hasAgents,
+      isReady: table?.is === 'present' && node !== undefined && isReady(node) && hasNetworkPods,
     }
   })
   const ready = members.filter(member => member.isReady)
@@ -108,7 +108,7 @@ const networkPolicies = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPoli
 const selectsDns = (policy: KubeObject): boolean =>
   matches((policy as { spec?: { podSelector?: unknown } }).spec?.podSelector ?? {}, { 'k8s-app': 'kube-dns' })
 
-interface Member {
+interface NetworkNode {
   readonly name: string
   readonly podRange: string | undefined
   readonly routes: readonly Route[]
@@ -135,14 +135,14 @@ function parseRoutes(table: string): readonly Route[] {
 }
 
 /** A Node that was deleted and has registered again gets another range, and no pod starts on the old bridge. */
-function findStaleBridge({ name, podRange, routes }: Member): readonly NodeFault[] {
+function findStaleBridge({ name, podRange, routes }: NetworkNode): readonly NodeFault[] {
   const bridged = routes.filter(({ link }) => link === 'cni0').map(({ to }) => to)
   if (bridged.length === 0 || bridged.includes(podRange ?? '')) return []
   return [{ node: name, why: `still has the pod addresses of a deleted Node, ${bridged[0]}`, hasStaleBridge: true }]
 }
 
 /** Covers the nodes without a DNS server, to which no request goes. */
-function findMissingRoutes(member: Member, all: readonly Member[]): readonly NodeFault[] {
+function findMissingRoutes(member: NetworkNode, all: readonly NetworkNode[]): readonly NodeFault[] {
   const missing = all.filter(other => other !== member && !member.routes.some(({ to }) => to === other.podRange))
   const names = missing.map(({ name }) => name).join(', ')
   return missing.length === 0 ? [] : [{ node: member.name, why: `has no route to the pods of ${names}` }]
@@ -162,13 +162,13 @@ const serversIn = ({ endpoints, ports }: EndpointSlice): readonly Target[] => {
   )
 }
 
-type Result = Reply & { readonly from: string; readonly to: Target }
+type Result = DnsResult & { readonly from: string; readonly to: Target }
 
 /** Timeouts of the two attempts. The second is long enough for a busy machine. */
 const attemptSeconds = [4, 10] as const
 
 async function request(access: NodeAccess, from: string, to: Target): Promise<Result> {
-  const attempt = (seconds: number) => lookUp(() => access.connect(from, to.address, to.port), seconds)
+  const attempt = (seconds: number) => queryClusterDns(() => access.connect(from, to.address, to.port), seconds)
   const first = await attempt(attemptSeconds[0])
   const isFinal = first.is === 'resolved' || first.is === 'not sent'
   return { ...(isFinal ? first : await sleep(500).then(() => attempt(attemptSeconds[1]))), from, to }
@@ -181,7 +181,8 @@ function evaluateResults(results: readonly Result[]): Omit<NetworkState, 'unread
   )
   if (unreachable.length > 0) return { faults: [...new Map(unreachable.map(fault => [fault.node, fault])).values()] }
   const wrong = direct.find(({ is }) => is === 'refused' || is === 'unresolved')
-  if (wrong) return { faults: [], dns: `CoreDNS on ${wrong.to.node} does not resolve ${clusterName}: ${wrong.why}` }
+  if (wrong)
+    return { faults: [], dns: `CoreDNS on ${wrong.to.node} does not resolve ${apiServiceDnsName}: ${wrong.why}` }
   const unrouted = results.filter(({ is, to }) => to.node === undefined && (is === 'unreachable' || is === 'refused'))
   return { faults: unrouted.map(({ from, why }) => ({ node: from, why: `cannot reach Services: ${why}` })) }
 }

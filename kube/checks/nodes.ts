@@ -2,10 +2,10 @@ import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
-import { shortened } from '../../engine/report/text.ts'
+import { truncateList } from '../../engine/report/text.ts'
 import { conditionOf, type Node, type Pod } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
-import { type Boot, bootScript, readBoot, staleIn } from '../nodes/node-reported.ts'
+import { type BootInfo, bootScript, findStaleStatus, parseBootInfo } from '../nodes/node-reported.ts'
 import { expectPresent } from '../nodes/target.ts'
 import { clusterOf } from './cluster-reader.ts'
 
@@ -17,7 +17,7 @@ export const nodesAndPods: Check = {
   id: 'S1-A1',
   title: 'Hosts answer, nodes are Ready, pods run',
   async look(run: Run): Promise<string> {
-    const boots = await readBoots(run)
+    const boots = await readBootInfos(run)
     const reader = await clusterOf(run)
     const onWait = (missing: string) => run.reach().waiting('cluster', 'nodes and pods', settleSeconds, missing)
     const timeoutError = (missing: string) => new CheckFailed(missing)
@@ -35,11 +35,11 @@ export const nodesAndPods: Check = {
 }
 
 /** The current boot of each host, read in parallel. Fails with the reason if a host does not answer. */
-async function readBoots(run: Run): Promise<ReadonlyMap<string, Boot>> {
+async function readBootInfos(run: Run): Promise<ReadonlyMap<string, BootInfo>> {
   const reads = run.lab.hosts.map(async ({ name }) => {
     await run.session(name)
     const answer = await run.reach().readOn(name, bootScript)
-    return [name, readBoot(expectPresent(answer, `The boot id of ${name}`))] as const
+    return [name, parseBootInfo(expectPresent(answer, `The boot id of ${name}`))] as const
   })
   const results = await Promise.allSettled(reads)
   const failures = results.flatMap(answer => {
@@ -56,7 +56,7 @@ export function findUnready(
   hosts: readonly string[],
   nodes: readonly Node[],
   pods: readonly Pod[],
-  boots: ReadonlyMap<string, Boot>,
+  boots: ReadonlyMap<string, BootInfo>,
 ): string | undefined {
   const [expected, actual] = [[...hosts].sort(), nodes.map(({ metadata }) => metadata.name).sort()]
   if (String(actual) !== String(expected))
@@ -67,7 +67,7 @@ export function findUnready(
     const { name } = node.metadata
     const boot = boots.get(name)
     const own = pods.filter(({ spec }) => spec.nodeName === name)
-    const why = boot && staleIn(boot, node, own)
+    const why = boot && findStaleStatus(boot, node, own)
     return why ? [`${name}: ${why}`] : []
   })
   if (stale.length > 0) return `no new report yet: ${stale.join('; ')}`
@@ -76,7 +76,7 @@ export function findUnready(
     .filter(({ ready }) => !ready)
     .map(({ name, why }) => `${name} (${why})`)
   if (notRunning.length === 0) return undefined
-  return `not running: ${shortened(notRunning, 3).join(', ')}`
+  return `not running: ${truncateList(notRunning, 3).join(', ')}`
 }
 
 const describeNode = ({ metadata, status }: Node): string =>

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { NoResponse } from './cluster-reader.ts'
-import { kubectlOf } from './scene.ts'
+import { runKubectl } from './scene.ts'
 
 async function failureFor(stderr: string): Promise<unknown> {
   const connection = { exec: async () => ({ code: 1, stdout: Buffer.of(), stderr }) }
   const run = partialRun({ lab: { groups: new Map() }, session: async () => ({ connection }) })
-  return kubectlOf(run, ['exec']).catch(error => error)
+  return runKubectl(run, ['exec']).catch(error => error)
 }
 
 test.each([

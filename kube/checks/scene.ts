@@ -26,14 +26,14 @@ export const withCommands = (check: Check, after: () => Promise<void>, before?: 
 })
 
 /** Shows and runs a command of kubectl on the control plane. */
-export const onMaster = async (run: Run, args: string): Promise<void> => {
+export const showKubectl = async (run: Run, args: string): Promise<void> => {
   const host = pickControlPlane(run)
   showCommand(run, `kubectl ${args}`, host)
   showOutput(run, await kubectl(run, args))
 }
 
 /** Shows and runs a command on a host. */
-export async function onHost(run: Run, host: string, command: string): Promise<void> {
+export async function showHostCommand(run: Run, host: string, command: string): Promise<void> {
   showCommand(run, command, host)
   showOutput(run, await outputOf(run, host, command))
 }
@@ -43,7 +43,7 @@ export const kubectl = (run: Run, args: string): Promise<string> =>
   outputOf(run, pickControlPlane(run), kubectlScript(args))
 
 /** Runs a kubectl command that may change something, such as `exec`, on the control plane. Quotes each argument. */
-export async function kubectlOf(run: Run, args: readonly string[], timeoutSeconds = 120): Promise<string> {
+export async function runKubectl(run: Run, args: readonly string[], timeoutSeconds = 120): Promise<string> {
   const { connection } = await run.session(pickControlPlane(run))
   const stdin = kubectlScript(args.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })

@@ -1,5 +1,5 @@
 import type { Node, Pod } from '../api/objects.ts'
-import { podState, readiness } from '../api/readiness.ts'
+import { nodeReadiness, podState } from '../api/readiness.ts'
 import { stringsAt } from '../manifest/references.ts'
 
 /** A pod that shares its node with another of its ReplicaSet, although it prefers a node of its own and one is free. */
@@ -14,7 +14,7 @@ export interface CrowdedPod {
  */
 export function findCrowdedPods(pods: readonly Pod[], nodes: readonly Node[]): readonly CrowdedPod[] {
   const schedulable = nodes.filter(
-    node => readiness(node).ready && !node.spec.unschedulable && !node.spec.taints?.length,
+    node => nodeReadiness(node).ready && !node.spec.unschedulable && !node.spec.taints?.length,
   )
   const ownerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.uid
   const spreading = pods.filter(pod => ownerOf(pod) && prefersOwnNode(pod) && !pod.metadata.deletionTimestamp)

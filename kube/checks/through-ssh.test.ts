@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { firewalledHost } from '../../engine/play/testing/ports.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { resolveAt } from './dns.ts'
@@ -28,8 +28,8 @@ describe.runIf(needs('root', '/usr/sbin/sshd'))('checks of a host of which only 
   })
 
   test('verify the certificate for the name in the URL', async () => {
-    const authority = await makeAuthority('lab', 1)
-    const { key, certificate: cert } = await makeServer(authority, ['shop.lab.test'], 1)
+    const authority = await createCaCertificate('lab', 1)
+    const { key, certificate: cert } = await createServerCertificate(authority, ['shop.lab.test'], 1)
     const port = await listen(https.createServer({ key, cert }, ({ headers }, response) => response.end(headers.host)))
     const get = (name: string) =>
       sendRequest('GET', `https://${name}:${port}/`, { ...options(), ca: authority.certificate })

@@ -6,7 +6,7 @@ import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { type NodesReader, type NodesWriter, onNodes } from '../nodes/target.ts'
+import { type NodesReader, type NodesWriter, nodesProbe } from '../nodes/target.ts'
 import { etcdctlScript, findHealthyMember } from './etcd.ts'
 
 export type Alarm = 'NOSPACE' | 'CORRUPT'
@@ -76,12 +76,14 @@ export function etcdWritable(members: readonly string[]): Resource<Alarm | null,
     id: 'etcd',
     // An alarm is raised by the next write, which may come after this resource was checked.
     waits: true,
-    probe: onNodes(nodes => readAlarm(nodes, members).then(alarm => (alarm.is === 'present' ? alarm : present(null)))),
+    probe: nodesProbe(nodes =>
+      readAlarm(nodes, members).then(alarm => (alarm.is === 'present' ? alarm : present(null))),
+    ),
     diff: current =>
       current.is === 'present' && current.state ? [{ attribute: 'alarm', before: current.state, after: null }] : [],
     refuse: current => (current.is === 'present' && current.state === 'CORRUPT' ? alarmFailures.CORRUPT : undefined),
     // Queued behind the rolling restarts, so that the other members have a raised quota first.
-    apply: nodes => nodes.inTurn(members[0] ?? '', () => reclaimSpace(nodes, members)),
+    apply: nodes => nodes.runSerially(members[0] ?? '', () => reclaimSpace(nodes, members)),
   }
 }
 

@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
-import { isDue, namesOf, parseCertificate, sortNames } from '../../engine/pki/renewal.ts'
+import { isDueForRenewal, namesOf, parseCertificate, sortNames } from '../../engine/pki/renewal.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
 import type { Difference } from '../kubeadm/compare.ts'
@@ -18,7 +18,7 @@ export interface Credential {
   readonly usedBy?: Component
 }
 
-const pair = (name: string, ca: string, usedBy?: Component): Credential => ({
+const keyPair = (name: string, ca: string, usedBy?: Component): Credential => ({
   file: `pki/${name}.crt`,
   phase: `certs ${name.replace('/', '-')}`,
   ca: `pki/${ca}.crt`,
@@ -32,19 +32,19 @@ const kubeconfig = (name: string, usedBy?: Component): Credential => ({
   ...(usedBy && { usedBy }),
 })
 
-const servingCert = pair('apiserver', 'ca', 'kube-apiserver')
-export const etcdClient = pair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver')
-const etcdMemberCerts = [pair('etcd/server', 'etcd/ca', 'etcd'), pair('etcd/peer', 'etcd/ca', 'etcd')]
+const servingCert = keyPair('apiserver', 'ca', 'kube-apiserver')
+export const etcdClient = keyPair('apiserver-etcd-client', 'etcd/ca', 'kube-apiserver')
+const etcdMemberCerts = [keyPair('etcd/server', 'etcd/ca', 'etcd'), keyPair('etcd/peer', 'etcd/ca', 'etcd')]
 /** Only an init creates it, and kubeadm's manual advises moving it off the host. */
 const superAdmin = kubeconfig('super-admin')
 
 export const credentials: readonly Credential[] = [
   servingCert,
-  pair('apiserver-kubelet-client', 'ca', 'kube-apiserver'),
+  keyPair('apiserver-kubelet-client', 'ca', 'kube-apiserver'),
   etcdClient,
-  pair('front-proxy-client', 'front-proxy-ca', 'kube-apiserver'),
+  keyPair('front-proxy-client', 'front-proxy-ca', 'kube-apiserver'),
   ...etcdMemberCerts,
-  pair('etcd/healthcheck-client', 'etcd/ca'),
+  keyPair('etcd/healthcheck-client', 'etcd/ca'),
   kubeconfig('admin'),
   superAdmin,
   kubeconfig('controller-manager', 'kube-controller-manager'),
@@ -63,7 +63,7 @@ export function credentialsOf({ isEtcdHost, etcdServers }: NodeSettings): readon
  */
 export function issueScript(credential: Credential, settings: NodeSettings, paths: NodePaths): string {
   const isSkipped = credential === etcdClient && settings.etcdServers !== undefined
-  const config = isSkipped ? `${paths.ours}/kubeadm-etcd-client.yaml` : paths.initConfig
+  const config = isSkipped ? `${paths.stateDir}/kubeadm-etcd-client.yaml` : paths.initConfig
   return sh`rm -f ${filesOf(credential).map(file => `${paths.kubernetes}/${file}`)}
 ${raw(isSkipped ? sh`printf %s ${initConfig({ ...settings, etcdServers: undefined }, paths)} >${config}` : '')}
 kubeadm init phase ${credential.phase.split(' ')} --config ${config} >/dev/null
@@ -93,7 +93,7 @@ function certificateIn(text = ''): X509Certificate | undefined {
 const dayOf = ({ validTo }: X509Certificate): string => new Date(validTo).toISOString().slice(0, 10)
 
 /** The change of a certificate that has expired or is in the last third of its lifetime. */
-export const renewal = (name: string, certificate: X509Certificate): Difference => ({
+export const renewalChange = (name: string, certificate: X509Certificate): Difference => ({
   attribute: `${name} expiry`,
   before: dayOf(certificate),
   after: 'in a year',
@@ -120,7 +120,7 @@ export function compareCredential(
     ...(etcdMemberCerts.includes(credential) ? compareNames(file, names, sortNames([...names, settings.address])) : []),
     ...(credential === servingCert ? compareNames(file, names, servingNames(settings)) : []),
     ...(isKubeconfig(credential) ? compareServer(file, read(file), serverOf(credential, settings)) : []),
-    ...(isDue(certificate, now) ? [renewal(file, certificate)] : []),
+    ...(isDueForRenewal(certificate, now) ? [renewalChange(file, certificate)] : []),
   ]
 }
 

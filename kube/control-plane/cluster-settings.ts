@@ -5,15 +5,15 @@ import type { Json } from '../../engine/report/events.ts'
 import { absent, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { type AnyObject, type ConfigMap, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { readiness } from '../api/readiness.ts'
+import { nodeReadiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { type AddonSettings, addons, parseAddon } from '../kubeadm/addons.ts'
 import { compareFields, compareLines, compareYaml, type Difference, parseMapping } from '../kubeadm/compare.ts'
 import { type DesiredSettings, endpointOf, type NodeSettings, resolveSettings } from '../kubeadm/config.ts'
-import { Rendering, recordOf } from '../kubeadm/render.ts'
+import { dryRunRecordPath, KubeadmDryRun } from '../kubeadm/render.ts'
 import { statusOf } from '../manifest/status.ts'
-import { podTroubles } from '../nodes/pods-ready.ts'
-import { type Files, filesScript, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
+import { diagnosePods } from '../nodes/pods-ready.ts'
+import { type Files, filesScript, type NodesWriter, nodesProbe, parseFiles } from '../nodes/target.ts'
 import { compareServer } from './certificates.ts'
 import { restartAnnotation } from './restart.ts'
 
@@ -34,13 +34,16 @@ type State = { readonly changes: readonly Difference[]; readonly isRecorded: boo
 export function clusterSettings(wanted: DesiredSettings, addon: AddonSettings): Resource<State, NodesWriter> {
   const { host } = wanted
   const settings = resolveSettings(wanted)
-  let rendering: Rendering | undefined
-  const render = (): Rendering => (rendering ??= new Rendering('objects', settings.now()))
+  let rendering: KubeadmDryRun | undefined
+  const render = (): KubeadmDryRun => (rendering ??= new KubeadmDryRun('objects', settings.now()))
   return {
     kind: 'cluster-settings',
     id: wanted.lab,
-    probe: onNodes(async nodes => {
-      const [output, api] = await Promise.all([nodes.read(host, filesScript([recordOf('objects')])), nodes.api()])
+    probe: nodesProbe(async nodes => {
+      const [output, api] = await Promise.all([
+        nodes.read(host, filesScript([dryRunRecordPath('objects')])),
+        nodes.api(),
+      ])
       if (api.is !== 'present') return api
       if (output.is !== 'present') return output
       if (settings.value === undefined) return unknown(`until ${settings.what} are known`)
@@ -198,13 +201,13 @@ async function rollOut(
       status.containerStatuses?.some(({ restartCount }) => restartCount > 1),
     )
     if (crashing.length > 0) {
-      const problems = await podTroubles(api, crashing.slice(0, 1))
+      const problems = await diagnosePods(api, crashing.slice(0, 1))
       await restart('undo')
       await setPending(null)
       throw rolledBack(workload.name, problems.join('; '))
     }
     // A node that is not ready holds a rollout up, and may be repaired only later in this run.
-    if (!found || !nodes.every(node => readiness(node).ready)) return true
+    if (!found || !nodes.every(node => nodeReadiness(node).ready)) return true
     const { ready, why } = statusOf(found)
     return ready || why
   })

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { decide, type Observed, planEtcdQuery } from './decision.ts'
 import { sharedFiles } from './shared-files.ts'
-import { type Evidence, parseEvidence } from './survey.ts'
+import { type ControlPlaneState, parseHostState } from './survey.ts'
 
 /** The truth about a host of a cluster that has worked. */
 interface Host {
@@ -22,10 +22,10 @@ const states: readonly Host[] = [
   ),
 ]
 
-const blank = parseEvidence('')
+const blank = parseHostState('')
 const isMoved = ({ manifest }: Host): boolean => manifest === 'names another folder'
 
-function evidenceOf(host: Host): Answer<Evidence> {
+function evidenceOf(host: Host): Answer<ControlPlaneState> {
   if (host.reach !== 'answers') return host.reach === 'gone' ? absent : unknown('no answer')
   return present({
     ...blank,
@@ -40,7 +40,7 @@ function evidenceOf(host: Host): Answer<Evidence> {
 const names = ['cp', 'cp2', 'cp3']
 const lab = { name: 'demo', asked: { inventory: 'my.yaml' }, groups: new Map([['cluster', ['cp', 'worker1']]]) }
 
-const observe = (answers: readonly Answer<Evidence>[], takeOver: readonly string[] = []): Observed => ({
+const observe = (answers: readonly Answer<ControlPlaneState>[], takeOver: readonly string[] = []): Observed => ({
   lab,
   takeOver,
   etcdHosts: new Map(),
@@ -136,7 +136,7 @@ test.each(['missing', 'empty'] as const)('keys with %s data are refused with bot
   expect(decideFor([host, host, host], ['cp']).failure?.code).toBe('etcd-data-lost')
 })
 
-test.each<[string, Partial<Evidence>, string | undefined]>([
+test.each<[string, Partial<ControlPlaneState>, string | undefined]>([
   ['an unfinished init', { cluster: 'demo', sharedFiles, isUnfinished: true, isInitializing: true }, undefined],
   ['a restored backup', { sharedFiles, hasData: true, otherFolder: '/var/lib/etcd-old' }, undefined],
   ["the user's own CA", { sharedFiles }, undefined],

@@ -3,17 +3,17 @@
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
 import { type EtcdMember, hasQuorum } from './etcd.ts'
-import { type AdvisedLab, adviseChoice, adviseRestoreOrRestart } from './etcd-data.ts'
+import { type AdviceContext, adviseOnMovedData, adviseRestoreOrRestart } from './etcd-data.ts'
 import {
-  type Evidence,
-  type Findings,
+  type ControlPlaneState,
   findLostKeys,
   findMembershipBlocker,
-  keysLost,
-  listEvidence,
+  type HostStates,
+  listHostStates,
+  lostKeysFailure,
   type Survey,
   summarize,
-  twoClusters,
+  twoClustersFailure,
 } from './survey.ts'
 import {
   findForeignMember,
@@ -22,21 +22,21 @@ import {
   hasKeys,
   isStacked,
   withExternalEtcd,
-  withKeysAsData,
+  withMembershipByKeys,
 } from './topology.ts'
 
 export interface Observed {
-  readonly lab: AdvisedLab & { readonly name: string }
-  readonly controlPlanes: Findings
+  readonly lab: AdviceContext & { readonly name: string }
+  readonly controlPlanes: HostStates
   /** The group `etcd`; empty unless the inventory asks for an external etcd. */
-  readonly etcdHosts: Findings
+  readonly etcdHosts: HostStates
   /** The hosts of `--take-over`. */
   readonly takeOver: readonly string[]
   readonly addressOf: (host: string) => string | undefined
   /** The members that etcd lists, if `planEtcdQuery` names hosts to ask. */
   readonly etcd?: Answer<readonly EtcdMember[]> | undefined
-  /** The member list from the hosts of `findUnlisted`. */
-  readonly rivalEtcd?: Answer<readonly EtcdMember[]>
+  /** The member list from the hosts of `findUnlistedMembers`. */
+  readonly unlistedEtcd?: Answer<readonly EtcdMember[]>
 }
 
 export interface Decision {
@@ -49,11 +49,11 @@ export interface Decision {
 
 export function decide(observed: Observed): Decision {
   const { lab, controlPlanes, etcdHosts, takeOver } = observed
-  const findings = etcdFindingsOf(observed)
+  const hostStates = etcdHostStatesOf(observed)
   const etcdSurvey = summarizeEtcd(observed)
-  const moved = findMovedData(lab, findings)
+  const moved = findMovedData(lab, hostStates)
   if (isExternal(observed)) {
-    const byKeys = withKeysAsData(controlPlanes)
+    const byKeys = withMembershipByKeys(controlPlanes)
     const survey = withExternalEtcd(summarize(lab.name, byKeys), etcdSurvey)
     const blocker =
       findMembershipBlocker(survey, byKeys, undefined, observed.addressOf) ??
@@ -64,11 +64,15 @@ export function decide(observed: Observed): Decision {
     return { survey, blocker, repairBlocker: findLostKeys(survey) }
   }
   const blocker = findMissingEtcd(controlPlanes) ?? (moved ? undefined : findEtcdBlocker(observed))
-  const partial = etcdSurvey.members.length === 0 ? findPartialCluster(lab, findings) : undefined
+  const partial = etcdSurvey.members.length === 0 ? findPartialCluster(lab, hostStates) : undefined
   if (moved || !partial?.hosts.every(host => takeOver.includes(host)))
     return { survey: etcdSurvey, blocker, repairBlocker: moved ?? partial?.failure ?? findLostKeys(etcdSurvey) }
-  const cleared = new Map([...findings].map(([host, found]) => [host, partial.hosts.includes(host) ? absent : found]))
-  const survey = { ...summarize(lab.name, cleared), version: listEvidence(findings)[0]?.version, resets: partial.hosts }
+  const cleared = new Map([...hostStates].map(([host, found]) => [host, partial.hosts.includes(host) ? absent : found]))
+  const survey = {
+    ...summarize(lab.name, cleared),
+    version: listHostStates(hostStates)[0]?.version,
+    resets: partial.hosts,
+  }
   return { survey, blocker, repairBlocker: undefined }
 }
 
@@ -77,7 +81,7 @@ const isExternal = ({ lab, controlPlanes, etcdHosts }: Observed): boolean =>
   etcdHosts.size > 0 && !isStacked(lab.name, controlPlanes)
 
 /** The state of the hosts that run etcd. An empty etcd on a finished control plane is not the cluster's data. */
-function etcdFindingsOf(observed: Observed): Findings {
+function etcdHostStatesOf(observed: Observed): HostStates {
   if (isExternal(observed)) return observed.etcdHosts
   return new Map(
     [...observed.controlPlanes].map(([host, answer]) => [
@@ -94,17 +98,17 @@ function etcdFindingsOf(observed: Observed): Findings {
 
 function summarizeEtcd(observed: Observed): Survey {
   const { lab, etcd } = observed
-  return summarize(lab.name, etcdFindingsOf(observed), etcd?.is === 'present' ? etcd.state : undefined)
+  return summarize(lab.name, etcdHostStatesOf(observed), etcd?.is === 'present' ? etcd.state : undefined)
 }
 
 /** Whether the control plane goes from one host to several, or back. */
 export function switchesEndpoint(observed: Observed): boolean {
-  const findings = isExternal(observed) ? withKeysAsData(observed.controlPlanes) : etcdFindingsOf(observed)
-  const { members, hasProxy } = summarize(observed.lab.name, findings)
-  const isHighlyAvailable = findings.size > 1
+  const hostStates = isExternal(observed) ? withMembershipByKeys(observed.controlPlanes) : etcdHostStatesOf(observed)
+  const { members, hasProxy } = summarize(observed.lab.name, hostStates)
+  const isHighlyAvailable = hostStates.size > 1
   return (
     (isHighlyAvailable || hasProxy) &&
-    listEvidence(findings).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isHighlyAvailable)
+    listHostStates(hostStates).some(({ host, usesProxy }) => members.includes(host) && usesProxy !== isHighlyAvailable)
   )
 }
 
@@ -113,31 +117,31 @@ export function planEtcdQuery(observed: Observed): {
   readonly hosts: readonly string[]
   readonly needsQuorum: boolean
 } {
-  const findings = etcdFindingsOf(observed)
-  const { members, hasProxy } = summarize(observed.lab.name, findings)
-  const answered = listEvidence(findings).filter(({ host }) => members.includes(host)).length
-  const isScalingIn = !isExternal(observed) && findings.size === 1 && switchesEndpoint(observed)
+  const hostStates = etcdHostStatesOf(observed)
+  const { members, hasProxy } = summarize(observed.lab.name, hostStates)
+  const answered = listHostStates(hostStates).filter(({ host }) => members.includes(host)).length
+  const isScalingIn = !isExternal(observed) && hostStates.size === 1 && switchesEndpoint(observed)
   return {
-    hosts: answered > 0 && (isExternal(observed) || findings.size > 1 || hasProxy) ? members : [],
-    needsQuorum: answered === members.length && (answered < findings.size || isScalingIn),
+    hosts: answered > 0 && (isExternal(observed) || hostStates.size > 1 || hasProxy) ? members : [],
+    needsQuorum: answered === members.length && (answered < hostStates.size || isScalingIn),
   }
 }
 
 /** Hosts that have the files of a member, but that etcd does not list. */
-export const findUnlisted = (observed: Observed): readonly string[] =>
+export const findUnlistedMembers = (observed: Observed): readonly string[] =>
   planEtcdQuery(observed).hosts.filter(host => !summarizeEtcd(observed).members.includes(host))
 
 function findEtcdBlocker(observed: Observed): Failure | undefined {
-  const { etcd, rivalEtcd, addressOf } = observed
+  const { etcd, unlistedEtcd, addressOf } = observed
   const survey = summarizeEtcd(observed)
-  if (rivalEtcd?.is === 'present' && hasQuorum(rivalEtcd.state))
-    return twoClusters(findUnlisted(observed).join(', '), survey.members.join(', '))
+  if (unlistedEtcd?.is === 'present' && hasQuorum(unlistedEtcd.state))
+    return twoClustersFailure(findUnlistedMembers(observed).join(', '), survey.members.join(', '))
   const changesMembers = planEtcdQuery(observed).needsQuorum || survey.leavers.length > 0
-  return findMembershipBlocker(survey, etcdFindingsOf(observed), changesMembers ? etcd : undefined, addressOf)
+  return findMembershipBlocker(survey, etcdHostStatesOf(observed), changesMembers ? etcd : undefined, addressOf)
 }
 
-function findMovedData(lab: Observed['lab'], findings: Findings): Failure | undefined {
-  const moved = listEvidence(findings).find(
+function findMovedData(lab: Observed['lab'], hostStates: HostStates): Failure | undefined {
+  const moved = listHostStates(hostStates).find(
     ({ cluster, isUnfinished, otherFolder }) => cluster === lab.name && !isUnfinished && otherFolder,
   )
   if (!moved?.otherFolder) return undefined
@@ -146,7 +150,7 @@ function findMovedData(lab: Observed['lab'], findings: Findings): Failure | unde
     message: `etcd on ${moved.host} has its data in ${moved.otherFolder}, not in /var/lib/etcd`,
     place: moved.host,
     cause: 'Repairing its manifest would abandon that data. The control plane was left unchanged.',
-    next: adviseChoice(lab, moved.host, moved.otherFolder),
+    next: adviseOnMovedData(lab, moved.host, moved.otherFolder),
   }
 }
 
@@ -170,18 +174,20 @@ export function findOrphanedNodes(
 /** For a control plane without members: the hosts that have a cluster's keys without its data, or the reverse. */
 function findPartialCluster(
   lab: Observed['lab'],
-  findings: Findings,
+  hostStates: HostStates,
 ): { readonly hosts: readonly string[]; readonly failure: Failure } | undefined {
-  const ours = listEvidence(findings).filter(
+  const ours = listHostStates(hostStates).filter(
     ({ cluster = lab.name, isInitializing }) => cluster === lab.name && !isInitializing,
   )
   // Keys on a host that has never been in the cluster are the user's own CA, which an init uses.
-  const hadData = (found: Evidence): boolean => hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)
+  const hadData = (found: ControlPlaneState): boolean =>
+    hasKeys(found) && (found.cluster !== undefined || found.isUnfinished)
   const partial = ours.filter(found => hadData(found) || (found.hasData && !hasKeys(found)))
   const hosts = partial.map(({ host }) => host)
   const next = `Put the files back if you have moved them.\n${adviseRestoreOrRestart(lab)}`
   if (hosts.length === 0) return undefined
-  if (!partial.some(hadData)) return { hosts, failure: { ...keysLost(hosts, ["the keys of etcd's data"]), next } }
+  if (!partial.some(hadData))
+    return { hosts, failure: { ...lostKeysFailure(hosts, ["the keys of etcd's data"]), next } }
   const failure = {
     code: 'etcd-data-lost',
     message: `The cluster's data is gone from /var/lib/etcd on ${hosts.join(', ')}`,

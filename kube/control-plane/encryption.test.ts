@@ -2,13 +2,14 @@ import { expect, test } from 'vitest'
 import { absent, present } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { encryptionConfig, identity, type Key, parseKeys } from '../kubeadm/encryption-config.ts'
+import { encryptionConfig, identityProvider, type Key, parseKeys } from '../kubeadm/encryption-config.ts'
 import type { NodesWriter } from '../nodes/target.ts'
 import { secretsEncrypted } from './encryption.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 const { encryption } = nodePaths()
-const keyOf = (name: string): Key => (name === identity ? { name } : { name, secret: new Secret(`value-of-${name}`) })
+const keyOf = (name: string): Key =>
+  name === identityProvider ? { name } : { name, secret: new Secret(`value-of-${name}`) }
 const manifest = '{ kind: Pod, spec: { containers: [{}] } }'
 const killed = new Error('killed')
 /** Parsing YAML at every step would take most of the time. */
@@ -80,7 +81,7 @@ class Servers {
       read,
       shell: async (host: string) => ({ host, run: run(host), waiting: () => undefined }),
       apiWriter: async () => api,
-      inTurn: (_: string, change: () => Promise<unknown>) => change(),
+      runSerially: (_: string, change: () => Promise<unknown>) => change(),
       once: (_: string, work: () => Promise<unknown>) => work(),
       hostsOf: () => [],
     } as unknown as NodesWriter
@@ -88,9 +89,9 @@ class Servers {
 }
 
 const changes = [
-  [identity, 'key1'],
+  [identityProvider, 'key1'],
   ['key1', 'key2'],
-  ['key1', identity],
+  ['key1', identityProvider],
 ] as const
 const cases = [['cp'], ['cp', 'cp2', 'cp3']].flatMap(hosts => changes.map(([from, to]) => ({ hosts, from, to })))
 
@@ -128,5 +129,8 @@ test('a rotation is pending until every host has only the new key', () => {
   const isPending = (key: string, names: string[][]) =>
     secretsEncrypted(key, []).diff(present(names), { change: () => false }).length > 0
   expect([isPending('key2', [['key2'], ['key2', 'key1']]), isPending('key1', [[]])]).toEqual([true, true])
-  expect([isPending('key2', [['key2'], ['key2']]), isPending(identity, [[], [identity]])]).toEqual([false, false])
+  expect([isPending('key2', [['key2'], ['key2']]), isPending(identityProvider, [[], [identityProvider]])]).toEqual([
+    false,
+    false,
+  ])
 })

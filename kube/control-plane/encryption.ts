@@ -8,13 +8,13 @@ import { refOf } from '../api/objects.ts'
 import { nodePaths } from '../kubeadm/config.ts'
 import {
   encryptionConfig,
-  identity,
+  identityProvider,
   type Key,
   keyNameLine,
   parseKeyNames,
   parseKeys,
 } from '../kubeadm/encryption-config.ts'
-import { expectPresent, filesScript, type NodesWriter, onNodes, parseFiles } from '../nodes/target.ts'
+import { expectPresent, filesScript, type NodesWriter, nodesProbe, parseFiles } from '../nodes/target.ts'
 import { compactScript } from './alarms.ts'
 import { etcdctlScript, findEtcdHost } from './etcd.ts'
 import { restartComponents } from './restart.ts'
@@ -23,8 +23,8 @@ const paths = nodePaths()
 const apiServerManifest = `${paths.manifests}/kube-apiserver.yaml`
 
 /** A host without the file stores Secrets unencrypted. */
-export const hasOnly = (key: string, namesByHost: readonly (readonly string[])[]): boolean =>
-  namesByHost.every(names => (names.join() || identity) === key)
+export const usesOnlyKey = (key: string, namesByHost: readonly (readonly string[])[]): boolean =>
+  namesByHost.every(names => (names.join() || identityProvider) === key)
 
 /**
  * All Secrets in etcd are encrypted with one key, or with none if that is `identity`. Each stage reaches every API
@@ -38,7 +38,7 @@ export function secretsEncrypted(
   return {
     kind: 'secrets-encryption',
     id: 'etcd',
-    probe: onNodes(async nodes => {
+    probe: nodesProbe(async nodes => {
       const answers = await Promise.all(
         hosts.map(host => nodes.read(host, filesScript([paths.encryption], keyNameLine))),
       )
@@ -48,14 +48,18 @@ export function secretsEncrypted(
       )
     }),
     diff(current) {
-      if (current.is === 'absent' || hasOnly(name, current.state)) return []
+      if (current.is === 'absent' || usesOnlyKey(name, current.state)) return []
       return [
-        { attribute: 'key', before: [...new Set(current.state.flat())].sort().join(', ') || identity, after: name },
+        {
+          attribute: 'key',
+          before: [...new Set(current.state.flat())].sort().join(', ') || identityProvider,
+          after: name,
+        },
       ]
     },
     async apply(nodes) {
       const current = new Map(await Promise.all(hosts.map(async host => [host, await readKeys(nodes, host)] as const)))
-      for (const stage of stagesTo(name, [...current.values()])) {
+      for (const stage of planKeyRotation(name, [...current.values()])) {
         if (stage === 'rewrite') await rewriteSecrets(nodes, hosts[0] ?? '', name)
         else
           for (const [host, keys] of current) {
@@ -71,8 +75,9 @@ export function secretsEncrypted(
 type Stage = 'rewrite' | ((keys: readonly Key[]) => readonly Key[])
 
 /** A key that any host has is never generated again. */
-export function stagesTo(name: string, current: readonly (readonly Key[])[]): readonly Stage[] {
-  const generated = name === identity ? { name } : { name, secret: new Secret(randomBytes(32).toString('base64')) }
+export function planKeyRotation(name: string, current: readonly (readonly Key[])[]): readonly Stage[] {
+  const generated =
+    name === identityProvider ? { name } : { name, secret: new Secret(randomBytes(32).toString('base64')) }
   const key = current.flat().find(known => known.name === name) ?? generated
   const others = (keys: readonly Key[]): readonly Key[] => keys.filter(other => other.name !== name)
   const decrypt: Stage = keys => (others(keys).length < keys.length ? keys : [...keys, key])
@@ -122,4 +127,4 @@ async function rewriteSecrets(nodes: NodesWriter, host: string, name: string): P
 /** Counts the Secrets in etcd that do not start with the prefix of this key. */
 const countOthersScript = (name: string): string => sh`${raw(etcdctlScript)}
 fields=$(etcdctl get --prefix /registry/secrets/ --write-out fields)
-printf '%s\n' "$fields" | grep '^"Value" : ' | grep -cvF ${`"Value" : "${name === identity ? 'k8s\\x00' : `k8s:enc:secretbox:v1:${name}:`}`} || :`
+printf '%s\n' "$fields" | grep '^"Value" : ' | grep -cvF ${`"Value" : "${name === identityProvider ? 'k8s\\x00' : `k8s:enc:secretbox:v1:${name}:`}`} || :`

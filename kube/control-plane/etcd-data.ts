@@ -1,6 +1,6 @@
 // Locates etcd's data on a host. If it is missing or has moved, the user gets advice and chooses which data to keep.
 import { dirname, join, relative, resolve } from 'node:path/posix'
-import { type Asked, adviseRestore, commandFor } from '../../engine/inventory/command-for.ts'
+import { adviseRestore, commandFor, type LabSelection } from '../../engine/inventory/command-for.ts'
 import type { NewestBackup } from '../../engine/report/events.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { parseMapping } from '../kubeadm/compare.ts'
@@ -63,24 +63,24 @@ function dataFolderOf(manifest: string): string | undefined {
 }
 
 /** What the advice needs to know of a lab. */
-export interface AdvisedLab {
-  readonly asked?: Asked
+export interface AdviceContext {
+  readonly asked?: LabSelection
   readonly backup?: NewestBackup | undefined
   readonly groups: ReadonlyMap<string, readonly string[]>
 }
 
 /** Builds a command for the whole lab, ignoring this run's `--limit`. */
-const command = ({ asked }: AdvisedLab, playbook: string, ...args: readonly string[]): string =>
+const command = ({ asked }: AdviceContext, playbook: string, ...args: readonly string[]): string =>
   commandFor({ asked: { inventory: asked?.inventory, source: asked?.source } }, playbook, ...args)
 
 /** A new cluster has a new CA, so every node must be taken over. */
-export function adviseRestoreOrRestart(lab: AdvisedLab): string {
+export function adviseRestoreOrRestart(lab: AdviceContext): string {
   const flags = (lab.groups.get('cluster') ?? []).flatMap(host => ['--take-over', host])
   return `${adviseRestore(lab, 'objects')}\nOr give up all of the cluster's objects, and start an empty one: ${command(lab, 'up', ...flags)}`
 }
 
 /** Each script stops etcd, keeps one copy of the data in /var/lib/etcd, and moves the other to /var/backups/andamio. */
-export function choiceScripts(otherFolder: string): { readonly keep: string; readonly revert: string } {
+export function dataFolderScripts(otherFolder: string): { readonly keep: string; readonly revert: string } {
   const { etcdMember, manifests } = nodePaths()
   const other = `${otherFolder}/member`
   const choose = (kept: string, dropped: string): string =>
@@ -92,8 +92,8 @@ export function choiceScripts(otherFolder: string): { readonly keep: string; rea
   }
 }
 
-export function adviseChoice(lab: AdvisedLab, host: string, otherFolder: string): string {
-  const { keep, revert } = choiceScripts(otherFolder)
+export function adviseOnMovedData(lab: AdviceContext, host: string, otherFolder: string): string {
+  const { keep, revert } = dataFolderScripts(otherFolder)
   return [
     `Run one of these, then ${command(lab, 'up')}. Each moves the other data to /var/backups/andamio.`,
     `To keep the data of ${otherFolder}: ${command(lab, 'exec', host, '--', keep)}`,

@@ -16,11 +16,11 @@ import {
   resolveSettings,
 } from '../kubeadm/config.ts'
 import { clearNodeScript } from '../kubeadm/wipe.ts'
-import { filesScript, type NodesWriter, nodes as nodesTarget, onNodes, parseFiles } from '../nodes/target.ts'
+import { filesScript, type NodesWriter, nodesProbe, nodes as nodesTarget, parseFiles } from '../nodes/target.ts'
 import { credentialsOf, etcdClient, issueScript } from './certificates.ts'
 import { addLearner, findHealthyMember, promoteLearner, saveSnapshot } from './etcd.ts'
 import { restartComponents } from './restart.ts'
-import { copySharedFiles, type Holders } from './shared-files.ts'
+import { copySharedFiles, type HostByFile } from './shared-files.ts'
 
 const paths = nodePaths()
 const flagsFile = `${paths.kubelet}/kubeadm-flags.env`
@@ -53,7 +53,7 @@ export function standaloneKubelet(host: string): Resource<readonly Difference[],
   return {
     kind: 'standalone-kubelet',
     id: host,
-    probe: onNodes(async nodes => {
+    probe: nodesProbe(async nodes => {
       const output = await nodes.read(host, script)
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
@@ -92,11 +92,11 @@ fi`
 export function joinEtcd(
   desired: DesiredSettings,
   memberHosts: readonly string[],
-  holders: Holders,
+  holders: HostByFile,
 ): Resource<boolean, NodesWriter> {
   const { host } = desired
   return task({ kind: 'etcd-member', id: host }, nodesTarget, becomesMember, nodes =>
-    nodes.inTurn(host, async () => {
+    nodes.runSerially(host, async () => {
       const settings = resolveSettings(desired).now()
       const [on, { shell: member }] = await Promise.all([nodes.shell(host), findHealthyMember(nodes, memberHosts)])
       await saveSnapshot(nodes, member.host)
@@ -111,7 +111,7 @@ export function joinEtcd(
 }
 
 async function startMember(on: HostShell, settings: NodeSettings, initial: Flags): Promise<void> {
-  const script = sh`mkdir -p ${paths.ours}; : >${paths.joinBegun}
+  const script = sh`mkdir -p ${paths.stateDir}; : >${paths.joinMarker}
 ${raw(configScript(paths, { ...settings, flags: { etcd: { ...settings.flags?.etcd, ...initial } } }))}
 kubeadm init phase certs etcd-ca --config ${paths.initConfig} >/dev/null
 ${raw(
@@ -127,14 +127,18 @@ ${raw(startKubeletScript)}`
 /** Waits until the member is healthy. Only then does a survey count it. */
 async function finish(nodes: NodesWriter, host: string): Promise<void> {
   await restartComponents(nodes, { host, manifests: new Map(), prepare: '' })
-  await (await nodes.shell(host)).run(sh`rm ${paths.joinBegun}`, { what: 'end the join' })
+  await (await nodes.shell(host)).run(sh`rm ${paths.joinMarker}`, { what: 'end the join' })
 }
 
 /** Gives the first control plane etcd's CA and a client certificate, which `kubeadm init` expects to find. */
-export async function admitClient(on: HostWriter, desired: DesiredSettings, holders: Holders): Promise<void> {
+export async function installEtcdClientCert(
+  on: HostWriter,
+  desired: DesiredSettings,
+  holders: HostByFile,
+): Promise<void> {
   const settings = resolveSettings(desired).now()
   await copySharedFiles(await on.on(nodesTarget), holders, on)
-  const script = sh`mkdir -p ${paths.ours}
+  const script = sh`mkdir -p ${paths.stateDir}
 ${raw(issueScript(etcdClient, settings, paths))}`
   await on.run(script, { what: "issue the API server's certificate for etcd" })
 }

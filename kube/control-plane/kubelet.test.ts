@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
@@ -13,8 +13,8 @@ import { compareKubelet, kubeletScript, kubeletSettings } from './kubelet.ts'
 
 const root = useEmptyFolder()
 const paths = nodePaths(root)
-const [authority, another] = [await makeAuthority('ours', 3650), await makeAuthority('another', 3650)]
-const pair = await makeServer(authority, ['worker1'], 365)
+const [authority, another] = [await createCaCertificate('ours', 3650), await createCaCertificate('another', 3650)]
+const pair = await createServerCertificate(authority, ['worker1'], 365)
 
 const address = new Late('address', () => '10.0.0.11')
 const worker: Parameters<typeof kubeletSettings>[0] = {

@@ -1,11 +1,11 @@
 import { stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
-import { isDue, parseCertificate } from '../../engine/pki/renewal.ts'
+import { isDueForRenewal, parseCertificate } from '../../engine/pki/renewal.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import { type Answer, present, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { readAdminConf } from '../api/cluster.ts'
+import { parseAdminConf } from '../api/cluster.ts'
 import { compareFields, compareYaml, type Difference } from '../kubeadm/compare.ts'
 import {
   type DesiredSettings,
@@ -15,18 +15,18 @@ import {
   patchesScript,
   resolveSettings,
 } from '../kubeadm/config.ts'
-import { Rendering, recordOf } from '../kubeadm/render.ts'
+import { dryRunRecordPath, KubeadmDryRun } from '../kubeadm/render.ts'
 import {
   expectPresent,
   type Files,
   filesScript,
   isRunning,
   type NodesWriter,
-  onNodes,
+  nodesProbe,
   parseFiles,
   runningScript,
 } from '../nodes/target.ts'
-import { compareServer, renewal } from './certificates.ts'
+import { compareServer, renewalChange } from './certificates.ts'
 
 interface Kubelet {
   readonly settings: DesiredSettings
@@ -52,18 +52,18 @@ const servingCertificate = 'pki/kubelet.crt'
 export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource<State, NodesWriter> {
   const { host } = desired.settings
   const settings = resolveSettings(desired.settings)
-  let rendering: Rendering | undefined
-  const render = (): Rendering => (rendering ??= new Rendering('kubelet', settings.now(), paths))
+  let rendering: KubeadmDryRun | undefined
+  const render = (): KubeadmDryRun => (rendering ??= new KubeadmDryRun('kubelet', settings.now(), paths))
   return {
     kind: 'kubelet-settings',
     id: host,
-    probe: onNodes(async nodes => {
+    probe: nodesProbe(async nodes => {
       const output = await nodes.read(host, kubeletScript(paths))
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       const isRecorded = settings.value !== undefined && render().isRecorded(files)
       if (files.has(paths.kubeletConf) && desired.ca.is === 'unknown') return desired.ca
-      if (!isOurs(desired, files, paths)) return present({ changes: [], isRecorded })
+      if (!isClusterMember(desired, files, paths)) return present({ changes: [], isRecorded })
       if (!settings.value || !desired.server.value) return unknown(`until ${settings.what} are known`)
       const rendered = await render().read(nodes, files)
       if (rendered.is !== 'present') return rendered
@@ -78,9 +78,9 @@ export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource
         [...(await render().files(nodes))].map(([name, text]) => [`${paths.kubelet}/${name}`, text]),
       )
       files.set(paths.kubeletConf, kubeconfigOf(desired, paths))
-      const stdin = differs(clientCertificate) ? await signClient(nodes, desired, paths) : ''
+      const stdin = differs(clientCertificate) ? await issueClientCert(nodes, desired, paths) : ''
       const script = restartScript(files, settings.now(), differs(servingCertificate), paths)
-      await nodes.inTurn(host, async () => {
+      await nodes.runSerially(host, async () => {
         await on.run(script, { what: 'restart the kubelet', stdin, timeoutSeconds: 420 }).catch(error => {
           throw explain(error, host)
         })
@@ -97,14 +97,14 @@ export function kubeletSettings(desired: Kubelet, paths = nodePaths()): Resource
 
 /** Prints files as `filesScript` does, and no private key. */
 export const kubeletScript = (paths: NodePaths): string => sh`
-${raw(filesScript([paths.kubeletConfig, ...[flagsFile, servingCertificate].map(name => `${paths.kubelet}/${name}`), paths.ca, recordOf('kubelet', paths)]))}
+${raw(filesScript([paths.kubeletConfig, ...[flagsFile, servingCertificate].map(name => `${paths.kubelet}/${name}`), paths.ca, dryRunRecordPath('kubelet', paths)]))}
 ${raw(filesScript([paths.kubeletConf], '^ *(server|client-certificate): '))}
 sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/s/^/client:/p' ${paths.kubelet}/${clientCertificate} 2>/dev/null
 if [ -e ${paths.manifests}/kube-apiserver.yaml ]; then echo 'is:control plane'; fi
 ${raw(runningScript(['kubelet']))}`
 
 /** A worker that has lost its kubeconfig, or that was a control plane until now, joins again. */
-function isOurs({ ca, isControlPlane }: Kubelet, files: Files, paths: NodePaths): boolean {
+function isClusterMember({ ca, isControlPlane }: Kubelet, files: Files, paths: NodePaths): boolean {
   if (ca.is !== 'present') return false
   if (isControlPlane) return true
   const trusted = parseCertificate(files.get(paths.ca) ?? '')?.fingerprint256
@@ -127,8 +127,8 @@ export function compareKubelet(
     ...compareServer('kubelet.conf', files.get(paths.kubeletConf), desired.server.now()),
     // The kubelet rotates its client certificate until that has expired, and never its serving certificate.
     ...(client ? [] : [{ attribute: clientCertificate, before: null, after: 'issued' }]),
-    ...(client && new Date(client.validTo) < now ? [renewal(clientCertificate, client)] : []),
-    ...(serving && isDue(serving, now) ? [renewal(servingCertificate, serving)] : []),
+    ...(client && new Date(client.validTo) < now ? [renewalChange(clientCertificate, client)] : []),
+    ...(serving && isDueForRenewal(serving, now) ? [renewalChange(servingCertificate, serving)] : []),
     // On a worker, the join reports this.
     ...(desired.isControlPlane && !isRunning(files, 'kubelet')
       ? [{ attribute: 'kubelet running', before: false, after: true }]
@@ -151,10 +151,16 @@ function kubeconfigOf({ settings: { lab, host }, server, ca }: Kubelet, { kubele
 }
 
 /** Returns certificate and key. It needs no API server, which may be waiting for this kubelet. */
-async function signClient(nodes: NodesWriter, { settings, signer = '' }: Kubelet, paths: NodePaths): Promise<string> {
+async function issueClientCert(
+  nodes: NodesWriter,
+  { settings, signer = '' }: Kubelet,
+  paths: NodePaths,
+): Promise<string> {
   const user = `system:node:${settings.host}`
   const script = sh`kubeadm kubeconfig user --config ${paths.initConfig} --org system:nodes --client-name ${user}`
-  const { cert, key } = readAdminConf(expectPresent(await nodes.read(signer, script, 120), `A certificate for ${user}`))
+  const { cert, key } = parseAdminConf(
+    expectPresent(await nodes.read(signer, script, 120), `A certificate for ${user}`),
+  )
   return cert + new Secret(key).reveal()
 }
 

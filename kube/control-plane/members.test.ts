@@ -3,12 +3,12 @@ import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { expectPresent, type NodesWriter } from '../nodes/target.ts'
 import { type EtcdMember, parseMembers } from './etcd.ts'
-import { onlyMembers } from './members.ts'
+import { etcdMembersPruned } from './members.ts'
 import { summarize } from './survey.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
 const leavers = parseMembers(recordedEtcd('healthy')).filter(({ name }) => name === 'cp3')
-const resource = onlyMembers('demo', { ...summarize('demo', new Map()), members: ['cp'], leavers })
+const resource = etcdMembersPruned('demo', { ...summarize('demo', new Map()), members: ['cp'], leavers })
 
 /** cp3 has a pod without a controller, and its drain times out. */
 function makeCluster(unschedulable: true | null) {

@@ -8,8 +8,8 @@ import type { ClusterWriter } from '../api/writer.ts'
 import { addons } from '../kubeadm/addons.ts'
 import { configScript, type DesiredSettings, nodePaths, resolveSettings } from '../kubeadm/config.ts'
 import { type KubeadmJoin, kubeadmJoin, type Worker } from '../kubeadm/join.ts'
-import { drainNode, findDrainLosses } from '../kubeadm/only-nodes.ts'
-import { expectPresent, type NodesWriter, nodes, onNodes } from '../nodes/target.ts'
+import { drainNode, findDrainLosses } from '../kubeadm/node-lifecycle.ts'
+import { expectPresent, type NodesWriter, nodes, nodesProbe } from '../nodes/target.ts'
 import {
   copyEtcdData,
   type EtcdMember,
@@ -21,7 +21,7 @@ import {
   saveSnapshot,
 } from './etcd.ts'
 import { restartComponents } from './restart.ts'
-import { copySharedFiles, heldBy } from './shared-files.ts'
+import { copySharedFiles, filesOnHost } from './shared-files.ts'
 import type { Survey } from './survey.ts'
 
 const paths = nodePaths()
@@ -33,13 +33,13 @@ type LeavingMember = EtcdMember & { readonly loses?: readonly Readonly<HostLoss>
  * Removes the members of etcd that the survey has found to be leaving, with their nodes if etcd is stacked. Unhealthy
  * members go first, which makes the quorum smaller. A healthy one is drained, and removed while it runs.
  */
-export function onlyMembers(lab: string, survey: Survey): Resource<readonly LeavingMember[], NodesWriter> {
+export function etcdMembersPruned(lab: string, survey: Survey): Resource<readonly LeavingMember[], NodesWriter> {
   const { members: staying, leavers } = survey.etcd ?? survey
   const isDrained = ({ name, isHealthy }: EtcdMember): boolean => !survey.etcd && isHealthy && name !== ''
   return {
     kind: 'etcd-members',
     id: lab,
-    probe: onNodes(async reader => {
+    probe: nodesProbe(async reader => {
       const etcd = await readMembers(reader, staying)
       if (etcd.is !== 'present') return etcd
       const leaving = etcd.state
@@ -93,7 +93,7 @@ async function drainAndRemove(api: ClusterWriter, name: string, remove: () => Pr
 interface ControlPlaneJoin extends Omit<KubeadmJoin, 'controlPlane'> {
   readonly settings: DesiredSettings
   /** Hosts that are members by the time of the join. */
-  readonly through: readonly string[]
+  readonly memberHosts: readonly string[]
   readonly sharedFiles: readonly string[]
   /** A member that has the shared files. */
   readonly holder: string
@@ -101,7 +101,7 @@ interface ControlPlaneJoin extends Omit<KubeadmJoin, 'controlPlane'> {
 
 /** A control plane made by `kubeadm join`, one host at a time. */
 export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
-  const { host, through, settings } = desired
+  const { host, memberHosts, settings } = desired
   const { ignorePreflightErrors = [] } = settings
   const isStacked = settings.etcdServers === undefined
   const joining = kubeadmJoin({ ...desired, controlPlane: { ignorePreflightErrors, leave, prepare } })
@@ -109,17 +109,17 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
   /** Removes the host's old etcd member: wiping a voting member would break the quorum of a two-member cluster. */
   async function leave(on: HostWriter): Promise<void> {
     if (!isStacked) return
-    const { all, self, shell } = await findHealthyMember(await on.on(nodes), through)
+    const { all, self, shell } = await findHealthyMember(await on.on(nodes), memberHosts)
     for (const stale of all.filter(({ address }) => address === desired.address.now()))
       await removeMember(shell, stale, self)
   }
 
   async function prepare(on: HostWriter): Promise<void> {
     const writer = await on.on(nodes)
-    const source = isStacked ? (await findHealthyMember(writer, through)).shell.host : desired.holder
+    const source = isStacked ? (await findHealthyMember(writer, memberHosts)).shell.host : desired.holder
     await saveSnapshot(writer, await findEtcdHost(writer, source))
-    await on.run(sh`rm -rf ${paths.etcdMember} ${paths.encryption}; : >${paths.joinBegun}`, { what: 'begin the join' })
-    await copySharedFiles(writer, heldBy(source, desired.sharedFiles), on)
+    await on.run(sh`rm -rf ${paths.etcdMember} ${paths.encryption}; : >${paths.joinMarker}`, { what: 'begin the join' })
+    await copySharedFiles(writer, filesOnHost(source, desired.sharedFiles), on)
   }
 
   return {
@@ -127,7 +127,7 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
     probe: isStacked ? withEtcdMembership(joining.probe as JointProbe<Worker>, desired) : joining.probe,
     async apply(on, current) {
       const writer = await on.on(nodes)
-      await writer.inTurn(host, async () => {
+      await writer.runSerially(host, async () => {
         await copyEtcdData(on)
         await joining.apply(on, current)
         const prepare = configScript(paths, resolveSettings(settings).now())
@@ -139,12 +139,15 @@ export function joinControlPlane(desired: ControlPlaneJoin): Resource<Worker> {
 }
 
 /** With stacked etcd, a control plane has joined when it is a voting member. */
-const withEtcdMembership = (asNode: JointProbe<Worker>, { host, through }: ControlPlaneJoin): JointProbe<Worker> => ({
+const withEtcdMembership = (
+  asNode: JointProbe<Worker>,
+  { host, memberHosts }: ControlPlaneJoin,
+): JointProbe<Worker> => ({
   ...asNode,
-  api: onNodes(async reader => {
+  api: nodesProbe(async reader => {
     const api = await reader.api()
     if (api.is !== 'present') return api
-    const [node, etcd] = await Promise.all([asNode.api.read(api.state), readMembers(reader, through)])
+    const [node, etcd] = await Promise.all([asNode.api.read(api.state), readMembers(reader, memberHosts)])
     if (node.is !== 'present' || etcd.is === 'unknown') return etcd.is === 'unknown' ? etcd : node
     const votes = etcd.is === 'present' && etcd.state.some(({ name, isLearner }) => name === host && !isLearner)
     return present({ ...node.state, votes })

@@ -74,7 +74,7 @@ function restart(flags: Partial<Record<Component, string>>, image?: string): Pro
     shell: async (host: string) => ({ host, run, waiting: () => undefined }),
     read: async () => present(recordedEtcd('healthy')),
     hostsOf: () => [],
-    inTurn: createQueue(),
+    runSerially: createQueue(),
     once: async () => undefined,
   } as unknown as NodesWriter
   const manifests = new Map(

@@ -43,7 +43,7 @@ export async function restartComponents(nodes: NodesWriter, restart: Restart): P
   const polling = { limitSeconds: quorumLimitSeconds, everySeconds: 2, signal: on.signal, onWait, timeoutError }
   const result = await pollUntil(polling, () =>
     // Health is checked during this host's turn, because another host's restart disturbs it.
-    nodes.inTurn(host, async () => {
+    nodes.runSerially(host, async () => {
       if (!(await isServing(on))) return 'down'
       const member = await findEtcdHost(nodes, host)
       const risk = await findQuorumRisk(nodes, host, member)

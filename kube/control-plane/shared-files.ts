@@ -35,13 +35,13 @@ export const saveEncryptionScript: string = sh`save_encryption() (
 )`
 
 /** For each shared file of the cluster, a host that has it. */
-export type Holders = { readonly [path: string]: string }
+export type HostByFile = { readonly [path: string]: string }
 
-export const heldBy = (host: string, paths: readonly string[]): Holders =>
+export const filesOnHost = (host: string, paths: readonly string[]): HostByFile =>
   Object.fromEntries(paths.map(path => [path, host]))
 
 /** Copies shared files to a host. They pass through this process's memory only. */
-export async function copySharedFiles(nodes: NodesReader, holders: Holders, to: HostShell): Promise<void> {
+export async function copySharedFiles(nodes: NodesReader, holders: HostByFile, to: HostShell): Promise<void> {
   for (const holder of new Set(Object.values(holders))) {
     const paths = Object.keys(holders).filter(path => holders[path] === holder)
     const files = parseFiles(expectPresent(await nodes.read(holder, filesScript(paths)), `The CA of ${holder}`))

@@ -4,19 +4,19 @@ import { join } from 'node:path'
 import { beforeAll, beforeEach, expect, test } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { present } from '../../engine/resource/resource.ts'
-import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
+import { whyNotReadOnly } from '../../engine/shell/testing/read-only.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder, useSharedFolder } from '../../engine/testing/scratch.ts'
 import { identityScript, parseIdentity } from '../backup/snapshot.ts'
 import { components, configScript, type NodeSettings, nodePaths, runsHereScript } from '../kubeadm/config.ts'
-import { Rendering } from '../kubeadm/render.ts'
+import { KubeadmDryRun } from '../kubeadm/render.ts'
 import { type Files, type NodesReader, parseFiles } from '../nodes/target.ts'
 import { compareCredential, credentials, nextExpiry } from './certificates.ts'
 import { desiredObjects } from './cluster-settings.ts'
 import { kubeletScript } from './kubelet.ts'
 import { sharedFiles } from './shared-files.ts'
-import { droppedEncryption, planRepair, repairScript, staticPods, staticPodsScript } from './static-pods.ts'
-import { evidenceScript, parseEvidence } from './survey.ts'
+import { findDroppedEncryption, planRepair, repairScript, staticPods, staticPodsScript } from './static-pods.ts'
+import { hostStateScript, parseHostState } from './survey.ts'
 
 // The real kubeadm writes to a folder of the test, which a mount namespace shows as /etc/kubernetes and /var/lib.
 suiteNeeds('root', 'kubeadm')
@@ -67,7 +67,7 @@ beforeAll(async () => {
   const phases = ['certs all', 'kubeconfig all', 'control-plane all', 'etcd local']
   const init = phases.map(phase => `kubeadm init phase ${phase} --config ${paths.initConfig}`)
   onNode(['set -e', configScript(paths, settings), ...init, `mkdir -p ${paths.etcdMember}/wal`].join('\n'), template)
-  rendered = await new Rendering('static-pods', settings).files(nodes(template))
+  rendered = await new KubeadmDryRun('static-pods', settings).files(nodes(template))
 })
 beforeEach(() => {
   for (const folder of ['etc', 'lib']) cpSync(join(template, folder), join(root, folder), { recursive: true })
@@ -76,7 +76,7 @@ beforeEach(() => {
 test("a dry run gives what kubeadm has written, and the survey finds the lab's member", () => {
   expect(plan()).toEqual({ changes: [], restart: [], reissue: [], fetch: [], strays: [], exposed: [] })
   expect(existsSync(file('tmp'))).toBe(false)
-  expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({
+  expect(parseHostState(onNode(hostStateScript()))).toMatchObject({
     cluster: 'demo',
     hasData: true,
     isUnfinished: false,
@@ -94,14 +94,14 @@ test('kubeadm takes another Service range, and the survey and a backup find it',
     phase => `kubeadm init phase ${phase} --config ${paths.initConfig}`,
   )
   onNode(['set -e', `rm ${paths.kubernetes}/pki/apiserver.*`, configScript(paths, moved), ...phases].join('\n'))
-  expect(plan(moved, await new Rendering('static-pods', moved).files(nodes())).changes).toEqual([])
+  expect(plan(moved, await new KubeadmDryRun('static-pods', moved).files(nodes())).changes).toEqual([])
   expect(named(plan())).toContain('pki/apiserver.crt SAN 10.245.0.1')
-  expect((await new Rendering('kubelet', moved).files(nodes())).get('config.yaml')).toContain('- 10.245.0.10')
-  expect(parseEvidence(onNode(evidenceScript())).serviceSubnet).toBe(serviceSubnet)
+  expect((await new KubeadmDryRun('kubelet', moved).files(nodes())).get('config.yaml')).toContain('- 10.245.0.10')
+  expect(parseHostState(onNode(hostStateScript())).serviceSubnet).toBe(serviceSubnet)
   expect(parseIdentity(onNode(identityScript))).toMatchObject({ serviceSubnet, ca: expect.stringMatching(/^-----/) })
 })
 
-const otherFolder = (): string | undefined => parseEvidence(onNode(evidenceScript())).otherFolder
+const otherFolder = (): string | undefined => parseHostState(onNode(hostStateScript())).otherFolder
 
 test.each([
   ['hostPath', /path: \/var\/lib\/etcd$/m, '$&-restored', '/var/lib/etcd-restored'],
@@ -127,8 +127,8 @@ test('without a valid manifest, another folder counts if its data is newer', () 
 })
 
 test('the probes only read, and print no private key', () => {
-  for (const script of [staticPodsScript(paths, sharedFiles), evidenceScript(), kubeletScript(paths)]) {
-    expect(whyNotRead(script)).toBeUndefined()
+  for (const script of [staticPodsScript(paths, sharedFiles), hostStateScript(), kubeletScript(paths)]) {
+    expect(whyNotReadOnly(script)).toBeUndefined()
     const output = onNode(script)
     expect(output).not.toContain('client-key-data')
     for (const key of ['pki/ca.key', 'pki/apiserver.key'])
@@ -188,21 +188,21 @@ test('a controller that has exited is a difference, but not in the run that has 
 })
 
 test('never drops an encryption setting, but adds one', async () => {
-  const encrypted = await new Rendering('static-pods', { ...settings, encryption: 'identity' }).files(nodes())
-  expect(droppedEncryption('cp', plan(settings, encrypted).changes)).toBeUndefined()
+  const encrypted = await new KubeadmDryRun('static-pods', { ...settings, encryption: 'identity' }).files(nodes())
+  expect(findDroppedEncryption('cp', plan(settings, encrypted).changes)).toBeUndefined()
   edit(
     'manifests/kube-apiserver.yaml',
     '- --profiling',
     '- --encryption-provider-config=/etc/mine.yaml\n    - --profiling',
   )
   for (const desired of [rendered, encrypted])
-    expect(droppedEncryption('cp', plan(settings, desired).changes)).toMatchObject({ code: 'encryption-dropped' })
+    expect(findDroppedEncryption('cp', plan(settings, desired).changes)).toMatchObject({ code: 'encryption-dropped' })
 })
 
 test("renders the kubelet's settings and the objects of the API", async () => {
   const wanted = { ...settings, kubelet: { maxPods: 50 }, proxyMode: 'nftables', isHighlyAvailable: true }
-  expect((await new Rendering('kubelet', wanted).files(nodes())).get('config.yaml')).toContain('maxPods: 50')
-  const objects = desiredObjects(await new Rendering('objects', wanted).files(nodes()), { corefile: 'mine' })
+  expect((await new KubeadmDryRun('kubelet', wanted).files(nodes())).get('config.yaml')).toContain('maxPods: 50')
+  const objects = desiredObjects(await new KubeadmDryRun('objects', wanted).files(nodes()), { corefile: 'mine' })
   expect(objects).toMatchObject([
     { metadata: { name: 'kubeadm-config' }, data: { ClusterConfiguration: expect.stringContaining('127.0.0.1:6444') } },
     { metadata: { name: 'kubelet-config' }, data: { kubelet: expect.not.stringContaining('maxPods') } },
@@ -215,7 +215,7 @@ test("renders the kubelet's settings and the objects of the API", async () => {
 
 test('with an external etcd, a control plane has no member, and issues its own client certificate', async () => {
   const wanted = { ...settings, etcdServers: ['10.0.0.21', '10.0.0.22'] }
-  const external = await new Rendering('static-pods', wanted).files(nodes())
+  const external = await new KubeadmDryRun('static-pods', wanted).files(nodes())
   for (const name of ['manifests/etcd.yaml', 'pki/etcd/peer.key', 'pki/apiserver-etcd-client.key']) rmSync(file(name))
   const repair = plan(wanted, external)
   expect(repair.changes.filter(({ attribute }) => !attribute.endsWith('--leader-elect'))).toMatchObject([
@@ -224,7 +224,7 @@ test('with an external etcd, a control plane has no member, and issues its own c
   ])
   onNode(`set -eu\n${repairScript(repair, wanted, paths)}`)
   expect(plan(wanted, external).reissue).toEqual([])
-  expect(parseEvidence(onNode(evidenceScript()))).toMatchObject({ cluster: 'demo', usesExternalEtcd: true })
+  expect(parseHostState(onNode(hostStateScript()))).toMatchObject({ cluster: 'demo', usesExternalEtcd: true })
   expect(runningHere()).toBe('kube-apiserver\nkube-controller-manager\nkube-scheduler\n')
 })
 

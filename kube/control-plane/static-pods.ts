@@ -15,19 +15,19 @@ import {
   nodePaths,
   resolveSettings,
 } from '../kubeadm/config.ts'
-import { createEncryptionScript, identity } from '../kubeadm/encryption-config.ts'
-import { Rendering, recordOf } from '../kubeadm/render.ts'
-import { type Files, isRunning, type NodesWriter, onNodes, parseFiles, runningScript } from '../nodes/target.ts'
+import { createEncryptionScript, identityProvider } from '../kubeadm/encryption-config.ts'
+import { dryRunRecordPath, KubeadmDryRun } from '../kubeadm/render.ts'
+import { type Files, isRunning, type NodesWriter, nodesProbe, parseFiles, runningScript } from '../nodes/target.ts'
 import { certificatesScript, compareCredential, credentials, credentialsOf, issueScript } from './certificates.ts'
 import { updatePeerUrl } from './etcd.ts'
 import { restartAnnotation, restartComponents } from './restart.ts'
-import { copySharedFiles, type Holders } from './shared-files.ts'
+import { copySharedFiles, type HostByFile } from './shared-files.ts'
 
 interface StaticPods {
   readonly settings: DesiredSettings
   /** Only a member has static pods to compare before its init or join has ended. */
   readonly is: 'member' | 'first' | 'joiner'
-  readonly holders: Holders
+  readonly holders: HostByFile
 }
 
 /** Differences from what kubeadm would write, and the actions that repair them. */
@@ -60,11 +60,11 @@ export function staticPods(
 ): Resource<State, NodesWriter> {
   const { host, isHighlyAvailable, flags } = desired
   const settings = resolveSettings(desired)
-  const ownKeys = flags?.apiServer?.[encryptionFlag]
-  let rendering: Rendering | undefined
-  function render(): Rendering {
+  const customEncryptionFile = flags?.apiServer?.[encryptionFlag]
+  let rendering: KubeadmDryRun | undefined
+  function render(): KubeadmDryRun {
     const etcd = { ...flags?.etcd, ...(isHighlyAvailable && existingClusterFlag) }
-    rendering ??= new Rendering('static-pods', { ...settings.now(), flags: { ...flags, etcd } }, paths)
+    rendering ??= new KubeadmDryRun('static-pods', { ...settings.now(), flags: { ...flags, etcd } }, paths)
     return rendering
   }
   return {
@@ -72,9 +72,12 @@ export function staticPods(
     id: host,
     // A controller exits when it loses its leadership, as while another host's etcd restarts.
     waits: true,
-    probe: onNodes(async nodes => {
+    probe: nodesProbe(async nodes => {
       const script = staticPodsScript(paths, Object.keys(holders), desired.isEtcdHost)
-      const output = await nodes.read(host, ownKeys ? `${sameKeysScript(paths, String(ownKeys))}\n${script}` : script)
+      const output = await nodes.read(
+        host,
+        customEncryptionFile ? `${sameKeysScript(paths, String(customEncryptionFile))}\n${script}` : script,
+      )
       if (output.is !== 'present') return output
       const files = parseFiles(output.state)
       if (kind !== 'member' && files.get('cluster')?.trim() !== desired.lab) return absent
@@ -94,7 +97,9 @@ export function staticPods(
         : []
     },
     refuse: current =>
-      current.is === 'present' && !current.state.keepsKeys ? droppedEncryption(host, current.state.changes) : undefined,
+      current.is === 'present' && !current.state.keepsKeys
+        ? findDroppedEncryption(host, current.state.changes)
+        : undefined,
     async apply(nodes, current) {
       if (current.is === 'absent') return
       const on = await nodes.shell(host)
@@ -126,13 +131,13 @@ function clusterNameScript(paths: NodePaths, isEtcdHost: boolean): string {
   const [file, pattern] = isEtcdHost
     ? [paths.initConfig, 's/^clusterName: /cluster:/p']
     : [paths.adminConf, '/^clusters:/,/^contexts:/s/^  name: /cluster:/p']
-  return sh`if [ -e ${file} ] && [ ! -e ${paths.initBegun} ] && [ ! -e ${paths.joinBegun} ]; then sed -n ${pattern} ${file}; fi`
+  return sh`if [ -e ${file} ] && [ ! -e ${paths.initMarker} ] && [ ! -e ${paths.joinMarker} ]; then sed -n ${pattern} ${file}; fi`
 }
 
 /** Prints files as `filesScript` does, and a few findings in the same form. */
 export const staticPodsScript = (paths: NodePaths, shared: readonly string[], isEtcdHost = false): string => sh`
 ${raw(clusterNameScript(paths, isEtcdHost))}
-grep -Has '' -- ${paths.manifests}/* ${recordOf('static-pods', paths)}
+grep -Has '' -- ${paths.manifests}/* ${dryRunRecordPath('static-pods', paths)}
 ${raw(certificatesScript(paths))}
 for file in ${shared}; do if [ ! -s "$file" ]; then echo "missing:$file"; fi; done
 find ${paths.kubernetes} -type f -perm /066 '(' -name '*.key' -o -name '*.conf' -o -path ${paths.encryption} ')' -printf 'exposed:%p\n' 2>/dev/null
@@ -149,7 +154,7 @@ export function planRepair(
   files: Files,
   rendered: Files,
   settings: NodeSettings,
-  holders: Holders,
+  holders: HostByFile,
   paths: NodePaths,
 ): Repair {
   const listed = (name: string): readonly string[] => files.get(name)?.trim().split('\n') ?? []
@@ -200,7 +205,7 @@ export function repairScript({ reissue, strays, exposed }: Repair, settings: Nod
   const aside = `${paths.kubernetes}/tmp`
   return [
     configScript(paths, settings),
-    settings.encryption ? createEncryptionScript(paths, identity) : '',
+    settings.encryption ? createEncryptionScript(paths, identityProvider) : '',
     ...exposed.map(path => sh`chmod 600 ${path}`),
     ...strays.map(path => sh`mkdir -p ${aside}; mv -f ${path} ${aside}/`),
     ...invalid.map(credential => issueScript(credential, settings, paths)),
@@ -208,7 +213,7 @@ export function repairScript({ reissue, strays, exposed }: Repair, settings: Nod
 }
 
 /** Secrets that were encrypted with another configuration could no longer be read. */
-export function droppedEncryption(host: string, changes: readonly Difference[]): Failure | undefined {
+export function findDroppedEncryption(host: string, changes: readonly Difference[]): Failure | undefined {
   const file = changes.find(({ attribute }) => attribute === `kube-apiserver --${encryptionFlag}`)?.before
   if (typeof file !== 'string') return undefined
   return {

@@ -4,35 +4,35 @@ import { nodePaths } from '../kubeadm/config.ts'
 import { type EtcdMember, parseMembers } from './etcd.ts'
 import { sharedFiles } from './shared-files.ts'
 import {
-  type Evidence,
-  type Findings,
+  type ControlPlaneState,
   findLostKeys,
   findMembershipBlocker,
-  parseEvidence,
+  type HostStates,
+  parseHostState,
   summarize,
 } from './survey.ts'
 import { recordedEtcd } from './testing/recorded.ts'
 
-const blank = present(parseEvidence(''))
-const member = (differing: Partial<Evidence> = {}) =>
+const blank = present(parseHostState(''))
+const member = (differing: Partial<ControlPlaneState> = {}) =>
   present({ ...blank.state, cluster: 'demo', hasData: true, ca: 'the CA', sharedFiles, ...differing })
 const silent = unknown('no answer')
 const unfinished = member({ isUnfinished: true })
 
 const names = ['cp', 'cp2', 'cp3']
-const findingsOf = (answers: readonly Answer<Evidence>[]): Findings =>
+const findingsOf = (answers: readonly Answer<ControlPlaneState>[]): HostStates =>
   new Map(answers.map((answer, index) => [names[index] ?? '', answer]))
 const etcd = (state: Parameters<typeof recordedEtcd>[0]) => parseMembers(recordedEtcd(state))
 const recordedAddress = (host: string): string => `127.0.0.${names.indexOf(host) + 1}`
 
-function decideFor(findings: Findings, members?: readonly EtcdMember[], addressOf = recordedAddress) {
+function decideFor(findings: HostStates, members?: readonly EtcdMember[], addressOf = recordedAddress) {
   const survey = summarize('demo', findings, members)
   const refusal = findMembershipBlocker(survey, findings, members && present(members), addressOf)
   return { ...survey, leavers: survey.leavers.map(({ address }) => address), refusal: refusal?.code }
 }
 
 test('no cluster is initialized while a host has one or is silent, and none on a blank host while another has data', () => {
-  const states: readonly Answer<Evidence>[] = [absent, blank, unfinished, member(), silent]
+  const states: readonly Answer<ControlPlaneState>[] = [absent, blank, unfinished, member(), silent]
   const [, , , complete] = states
   for (const answers of states.flatMap(a => states.flatMap(b => states.map(c => [a, b, c])))) {
     const mayExist = answers.some(answer => answer === complete || answer === silent)
@@ -86,7 +86,8 @@ test('keys are lost only if every member has answered without them', () => {
   const { encryption, kubernetes } = nodePaths()
   const without = (path: string, encrypts = true) =>
     member({ encrypts, sharedFiles: sharedFiles.filter(other => other !== path) })
-  const lost = (...answers: readonly Answer<Evidence>[]) => findLostKeys(summarize('demo', findingsOf(answers)))?.code
+  const lost = (...answers: readonly Answer<ControlPlaneState>[]) =>
+    findLostKeys(summarize('demo', findingsOf(answers)))?.code
   expect([lost(without(`${kubernetes}/pki/sa.key`)), lost(without(encryption))]).toEqual([
     'cluster-keys-lost',
     'cluster-keys-lost',

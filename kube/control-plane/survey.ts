@@ -4,17 +4,17 @@ import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup, proxyPort } from '../api/cluster.ts'
-import { componentsMark, type NodePaths, nodePaths } from '../kubeadm/config.ts'
+import { componentsPrefix, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
-import { recordOf } from '../kubeadm/render.ts'
+import { dryRunRecordPath } from '../kubeadm/render.ts'
 import { defaultServiceSubnet, parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.ts'
 import { filesScript, parseFiles } from '../nodes/target.ts'
 import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
 import { type EtcdData, etcdDataScript, parseEtcdData } from './etcd-data.ts'
-import { type Holders, sharedFiles } from './shared-files.ts'
+import { type HostByFile, sharedFiles } from './shared-files.ts'
 
 /** The control plane files and state that were found on one host. */
-export interface Evidence extends EtcdData {
+export interface ControlPlaneState extends EtcdData {
   /** The cluster's name, from admin.conf or else from the configuration that we gave kubeadm. */
   readonly cluster: string | undefined
   /** Its API server has been set up for an external etcd. */
@@ -39,21 +39,21 @@ export interface Evidence extends EtcdData {
   readonly serviceSubnet?: string | undefined
 }
 
-export const evidenceScript = (paths: NodePaths = nodePaths()): string => sh`
-for file in ${[...flagFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then echo "exists:$file"; fi; done
+export const hostStateScript = (paths: NodePaths = nodePaths()): string => sh`
+for file in ${[...markerFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; then echo "exists:$file"; fi; done
 ${raw(etcdDataScript(paths))}
 ${raw(filesScript([paths.ca]))}
 ${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
-${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsMark}|${paths.encryption}|${serviceSubnetLine}`))}
+${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsPrefix}|${paths.encryption}|${serviceSubnetLine}`))}
 ${raw(filesScript([paths.encryption], keyNameLine))}
 dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
 
-const flagFiles = (paths: NodePaths): readonly string[] => [
-  ...[paths.initBegun, paths.joinBegun, paths.kubeletConf],
-  ...[recordOf('kubelet', paths), paths.apiProxy],
+const markerFiles = (paths: NodePaths): readonly string[] => [
+  ...[paths.initMarker, paths.joinMarker, paths.kubeletConf],
+  ...[dryRunRecordPath('kubelet', paths), paths.apiProxy],
 ]
 
-export function parseEvidence(output: string, paths: NodePaths = nodePaths()): Evidence {
+export function parseHostState(output: string, paths: NodePaths = nodePaths()): ControlPlaneState {
   const files = parseFiles(output)
   const text = (path: string): string => files.get(path) ?? ''
   const exists = (path: string): boolean => text('exists').split('\n').includes(path)
@@ -62,13 +62,13 @@ export function parseEvidence(output: string, paths: NodePaths = nodePaths()): E
   return {
     cluster: (/^ {2}name: "?([^"\s]+)/m.exec(admin) ?? /^clusterName: "?([^"\s]+)/m.exec(config))?.[1],
     ...parseEtcdData(files, paths),
-    usesExternalEtcd: config.startsWith(`${componentsMark} kube-apiserver`),
-    isUnfinished: exists(paths.initBegun) || exists(paths.joinBegun),
-    isInitializing: exists(paths.initBegun),
+    usesExternalEtcd: config.startsWith(`${componentsPrefix} kube-apiserver`),
+    isUnfinished: exists(paths.initMarker) || exists(paths.joinMarker),
+    isInitializing: exists(paths.initMarker),
     hasKubelet: exists(paths.kubeletConf),
     ca: files.get(paths.ca),
     version: /^\d+\.\d+\.\d+/.exec(text('version'))?.[0],
-    isAdopted: exists(recordOf('kubelet', paths)),
+    isAdopted: exists(dryRunRecordPath('kubelet', paths)),
     hasProxy: exists(paths.apiProxy),
     usesProxy: admin.includes(`:${proxyPort}\n`),
     encrypts: (config + apiServer).includes(paths.encryption),
@@ -86,7 +86,7 @@ export interface Members {
   readonly initHost: string | undefined
   /** Members of etcd that are not among `members`: their hosts have left the group, or have lost their data. */
   readonly leavers: readonly EtcdMember[]
-  readonly holders: Holders
+  readonly holders: HostByFile
 }
 
 /** The control plane before any change. */
@@ -122,20 +122,20 @@ export const surveyOf = ({ lab }: Pick<RoleView, 'lab'>): Survey =>
 export const initialMembersOf = ({ members, initHost }: Members): readonly string[] => (initHost ? [initHost] : members)
 
 /** State by host, in the order of the inventory. */
-export type Findings = ReadonlyMap<string, Answer<Evidence>>
+export type HostStates = ReadonlyMap<string, Answer<ControlPlaneState>>
 
-export const listEvidence = (findings: Findings): readonly (Evidence & { readonly host: string })[] =>
-  [...findings].flatMap(([host, answer]) => (answer.is === 'present' ? [{ host, ...answer.state }] : []))
+export const listHostStates = (hostStates: HostStates): readonly (ControlPlaneState & { readonly host: string })[] =>
+  [...hostStates].flatMap(([host, answer]) => (answer.is === 'present' ? [{ host, ...answer.state }] : []))
 
-export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: Evidence): boolean =>
+export const isComplete = (lab: string, { cluster, hasData, isUnfinished }: ControlPlaneState): boolean =>
   cluster === lab && hasData && !isUnfinished
 
 /** `etcd` is the member list, if etcd has responded. */
-export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdMember[]): Survey {
-  const reachable = listEvidence(findings)
+export function summarize(lab: string, hostStates: HostStates, etcd?: readonly EtcdMember[]): Survey {
+  const reachable = listHostStates(hostStates)
   const isListed = (host: string): boolean => !etcd || !hasQuorum(etcd) || etcd.some(({ name }) => name === host)
   const complete = reachable.filter(found => isComplete(lab, found) && isListed(found.host))
-  const members = [...findings].flatMap(([host, { is }]) =>
+  const members = [...hostStates].flatMap(([host, { is }]) =>
     is === 'unknown' || complete.some(found => found.host === host) ? [host] : [],
   )
   const withData = reachable.find(({ hasData }) => hasData)
@@ -145,7 +145,7 @@ export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdM
   const unreachable = members.length > complete.length && unknown(`until ${members.join(' or ')} answers`)
   return {
     members,
-    initHost: members.length > 0 ? undefined : (initHost?.host ?? [...findings.keys()][0]),
+    initHost: members.length > 0 ? undefined : (initHost?.host ?? [...hostStates.keys()][0]),
     leavers: etcd?.filter(({ name }) => !members.includes(name)) ?? [],
     ca: ca === undefined ? unreachable || absent : present(ca),
     version: complete[0]?.version,
@@ -163,21 +163,21 @@ export function summarize(lab: string, findings: Findings, etcd?: readonly EtcdM
 /** Returns why the control plane, as it was found, cannot become what the inventory says. */
 export function findMembershipBlocker(
   survey: Survey,
-  findings: Findings,
+  hostStates: HostStates,
   etcd: Answer<readonly EtcdMember[]> | undefined,
   addressOf: (host: string) => string | undefined,
 ): Failure | undefined {
-  const reachable = listEvidence(findings).filter(({ host }) => survey.members.includes(host))
+  const reachable = listHostStates(hostStates).filter(({ host }) => survey.members.includes(host))
   if (reachable.length === 0) return undefined
   const other = reachable.find(({ ca }) => ca && survey.ca.is === 'present' && ca !== survey.ca.state)
-  if (other) return twoClusters(other.host, survey.holders[nodePaths().ca] ?? '')
+  if (other) return twoClustersFailure(other.host, survey.holders[nodePaths().ca] ?? '')
   if (etcd === undefined) return undefined
   if (etcd.is !== 'present' || !hasQuorum(etcd.state))
     return noQuorum(
       etcd.is === 'present' ? describeHealth(etcd.state) : etcd.is === 'unknown' ? etcd.why : 'it does not run',
     )
   const duplicate = survey.leavers.find(
-    ({ name, address, isHealthy }) => isHealthy && findings.has(name) && address !== (addressOf(name) ?? ''),
+    ({ name, address, isHealthy }) => isHealthy && hostStates.has(name) && address !== (addressOf(name) ?? ''),
   )
   if (duplicate) return duplicateMember(duplicate)
   const staying = etcd.state.filter(member => !survey.leavers.includes(member))
@@ -189,17 +189,17 @@ export function findLostKeys({ members, holders, encrypts, keys }: Survey): Fail
   const needed = sharedFiles.filter(path => encrypts || path !== nodePaths().encryption)
   const lost = needed.filter(path => holders[path] === undefined)
   const haveAllAnswered = members.length > 0 && keys.length === members.length
-  return haveAllAnswered && lost.length > 0 ? keysLost(members, lost) : undefined
+  return haveAllAnswered && lost.length > 0 ? lostKeysFailure(members, lost) : undefined
 }
 
-export const twoClusters = (host: string, other: string): Failure => ({
+export const twoClustersFailure = (host: string, other: string): Failure => ({
   code: 'foreign-cluster',
   message: `${host} has another cluster than ${other}`,
   place: host,
   next: 'Decide which cluster to keep. On the hosts of the other, copy /var/lib/etcd away and run kubeadm reset, which deletes it; up then joins them.',
 })
 
-export const keysLost = (hosts: readonly string[], paths: readonly string[]): Failure => ({
+export const lostKeysFailure = (hosts: readonly string[], paths: readonly string[]): Failure => ({
   code: 'cluster-keys-lost',
   message: `No control plane has ${paths.join(', ')}`,
   place: hosts.join(', '),

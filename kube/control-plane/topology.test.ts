@@ -2,23 +2,23 @@ import { expect, test } from 'vitest'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { externalEtcdHostsOf } from './etcd.ts'
 import { etcdCaFiles, sharedFiles } from './shared-files.ts'
-import { type Evidence, type Findings, parseEvidence, summarize } from './survey.ts'
+import { type ControlPlaneState, type HostStates, parseHostState, summarize } from './survey.ts'
 import {
   findForeignMember,
   findMissingEtcd,
   findSplitState,
   isStacked,
   withExternalEtcd,
-  withKeysAsData,
+  withMembershipByKeys,
 } from './topology.ts'
 
-const host = (differing: Partial<Evidence> = {}) => present({ ...parseEvidence(''), ...differing })
+const host = (differing: Partial<ControlPlaneState> = {}) => present({ ...parseHostState(''), ...differing })
 const controlPlane = host({ cluster: 'demo', usesExternalEtcd: true, sharedFiles })
 const member = host({ cluster: 'demo', hasData: true, sharedFiles: etcdCaFiles })
-const findingsOf = (answers: Record<string, Answer<Evidence>>): Findings => new Map(Object.entries(answers))
-const ofControlPlanes = (answers: Record<string, Answer<Evidence>>) =>
-  summarize('demo', withKeysAsData(findingsOf(answers)))
-const ofEtcd = (answers: Record<string, Answer<Evidence>>) => summarize('demo', findingsOf(answers))
+const findingsOf = (answers: Record<string, Answer<ControlPlaneState>>): HostStates => new Map(Object.entries(answers))
+const ofControlPlanes = (answers: Record<string, Answer<ControlPlaneState>>) =>
+  summarize('demo', withMembershipByKeys(findingsOf(answers)))
+const ofEtcd = (answers: Record<string, Answer<ControlPlaneState>>) => summarize('demo', findingsOf(answers))
 
 const silent = unknown('no answer')
 const emptyMember = present({ ...member.state, isEmpty: true })
@@ -61,7 +61,7 @@ test.each([
   ['accepts a blank control plane with an empty member', host(), emptyMember, undefined],
   ['accepts a lab without hosts', absent, absent, undefined],
 ])('with external etcd, up %s', (_, cp, etcd1, code) => {
-  const failure = findSplitState('demo', withKeysAsData(findingsOf({ cp })), findingsOf({ etcd1, etcd2: absent }))
+  const failure = findSplitState('demo', withMembershipByKeys(findingsOf({ cp })), findingsOf({ etcd1, etcd2: absent }))
   expect(failure?.code).toBe(code)
 })
 
@@ -75,7 +75,7 @@ test.each([
 })
 
 test("etcd's CA comes from its first member, or from a control plane if the members have lost it", () => {
-  const holdersOf = (cp: Answer<Evidence>, etcd1: Answer<Evidence>) =>
+  const holdersOf = (cp: Answer<ControlPlaneState>, etcd1: Answer<ControlPlaneState>) =>
     Object.values(withExternalEtcd(ofControlPlanes({ cp }), ofEtcd({ etcd1 })).etcd?.holders ?? {})
   expect(holdersOf(absent, absent)).toEqual(['etcd1', 'etcd1'])
   expect(holdersOf(controlPlane, present({ ...member.state, sharedFiles: [] }))).toEqual(['cp', 'cp'])

@@ -2,25 +2,32 @@
 // planes; neither is of any use without the other.
 import type { Failure } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
-import { etcdCaFiles, heldBy } from './shared-files.ts'
-import { type Evidence, type Findings, listEvidence, type Members, type Survey, summarize } from './survey.ts'
+import { etcdCaFiles, filesOnHost } from './shared-files.ts'
+import {
+  type ControlPlaneState,
+  type HostStates,
+  listHostStates,
+  type Members,
+  type Survey,
+  summarize,
+} from './survey.ts'
 
 const howToMove = 'To move etcd, make a backup with the previous inventory, and restore it with this one.'
 
-export const staysStacked = `The group etcd is not used: this lab's etcd runs on its control planes. ${howToMove}`
+export const stackedEtcdWarning = `The group etcd is not used: this lab's etcd runs on its control planes. ${howToMove}`
 
-/** `findings` are those of the control planes. */
-export const isStacked = (lab: string, findings: Findings): boolean =>
-  listEvidence(findings).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
+/** `hostStates` are those of the control planes. */
+export const isStacked = (lab: string, hostStates: HostStates): boolean =>
+  listHostStates(hostStates).some(({ hasData, cluster = lab }) => hasData && cluster === lab)
 
 /** etcd's CA does not count: the first control plane gets it before `kubeadm init`. */
-export const hasKeys = ({ sharedFiles }: Evidence): boolean =>
+export const hasKeys = ({ sharedFiles }: ControlPlaneState): boolean =>
   sharedFiles.some(path => path.endsWith('.key') && !etcdCaFiles.includes(path))
 
 /** With an external etcd, a control plane counts as a member if it has the cluster's keys. */
-export const withKeysAsData = (findings: Findings): Findings =>
+export const withMembershipByKeys = (hostStates: HostStates): HostStates =>
   new Map(
-    [...findings].map(([host, answer]) => [
+    [...hostStates].map(([host, answer]) => [
       host,
       answer.is === 'present' ? present({ ...answer.state, hasData: hasKeys(answer.state) }) : answer,
     ]),
@@ -30,7 +37,7 @@ export const withKeysAsData = (findings: Findings): Findings =>
 export function withExternalEtcd(survey: Survey, { members, initHost, leavers, holders }: Members): Survey {
   const controlPlaneHolders = Object.entries(survey.holders).filter(([path]) => etcdCaFiles.includes(path))
   const etcdHolders = initHost
-    ? heldBy(initHost, etcdCaFiles)
+    ? filesOnHost(initHost, etcdCaFiles)
     : { ...Object.fromEntries(controlPlaneHolders), ...holders }
   return {
     ...survey,
@@ -40,8 +47,8 @@ export function withExternalEtcd(survey: Survey, { members, initHost, leavers, h
 }
 
 /** For an inventory without external etcd: its control planes would initialize an empty cluster. */
-export function findMissingEtcd(findings: Findings): Failure | undefined {
-  const user = listEvidence(findings).find(found => found.usesExternalEtcd && hasKeys(found))
+export function findMissingEtcd(hostStates: HostStates): Failure | undefined {
+  const user = listHostStates(hostStates).find(found => found.usesExternalEtcd && hasKeys(found))
   if (!user) return undefined
   return {
     code: 'etcd-left',
@@ -51,9 +58,9 @@ export function findMissingEtcd(findings: Findings): Failure | undefined {
   }
 }
 
-/** `findings` are those of the group etcd. */
-export function findForeignMember(lab: string, findings: Findings): Failure | undefined {
-  const other = listEvidence(findings).find(
+/** `hostStates` are those of the group etcd. */
+export function findForeignMember(lab: string, hostStates: HostStates): Failure | undefined {
+  const other = listHostStates(hostStates).find(
     ({ hasKubelet, hasData, cluster }) => hasKubelet || (hasData && cluster !== lab),
   )
   if (!other) return undefined
@@ -68,11 +75,11 @@ export function findForeignMember(lab: string, findings: Findings): Failure | un
 
 /**
  * Returns a failure if only one group has its half of the cluster. A new etcd would show a running cluster as empty, and its
- * kubelets would stop all pods; new keys cannot decrypt the Secrets. `controlPlanes` are those of `withKeysAsData`.
+ * kubelets would stop all pods; new keys cannot decrypt the Secrets. `controlPlanes` are those of `withMembershipByKeys`.
  */
-export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: Findings): Failure | undefined {
+export function findSplitState(lab: string, controlPlanes: HostStates, etcdHosts: HostStates): Failure | undefined {
   const { members, isNew } = summarize(lab, controlPlanes)
-  const empty = listEvidence(etcdHosts).flatMap(({ host, isEmpty }) => (isEmpty ? [host] : []))
+  const empty = listHostStates(etcdHosts).flatMap(({ host, isEmpty }) => (isEmpty ? [host] : []))
   const withData = summarize(lab, etcdHosts).members.filter(host => !empty.includes(host))
   if (members.length > 0 && withData.length === 0)
     return {
@@ -81,8 +88,8 @@ export function findSplitState(lab: string, controlPlanes: Findings, etcdHosts: 
       cause: 'A new etcd would be empty.',
       next: 'Keep one of the previous members in the group until the new ones have joined. If all are lost, restore a backup with --no-volumes.',
     }
-  const isBlank = isNew && !listEvidence(controlPlanes).some(({ isUnfinished }) => isUnfinished)
-  if (!isBlank || !listEvidence(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
+  const isBlank = isNew && !listHostStates(controlPlanes).some(({ isUnfinished }) => isUnfinished)
+  if (!isBlank || !listHostStates(etcdHosts).some(({ host }) => withData.includes(host))) return undefined
   return {
     code: 'cluster-keys-lost',
     message: 'etcd has the objects of a cluster, but no control plane has its keys',

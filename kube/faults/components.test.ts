@@ -6,13 +6,13 @@ import { connect } from 'node:net'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from '../kubeadm/config.ts'
-import { asidePath, startScript, stopScript, whileStopped, whyUnhealthy } from './components.ts'
+import { disabledManifestPath, startScript, stopScript, whileStopped, whyUnhealthy } from './components.ts'
 
 const root = useEmptyFolder()
 const paths = nodePaths(root)
@@ -30,25 +30,28 @@ test('stopping moves the manifest aside and kills the process; starting puts it 
   await shell(stopScript('etcd', paths))
   expect([await ended, existsSync(manifest())]).toEqual([[null, 'SIGKILL'], false])
   await shell(startScript('etcd', paths))
-  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths))]).toEqual(['original', false])
+  expect([readFileSync(manifest(), 'utf8'), existsSync(disabledManifestPath('etcd', paths))]).toEqual([
+    'original',
+    false,
+  ])
 })
 
 test('starting keeps a manifest that was written meanwhile, and removes the copy', async () => {
   write(manifest(), 'new')
-  write(asidePath('etcd', paths), 'old')
+  write(disabledManifestPath('etcd', paths), 'old')
   await shell(startScript('etcd', paths))
-  expect([readFileSync(manifest(), 'utf8'), existsSync(asidePath('etcd', paths))]).toEqual(['new', false])
+  expect([readFileSync(manifest(), 'utf8'), existsSync(disabledManifestPath('etcd', paths))]).toEqual(['new', false])
 })
 
 test('an etcd without data is not started', async () => {
-  write(asidePath('etcd', paths), 'old')
+  write(disabledManifestPath('etcd', paths), 'old')
   await expect(shell(startScript('etcd', paths))).rejects.toThrow('may create an empty cluster')
   expect(existsSync(manifest())).toBe(false)
 })
 
 /** A run whose every host has this server at every port. */
 async function runWith(listener: RequestListener, { tls = false, log = [] as string[] } = {}): Promise<Run> {
-  const pair = tls ? await makeServer(await makeAuthority('test', 1), ['other'], 1) : undefined
+  const pair = tls ? await createServerCertificate(await createCaCertificate('test', 1), ['other'], 1) : undefined
   const { port } = new URL(await serve(listener, pair))
   const forward = async () => connect(Number(port), '127.0.0.1')
   const hostWriter = async (host: string) => ({

@@ -10,28 +10,28 @@ import { sh } from '../../engine/shell/sh.ts'
 import { apiPort } from '../api/cluster.ts'
 import type { Lease } from '../api/objects.ts'
 import { clusterOf, until } from '../checks/cluster-reader.ts'
-import { readBodyPrefix, reason } from '../checks/http.ts'
+import { describeRequestError, readBodyPrefix } from '../checks/http.ts'
 import { type Component, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 
 const units = ['kubelet', 'containerd'] as const
 export type Unit = (typeof units)[number]
 
 /** A static pod or a systemd unit on one host. */
-export interface Part {
+export interface HostComponent {
   readonly host: string
   readonly name: Component | Unit
 }
 
-export const isUnit = (name: Part['name']): name is Unit => units.some(unit => unit === name)
+export const isUnit = (name: HostComponent['name']): name is Unit => units.some(unit => unit === name)
 
 /** Where the manifest of a stopped component is kept: beside the kubelet's folder, where administrators put it too. */
-export const asidePath = (name: Component, paths = nodePaths()): string => `${paths.kubernetes}/${name}.yaml`
+export const disabledManifestPath = (name: Component, paths = nodePaths()): string => `${paths.kubernetes}/${name}.yaml`
 
 /** Kills the process repeatedly, because the kubelet restarts it until it notices that the manifest is gone. */
-export function stopScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
+export function stopScript(name: HostComponent['name'], paths: NodePaths = nodePaths()): string {
   if (isUnit(name)) return sh`systemctl stop ${name}`
   const manifest = `${paths.manifests}/${name}.yaml`
-  return sh`if [ -e ${manifest} ]; then mv -f ${manifest} ${asidePath(name, paths)}; fi
+  return sh`if [ -e ${manifest} ]; then mv -f ${manifest} ${disabledManifestPath(name, paths)}; fi
 quiet=0
 while [ "$quiet" -lt 3 ]; do
   if pids=$(pidof ${name}); then kill -9 $pids || :; quiet=0; else quiet=$((quiet + 1)); fi
@@ -40,9 +40,9 @@ done`
 }
 
 /** Keeps a manifest that is back already. Does not start etcd without data: it could create an empty cluster. */
-export function startScript(name: Part['name'], paths: NodePaths = nodePaths()): string {
+export function startScript(name: HostComponent['name'], paths: NodePaths = nodePaths()): string {
   if (isUnit(name)) return sh`systemctl start ${name}`
-  const [manifest, aside] = [`${paths.manifests}/${name}.yaml`, asidePath(name, paths)]
+  const [manifest, aside] = [`${paths.manifests}/${name}.yaml`, disabledManifestPath(name, paths)]
   return sh`if [ -e ${manifest} ]; then rm -f ${aside}; exit 0; fi
 if [ ! -e ${aside} ]; then echo ${`${aside} is gone; up writes the manifest again`} >&2; exit 1; fi
 if [ ${name} = etcd ] && [ ! -d ${paths.etcdMember} ]; then
@@ -52,7 +52,12 @@ mv ${aside} ${manifest}`
 }
 
 /** Runs a script on every part's host, and waits for all of them before it throws the first failure. */
-async function runOnAll(run: Run, parts: readonly Part[], verb: string, scriptOf: (name: Part['name']) => string) {
+async function runOnAll(
+  run: Run,
+  parts: readonly HostComponent[],
+  verb: string,
+  scriptOf: (name: HostComponent['name']) => string,
+) {
   const results = await Promise.allSettled(
     parts.map(async ({ host, name }) => (await run.hostWriter(host)).run(scriptOf(name), { what: `${verb} ${name}` })),
   )
@@ -60,14 +65,15 @@ async function runOnAll(run: Run, parts: readonly Part[], verb: string, scriptOf
 }
 
 /** Components are killed, so a leader does not release its lease. The pods of a stopped unit keep running. */
-export const stopParts = (run: Run, parts: readonly Part[]): Promise<void> => runOnAll(run, parts, 'stop', stopScript)
+export const stopComponents = (run: Run, parts: readonly HostComponent[]): Promise<void> =>
+  runOnAll(run, parts, 'stop', stopScript)
 
 /** Does not wait; see `untilHealthy`. Starting a part that runs changes nothing. */
-export const startParts = (run: Run, parts: readonly Part[]): Promise<void> =>
+export const startComponents = (run: Run, parts: readonly HostComponent[]): Promise<void> =>
   runOnAll(run, parts, 'start', startScript)
 
 /** Returns the seconds that it took. */
-export const untilHealthy = (run: Run, parts: readonly Part[], limitSeconds = 300): Promise<number> =>
+export const untilHealthy = (run: Run, parts: readonly HostComponent[], limitSeconds = 300): Promise<number> =>
   until(run, parts.map(({ host, name }) => `${name} on ${host}`).join(', '), limitSeconds, async () => {
     const problems = parts.map(async part => {
       const problem = await whyUnhealthy(run, part)
@@ -77,12 +83,12 @@ export const untilHealthy = (run: Run, parts: readonly Part[], limitSeconds = 30
   })
 
 /** Stops the parts during `work`. They are started again in any case, also after an interrupt, and then awaited. */
-export async function whileStopped<T>(run: Run, parts: readonly Part[], work: () => Promise<T>): Promise<T> {
+export async function whileStopped<T>(run: Run, parts: readonly HostComponent[], work: () => Promise<T>): Promise<T> {
   try {
-    await stopParts(run, parts)
+    await stopComponents(run, parts)
     return await work()
   } finally {
-    await startParts(run, parts)
+    await startComponents(run, parts)
     if (!run.signal.aborted) await untilHealthy(run, parts)
   }
 }
@@ -96,7 +102,11 @@ const healthUrls = {
 }
 
 /** Checks the component's health directly, through SSH, so it needs no API. Undefined if it is healthy. */
-export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds = 10): Promise<string | undefined> {
+export async function whyUnhealthy(
+  run: Run,
+  { host, name }: HostComponent,
+  limitSeconds = 10,
+): Promise<string | undefined> {
   if (name === 'containerd') {
     const answer = await run.reach().readOn(host, 'systemctl is-active --quiet containerd')
     return answer.is === 'present' ? undefined : 'it is not active'
@@ -114,7 +124,7 @@ export async function whyUnhealthy(run: Run, { host, name }: Part, limitSeconds 
     if (answer.statusCode === 200 || answer.statusCode === 401) return undefined
     return `${path} answers ${answer.statusCode}${failing.length > 0 ? ` (${failing.join(', ')})` : ''}`
   } catch (error) {
-    return reason(error, timeout)
+    return describeRequestError(error, timeout)
   }
 }
 

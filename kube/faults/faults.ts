@@ -10,10 +10,10 @@ import { startHosts, waitUntilLabReady } from '../checks/hosts.ts'
 import { etcdHostsOf } from '../control-plane/etcd.ts'
 import { type Component, components, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { isOurApply } from '../manifest/ownership.ts'
-import { type FieldPath, fieldAt } from '../manifest/read/reading.ts'
+import { type FieldPath, fieldAt } from '../manifest/read/parsed.ts'
 import { statusOf } from '../manifest/status.ts'
 import { expectPresent } from '../nodes/target.ts'
-import { isUnit, type Part, startParts, stopParts, untilHealthy } from './components.ts'
+import { type HostComponent, isUnit, startComponents, stopComponents, untilHealthy } from './components.ts'
 
 interface FieldFault {
   readonly kind: 'field'
@@ -28,7 +28,7 @@ interface FieldFault {
 
 export type Fault =
   | FieldFault
-  | ({ readonly kind: 'stopped' } & Part)
+  | ({ readonly kind: 'stopped' } & HostComponent)
   | { readonly kind: 'misspelled-flag'; readonly host: string; readonly name: Component }
   | { readonly kind: 'powered-off'; readonly host: string }
   | { readonly kind: 'no-forwarding'; readonly host: string }
@@ -115,7 +115,7 @@ async function findStaleMirrorPods(run: Run): Promise<string | undefined> {
   return names.length === 0 ? undefined : `no current report of ${names.join(', ')}`
 }
 
-async function untilPartWorks(run: Run, part: Part, limitSeconds: number): Promise<void> {
+async function untilComponentWorks(run: Run, part: HostComponent, limitSeconds: number): Promise<void> {
   // API servers take a while to reconnect to etcd.
   const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
   await untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
@@ -157,15 +157,15 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
       isUnit(name)
         ? { attribute: 'unit', before: 'active', after: 'stopped' }
         : { attribute: 'manifest', before: 'in place', after: 'moved aside' },
-    inject: (run, part) => stopParts(run, [part]),
+    inject: (run, part) => stopComponents(run, [part]),
     remains: (run, { host, name }) =>
       testOnHost(
         run,
         host,
         isUnit(name) ? sh`! systemctl is-active --quiet ${name}` : sh`[ ! -e ${manifestOf(name)} ]`,
       ),
-    undo: (run, part) => startParts(run, [part]),
-    recover: untilPartWorks,
+    undo: (run, part) => startComponents(run, [part]),
+    recover: untilComponentWorks,
   },
   'misspelled-flag': {
     part: ({ host, name }) => `${name} on ${host}`,
@@ -175,7 +175,7 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     remains: (run, { host, name }) => testOnHost(run, host, sh`! grep -qse ${flags.right} ${manifestOf(name)}`),
     undo: (run, { host, name }) =>
       runOnHost(run, host, `edit the manifest of ${name}`, replaceFlagScript(name, flags.wrong, flags.right)),
-    recover: untilPartWorks,
+    recover: untilComponentWorks,
   },
   'powered-off': {
     part: ({ host }) => `host ${host}`,
@@ -209,11 +209,11 @@ const handlerOf = (fault: Fault) => handlers[fault.kind] as Handler<Fault>
 
 export const isFault = (value: unknown): value is Fault => Object.hasOwn(handlers, String(fieldAt(value, ['kind'])))
 
-export const partOf = (fault: Fault): string => handlerOf(fault).part(fault)
+export const faultTargetOf = (fault: Fault): string => handlerOf(fault).part(fault)
 
 export function changeOf(fault: Fault): Change {
   const { attribute, ...values } = handlerOf(fault).change(fault)
-  return { attribute: `${partOf(fault)}: ${attribute}`, ...values }
+  return { attribute: `${faultTargetOf(fault)}: ${attribute}`, ...values }
 }
 
 /** Works on all faults at once, and waits for all before it throws the first failure. */
@@ -230,7 +230,7 @@ const onExistingHosts = (run: Run, faults: readonly Fault[]): readonly Fault[] =
 export const injectFaults = (run: Run, faults: readonly Fault[]) =>
   forAll(faults, fault => handlerOf(fault).inject(run, fault))
 
-export const anyRemains = async (run: Run, faults: readonly Fault[]): Promise<boolean> =>
+export const isAnyFaultActive = async (run: Run, faults: readonly Fault[]): Promise<boolean> =>
   (await forAll(onExistingHosts(run, faults), fault => handlerOf(fault).remains(run, fault))).includes(true)
 
 export const undoFaults = (run: Run, faults: readonly Fault[]) =>

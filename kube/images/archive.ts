@@ -10,14 +10,14 @@ import { sha256 } from '../../engine/resources/content.ts'
 import type { Descriptor, Image } from '../registry/oci-layout.ts'
 
 /** A configuration or a layer, with its path in the archive. */
-type Part = Descriptor & { readonly path: string }
+type ArchiveBlob = Descriptor & { readonly path: string }
 
 export interface ArchivedImage {
   readonly tags: readonly string[]
   readonly platform: string
   /** Its digest is the ID of the image. */
-  readonly config: Part
-  readonly layers: readonly Part[]
+  readonly config: ArchiveBlob
+  readonly layers: readonly ArchiveBlob[]
 }
 
 export interface SavedImage extends ArchivedImage {
@@ -77,7 +77,7 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
       throw invalidArchive(file, `its ${path} does not describe an image`)
     }
   }
-  const verify = (path: string, diffId?: string): Part => {
+  const verify = (path: string, diffId?: string): ArchiveBlob => {
     const { part } = find(path)
     const expected = diffId && part.mediaType === plainLayer ? diffId : /[0-9a-f]{64}(?=[^/]*$)/.exec(path)?.[0]
     if (expected && !part.digest.endsWith(expected)) throw invalidArchive(file, `its ${path} does not match its digest`)
@@ -96,7 +96,7 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
 
 interface Member {
   /** Its media type is only valid if the file is a layer. */
-  readonly part: Part
+  readonly part: ArchiveBlob
   /** All of a small file, and the first bytes of a large one. */
   readonly head: Buffer
 }
@@ -117,7 +117,7 @@ function readMember(entry: ReadEntry, done: (member: Member) => void): void {
 }
 
 /** Throws `image-platform` unless the image runs on nodes of this platform. */
-export function refuseOtherPlatform(image: SavedImage, platform: string): void {
+export function assertImagePlatform(image: SavedImage, platform: string): void {
   if (`${platform}/`.startsWith(`${image.platform}/`)) return
   throw usageError({
     code: 'image-platform',
@@ -143,7 +143,7 @@ export async function loadImage({ archive, config, layers }: SavedImage, scratch
   for (const { file, digest } of blobs)
     if (`sha256:${await hashOfFile(file, 'sha256', 'hex').catch(() => '')}` !== digest)
       throw invalidArchive(archive, 'it has changed during this run')
-  const describe = ({ path: _, ...descriptor }: Part): Descriptor => descriptor
+  const describe = ({ path: _, ...descriptor }: ArchiveBlob): Descriptor => descriptor
   const mediaType = 'application/vnd.oci.image.manifest.v1+json'
   const content = Buffer.from(
     JSON.stringify({ schemaVersion: 2, mediaType, config: describe(config), layers: layers.map(describe) }),

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { madeImage, madeImages, mirrorAdvice, recipeOf } from './base-images.ts'
+import { findMirrorBaseImage, mirrorAdvice, mirrorBaseImages, recipeOf } from './base-images.ts'
 
-const nameOf = (tag: string) => madeImage(`docker.io/library/${tag}`)?.name
+const nameOf = (tag: string) => findMirrorBaseImage(`docker.io/library/${tag}`)?.name
 
 test('finds images by their official tags', () => {
   expect(['debian:12-slim', 'debian:bookworm', 'debian:latest'].map(nameOf)).toEqual([
@@ -21,17 +21,18 @@ test('finds images by their official tags', () => {
   ])
   expect(['golang:1.26', 'golang:1.26-bookworm'].map(nameOf)).toEqual(['golang-1.26', 'golang-1.26-bookworm'])
   expect(['debian:11', 'python:3.12-slim', 'node:24-alpine'].map(nameOf)).toEqual([undefined, undefined, undefined])
-  expect(madeImage('ghcr.io/library/debian:12')).toBeUndefined()
+  expect(findMirrorBaseImage('ghcr.io/library/debian:12')).toBeUndefined()
 })
 
 test('no tag belongs to two images, and each comes after the one below it', () => {
-  const tags = madeImages.flatMap(({ kind, tags }) => tags.map(tag => `${kind}:${tag}`))
+  const tags = mirrorBaseImages.flatMap(({ kind, tags }) => tags.map(tag => `${kind}:${tag}`))
   expect(new Set(tags).size).toBe(tags.length)
-  for (const [index, { on }] of madeImages.entries()) if (on) expect(madeImages.slice(0, index)).toContain(on)
+  for (const [index, { on }] of mirrorBaseImages.entries())
+    if (on) expect(mirrorBaseImages.slice(0, index)).toContain(on)
 })
 
 test('a recipe contains those below it', () => {
-  const [debian, python] = ['debian:13', 'python:3.13-slim'].map(tag => madeImage(`docker.io/library/${tag}`))
+  const [debian, python] = ['debian:13', 'python:3.13-slim'].map(tag => findMirrorBaseImage(`docker.io/library/${tag}`))
   if (!debian || !python) throw new Error('both are made')
   expect(recipeOf(python).slice(0, recipeOf(debian).length)).toEqual(recipeOf(debian))
 })

@@ -8,7 +8,7 @@ import { versions } from '../versions.ts'
  * A base image that the mirror makes for labs without internet. It behaves like the official image of the same name, as
  * far as Dockerfiles commonly rely on it.
  */
-export interface MadeImage {
+export interface MirrorBaseImage {
   /** `python-3.13-slim`. */
   readonly name: string
   /** Name by which other recipes and Dockerfiles know it; the first of its tags. */
@@ -19,7 +19,7 @@ export interface MadeImage {
   /** Folder in `bases/` with its recipe. */
   readonly kind: 'debian' | 'buildpack-deps' | 'python' | 'node' | 'golang' | 'micromamba'
   /** The image that it is built on; only Debian itself has none. */
-  readonly on?: MadeImage
+  readonly on?: MirrorBaseImage
   /** Values for `ARG` in its recipe. */
   readonly args: Readonly<Record<string, string>>
 }
@@ -27,12 +27,12 @@ export interface MadeImage {
 /** Go in base images for Dockerfiles. */
 export const goToolchain = '1.26.8'
 
-type Recipe = Omit<MadeImage, 'name' | 'reference'>
+type Recipe = Omit<MirrorBaseImage, 'name' | 'reference'>
 
-const repositoryOf = (kind: MadeImage['kind']): string =>
+const repositoryOf = (kind: MirrorBaseImage['kind']): string =>
   `docker.io/${kind === 'micromamba' ? 'mambaorg' : 'library'}/${kind}`
 
-const defineImage = (recipe: Recipe): MadeImage => {
+const defineImage = (recipe: Recipe): MirrorBaseImage => {
   const [tag = ''] = recipe.tags
   return { ...recipe, name: `${recipe.kind}-${tag}`, reference: `${repositoryOf(recipe.kind)}:${tag}` }
 }
@@ -52,7 +52,7 @@ const listTags = (versions: readonly string[], release: string, byDefault: boole
   ...versions.map(version => (slim === '' ? `${version}-${release}` : `${version}-${release}${slim}`)),
 ]
 
-function imagesOn(release: DebianRelease): readonly MadeImage[] {
+function imagesForRelease(release: DebianRelease): readonly MirrorBaseImage[] {
   const number = debianReleases[release]
   const isNewest = release === 'trixie'
   const common = { release, args: {} }
@@ -99,13 +99,16 @@ function imagesOn(release: DebianRelease): readonly MadeImage[] {
 }
 
 /** All base images. Each is listed after the one that it is built on. */
-export const madeImages: readonly MadeImage[] = [...imagesOn('bookworm'), ...imagesOn('trixie')]
+export const mirrorBaseImages: readonly MirrorBaseImage[] = [
+  ...imagesForRelease('bookworm'),
+  ...imagesForRelease('trixie'),
+]
 
 /** Image of this complete name, such as `docker.io/library/debian:12`; undefined if the mirror does not make it. */
-export const madeImage = (reference: string): MadeImage | undefined =>
-  madeImages.find(({ kind, tags }) => tags.some(tag => reference === `${repositoryOf(kind)}:${tag}`))
+export const findMirrorBaseImage = (reference: string): MirrorBaseImage | undefined =>
+  mirrorBaseImages.find(({ kind, tags }) => tags.some(tag => reference === `${repositoryOf(kind)}:${tag}`))
 
-const shortName = ({ reference }: MadeImage): string => reference.replace(/^docker\.io\/(?:library\/)?/, '')
+const shortName = ({ reference }: MirrorBaseImage): string => reference.replace(/^docker\.io\/(?:library\/)?/, '')
 
 /** `3.12-slim` -> 3012, so that a major version outweighs any minor one. A tag without a number means the newest. */
 function versionIn(tag: string): number {
@@ -115,12 +118,12 @@ function versionIn(tag: string): number {
 
 /** The mirror's image with the same program, in the closest version: `node:24-slim` for `node:20-alpine`. */
 export function nearestImage(reference: string): string | undefined {
-  const same = madeImage(reference.replace(/@.*/, ''))
+  const same = findMirrorBaseImage(reference.replace(/@.*/, ''))
   if (same) return shortName(same)
   const [, repository = '', tag = ''] = /^(.+?)(?::([^:/@]+))?(?:@.+)?$/.exec(reference) ?? []
   if (/^docker\.io\/library\/(alpine|busybox|ubuntu)$/.test(repository)) return nearestImage(repositoryOf('debian'))
   const isSmall = (name: string): boolean => /slim|alpine/.test(name)
-  const ranked = madeImages
+  const ranked = mirrorBaseImages
     .filter(({ kind }) => repositoryOf(kind) === repository)
     .map(image => ({ name: shortName(image), version: versionIn(image.tags[0] ?? '') }))
     .sort(
@@ -135,18 +138,18 @@ export function nearestImage(reference: string): string | undefined {
 
 /** Advice for when a base image's registry is unreachable. */
 export function mirrorAdvice(reference: string): string {
-  if (madeImage(reference)) return 'With `source: mirror`, this machine makes the image itself.'
-  return `Without a registry, \`source: mirror\` makes ${madeImages.map(shortName).sort().join(', ')}.`
+  if (findMirrorBaseImage(reference)) return 'With `source: mirror`, this machine makes the image itself.'
+  return `Without a registry, \`source: mirror\` makes ${mirrorBaseImages.map(shortName).sort().join(', ')}.`
 }
 
 const folder = fileURLToPath(new URL('./bases', import.meta.url))
-export const recipeFolder = ({ kind }: MadeImage): string => join(folder, kind)
+export const recipeFolder = ({ kind }: MirrorBaseImage): string => join(folder, kind)
 
 /**
  * The build inputs of an image and of its base images. The packages that Debian offers on the day of the build are not
  * part of it.
  */
-export function recipeOf(image: MadeImage): readonly string[] {
+export function recipeOf(image: MirrorBaseImage): readonly string[] {
   const root = recipeFolder(image)
   const entries = readdirSync(root, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
   const files = entries.map(entry => join(entry.parentPath, entry.name)).sort()

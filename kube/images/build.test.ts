@@ -3,9 +3,9 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { builders, findBuilder } from './build.ts'
-import { onlyPrograms } from './testing/only-programs.ts'
+import { useFakePrograms } from './testing/fake-programs.ts'
 
-const program = onlyPrograms()
+const program = useFakePrograms()
 
 test('skips a Docker client without a daemon', async () => {
   program(

@@ -8,7 +8,7 @@ import type { Emit } from '../../engine/report/events.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
 import { loadImage } from './archive.ts'
 import { buildOptions, withProgress } from './buildah.ts'
-import { compressed } from './compress.ts'
+import { compressLayers } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
@@ -45,9 +45,9 @@ export async function withBuiltImage(
   const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
   try {
     const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, environment))
-    const image = await compressed(plain, folder)
+    const image = await compressLayers(plain, folder)
     // A failure to cache the image, as on a full disk, must not fail the build.
-    await environment.cache?.keep(context, image).catch(() => undefined)
+    await environment.cache?.save(context, image).catch(() => undefined)
     await use(image)
   } finally {
     await removeStore(folder)
@@ -61,15 +61,17 @@ async function buildImage(context: ImageContext, folder: string, environment: Bu
   await prepareContext(context, prepared, environment)
   const warn = (text: string) => environment.emit?.({ type: 'notice', level: 'warning', text })
   const request = { ...context, context: prepared, scratch, into, warn }
-  await (builder === buildah && context.bases.length > 0 ? buildOnBases(request, environment) : builder.build(request))
+  await (builder === buildah && context.bases.length > 0
+    ? buildFromBaseImages(request, environment)
+    : builder.build(request))
   return readImage(into, context.platform)
 }
 
 /** Only buildah runs in our sandbox, and takes base images from folders without a change of this machine's own images. */
 const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment): readonly Builder[] =>
-  (bases.length > 0 && baseFolder) || areBuildsUntrusted() ? ownBuilder : builders
+  (bases.length > 0 && baseFolder) || areBuildsUntrusted() ? buildahOnly : builders
 
-async function buildOnBases(
+async function buildFromBaseImages(
   request: ImageContext & BuildRequest,
   { baseFolder, layerFolder, emit, signal }: BuildEnvironment,
 ): Promise<void> {
@@ -82,7 +84,7 @@ async function buildOnBases(
   const isShipped = bundledFolders.some(folder => request.dockerfile.startsWith(folder))
   // buildah forgets a SHELL between the layers of an OCI image.
   const keepsLayers = layerFolder !== undefined && !isShipped && !/^\s*SHELL\b/im.test(text)
-  const layerCache = keepsLayers ? { folder: await storeOfThisWeek(layerFolder), tag: request.tag } : undefined
+  const layerCache = keepsLayers ? { folder: await rotateLayerStore(layerFolder), tag: request.tag } : undefined
   await withProgress(emit, request.name, onStep =>
     buildDockerfile(
       { ...request, file: request.dockerfile, text, bases, layerCache },
@@ -96,7 +98,7 @@ async function buildOnBases(
 const bundledFolders = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
 
 /** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images grow old. */
-async function storeOfThisWeek(folder: string): Promise<string> {
+async function rotateLayerStore(folder: string): Promise<string> {
   const week = String(Math.floor(Date.now() / (7 * 24 * 3600 * 1000)))
   await mkdir(folder, { recursive: true, mode: 0o700 })
   for (const name of await readdir(folder))
@@ -116,7 +118,7 @@ export async function requireBuildTools(
   const builds = contexts.filter(context => !context.saved && !environment.cache?.has(context)).flatMap(buildsFor)
   for (const candidates of new Set(builds.map(context => buildersFor(context, environment))))
     await findBuilder(candidates)
-  for (const context of builds) await context.program?.needs?.(context, environment.go)
+  for (const context of builds) await context.program?.requireTools?.(context, environment.go)
 }
 
 /** Returns the first of docker, podman and buildah that works. Throws `no-image-builder` with the reason for each. */
@@ -261,7 +263,7 @@ const buildah: Builder = {
 }
 
 export const builders: readonly Builder[] = [docker, podman, buildah]
-const ownBuilder: readonly Builder[] = [buildah]
+const buildahOnly: readonly Builder[] = [buildah]
 
 /** Exports an image, and always removes its tag. If both fail, the first error is thrown. */
 async function exportImage(program: string, save: readonly string[], image: string): Promise<void> {

@@ -9,7 +9,7 @@ import type { ImageBuild } from './context.ts'
 import { type Instruction, invalidDockerfile, readDockerfile } from './dockerfile.ts'
 
 /** Runs a command in its own namespaces, so that nothing stays mounted or running if it is killed. Needs root. */
-export const inNamespaces = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+export const unshareCommand = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
 
 /** Options that docker, podman and buildah all understand. */
 export const buildOptions = ({
@@ -115,7 +115,7 @@ async function withoutHeredocs(
   for (const heredoc of heredocs) {
     if (!heredoc.quoted && /\$[\w{]/.test(heredoc.text)) throw heredocVariableError(file, line, heredoc.name)
     const path = join(`.heredocs-${line}`, heredoc.name)
-    await put(join(context, path), heredoc.text)
+    await writeFileWithParents(join(context, path), heredoc.text)
     copied = copied.replace(/<<-?["']?[\w.]+["']?/, path)
   }
   return `${name} ${copied}`
@@ -128,7 +128,7 @@ const heredocVariableError = (file: string, line: number, name: string): Andamio
     `the text after <<${name} has variables, which this builder does not replace; write <<'${name}' to copy it as it is`,
   )
 
-export async function put(path: string, content: string): Promise<void> {
+export async function writeFileWithParents(path: string, content: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true })
   await writeFile(path, content)
 }
@@ -160,7 +160,7 @@ export async function withProgress(
 }
 
 /** After a failure, RootlessKit repeats the whole command. */
-export const isOwnOutput = (line: string): boolean => !/^\[rootlesskit:.* exited: /.test(line)
+export const isBuildahOutput = (line: string): boolean => !/^\[rootlesskit:.* exited: /.test(line)
 
 const keptLines = 15
 
@@ -179,7 +179,7 @@ export function followBuild(file: string, stages: Stages, onStep: (step: BuildSt
         )
         current = { instruction, detail, count: { done: Number(step) - 1, total: Number(total), unit: 'instructions' } }
         lines.length = 0
-      } else if (step === '' && line.trim() !== '' && isOwnOutput(line)) lines.push(line)
+      } else if (step === '' && line.trim() !== '' && isBuildahOutput(line)) lines.push(line)
       lines.splice(0, lines.length - keptLines)
       if (current) onStep(current)
     },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { holds, withoutArgs } from './built-layout.ts'
+import { streamContains, withoutArgs } from './built-layout.ts'
 
 test('our variables leave the history, and those of the Dockerfile stay', () => {
   const names = ['APT_CONFIG', 'GOENV']
@@ -16,6 +16,6 @@ test('finds a text that is split between two parts of a stream', async () => {
   const parts = async function* () {
     for (const part of ['xx open-', 'ses', 'ame xx']) yield Buffer.from(part)
   }
-  expect(await holds(parts(), ['nothing', 'open-sesame'])).toBe(true)
-  expect(await holds(parts(), ['open sesame'])).toBe(false)
+  expect(await streamContains(parts(), ['nothing', 'open-sesame'])).toBe(true)
+  expect(await streamContains(parts(), ['open sesame'])).toBe(false)
 })

@@ -32,9 +32,9 @@ type SharedLayers = ReadonlyMap<string, { readonly layer: Descriptor; readonly f
 /**
  * Compressed layers of the base images, by the digests of their contents. buildah has the contents only, and would
  * compress them again for each image. It skips a layer whose digest is a file in the layout that it writes: an empty
- * file is enough, and `finish` puts the compressed layer in its place.
+ * file is enough, and `finalizeLayout` puts the compressed layer in its place.
  */
-export async function layersOf(bases: ReadonlyMap<string, string>): Promise<SharedLayers> {
+export async function readBaseLayers(bases: ReadonlyMap<string, string>): Promise<SharedLayers> {
   const layouts = await Promise.all(
     [...bases.values()].map(async folder => ({ folder, ...(await readLayout(folder)) })),
   )
@@ -49,13 +49,13 @@ export async function layersOf(bases: ReadonlyMap<string, string>): Promise<Shar
 }
 
 /** Lets buildah skip these layers when it writes to `folder`. */
-export async function leaveOut(folder: string, shared: SharedLayers): Promise<void> {
+export async function stubBaseLayers(folder: string, shared: SharedLayers): Promise<void> {
   await mkdir(join(folder, 'blobs/sha256'), { recursive: true })
   for (const diffId of shared.keys()) await writeFile(blobFile(folder, diffId), '')
 }
 
 /** Puts the layers of the base images into the layout, and removes our variables from the image's history. */
-export async function finish(folder: string, names: readonly string[], shared: SharedLayers): Promise<void> {
+export async function finalizeLayout(folder: string, names: readonly string[], shared: SharedLayers): Promise<void> {
   const { entry, manifest, config } = await readLayout(folder)
   const history = config.history?.map(one => ({ ...one, created_by: withoutArgs(one.created_by ?? '', names) }))
   const layers = manifest.layers.map(layer => shared.get(layer.digest)?.layer ?? layer)
@@ -96,7 +96,7 @@ export function withoutArgs(command: string, names: readonly string[]): string {
 }
 
 /** Throws `image-holds-secret` if a password of this machine's package sources is in a layer that is not `shared`. */
-export async function refuseSecrets(
+export async function assertNoSecrets(
   folder: string,
   secrets: readonly string[],
   file: string,
@@ -109,12 +109,12 @@ export async function refuseSecrets(
     if (baseDigests.includes(digest)) continue
     const content = createReadStream(blobFile(folder, digest))
     const plain = mediaType.endsWith('gzip') ? content.pipe(createGunzip()) : content
-    if (await holds(plain, secrets)) throw secretInImageError(file)
+    if (await streamContains(plain, secrets)) throw secretInImageError(file)
   }
 }
 
 /** Whether a stream contains one of these texts, even if it is split between two chunks. */
-export async function holds(stream: AsyncIterable<Buffer>, texts: readonly string[]): Promise<boolean> {
+export async function streamContains(stream: AsyncIterable<Buffer>, texts: readonly string[]): Promise<boolean> {
   const overlap = Math.max(...texts.map(text => Buffer.byteLength(text))) - 1
   let rest = Buffer.alloc(0)
   for await (const chunk of stream) {

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, test } from 'vitest'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { bundle, bundleParts } from './bundle.ts'
+import { bundle, bundleInputs } from './bundle.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const root = useEmptyFolder()
@@ -32,7 +32,7 @@ function write(file: string, lines: readonly string[]): void {
 }
 
 test('finds all imported sources, and packages in their installed versions', () => {
-  const { files, pinned } = bundleParts({ root, entry })
+  const { files, pinned } = bundleInputs({ root, entry })
   expect(files).toEqual([
     'images/demo/server/main.ts',
     'images/demo/server/wish.ts',

@@ -14,7 +14,7 @@ interface Bundle {
 }
 
 /** Everything besides the sources that affects a bundle; callers hash the sources themselves. */
-export function bundleParts({ root, entry }: Bundle): { files: readonly string[]; pinned: readonly string[] } {
+export function bundleInputs({ root, entry }: Bundle): { files: readonly string[]; pinned: readonly string[] } {
   const { files, packages } = sourcesOf(root, entry)
   const pinned = installedPackages(root, [...packages, 'esbuild']).map(({ pinned }) => pinned)
   return { files, pinned: [target, ...pinned] }

@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { Image } from '../registry/oci-layout.ts'
-import { compressed } from './compress.ts'
+import { compressLayers } from './compress.ts'
 
 const plain = 'application/vnd.oci.image.layer.v1.tar'
 const digestOf = (content: string | Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`
@@ -34,7 +34,7 @@ async function imageOf(...layers: readonly { readonly text: string; readonly med
 test('compresses plain layers only, and updates the manifest', async () => {
   const packed = { text: 'packed already', mediaType: `${plain}+gzip` }
   const before = await imageOf({ text: 'x'.repeat(10_000), mediaType: plain }, packed)
-  const after = await compressed(before, folder)
+  const after = await compressLayers(before, folder)
   const { config, layers } = JSON.parse(after.manifest.content.toString())
   expect(config).toEqual(JSON.parse(before.manifest.content.toString()).config)
   expect(layers[0].mediaType).toBe(`${plain}+gzip`)
@@ -51,14 +51,15 @@ test('compresses plain layers only, and updates the manifest', async () => {
 })
 
 test('is reproducible, and does not change a compressed image', async () => {
-  const again = async () => (await compressed(await imageOf({ text: 'abc', mediaType: plain }), folder)).manifest.digest
+  const again = async () =>
+    (await compressLayers(await imageOf({ text: 'abc', mediaType: plain }), folder)).manifest.digest
   expect(await again()).toBe(await again())
-  const twice = await compressed(
+  const twice = await compressLayers(
     await imageOf({ text: 'abc', mediaType: plain }, { text: 'abc', mediaType: plain }),
     folder,
   )
   const [one, other] = JSON.parse(twice.manifest.content.toString()).layers
   expect(other).toEqual(one)
   const image = await imageOf({ text: 'abc', mediaType: `${plain}+gzip` })
-  expect(await compressed(image, folder)).toBe(image)
+  expect(await compressLayers(image, folder)).toBe(image)
 })

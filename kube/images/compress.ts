@@ -8,7 +8,7 @@ import { sha256 } from '../../engine/resources/content.ts'
 import type { Blob, Image } from '../registry/oci-layout.ts'
 
 /** Media types of uncompressed layers, with those of their compressed form. */
-const compressedAs: Readonly<Record<string, string>> = {
+const gzipMediaTypes: Readonly<Record<string, string>> = {
   'application/vnd.oci.image.layer.v1.tar': 'application/vnd.oci.image.layer.v1.tar+gzip',
   'application/vnd.docker.image.rootfs.diff.tar': 'application/vnd.docker.image.rootfs.diff.tar.gzip',
 }
@@ -24,13 +24,13 @@ interface Descriptor {
  * times as large to pull. New files go into `folder`. The contents of the layers and the image's configuration do not
  * change.
  */
-export async function compressed(image: Image, folder: string): Promise<Image> {
+export async function compressLayers(image: Image, folder: string): Promise<Image> {
   const manifest = JSON.parse(image.manifest.content.toString()) as { readonly layers: readonly Descriptor[] }
   const blobs = new Map(image.blobs.map(blob => [blob.digest, blob]))
   const packed = new Map<string, Blob & { readonly file: string }>()
   const layers: Descriptor[] = []
   for (const layer of manifest.layers) {
-    const mediaType = compressedAs[layer.mediaType]
+    const mediaType = gzipMediaTypes[layer.mediaType]
     const blob = blobs.get(layer.digest)
     if (mediaType === undefined || !blob || !('file' in blob)) {
       layers.push(layer)

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
 import type { SavedImage } from './archive.ts'
-import { madeImage, recipeOf } from './base-images.ts'
+import { findMirrorBaseImage, recipeOf } from './base-images.ts'
 import { listContext } from './context-files.ts'
 import {
   type BaseImage,
@@ -53,10 +53,10 @@ export function imageContext(path: string, platform: string, folder = join(image
   const program = programOf(folder, files)
   // With a base image, the Dockerfile usually compiles the program itself, unless it copies one that is not there yet.
   const copiesProgram = (result: string) => sources.includes(result) && !isFolder(join(folder, result))
-  if (!program || (bases.length > 0 && !copiesProgram(program.result(folder))))
+  if (!program || (bases.length > 0 && !copiesProgram(program.outputName(folder))))
     return addTag({ ...build, platform, bases, files }, [])
-  const kept = files.filter(file => !program.leavesOut(file))
-  return addTag({ ...build, platform, bases, files: kept, program }, program.identity(folder))
+  const kept = files.filter(file => !program.excludes(file))
+  return addTag({ ...build, platform, bases, files: kept, program }, program.hashInputs(folder))
 }
 
 /** Reads and hashes the build of an app's image. As in BuildKit, files that no instruction reads are not part of it. */
@@ -139,7 +139,7 @@ function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string
   const { folder, platform, files, bases } = context
   const hash = createHash('sha256').update(JSON.stringify([buildVersion, platform]))
   for (const path of files.filter(affectsTag)) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
-  const recipes = bases.flatMap(({ reference }) => madeImage(reference) ?? []).flatMap(recipeOf)
+  const recipes = bases.flatMap(({ reference }) => findMirrorBaseImage(reference) ?? []).flatMap(recipeOf)
   for (const part of [...extraInputs, ...recipes]) hash.update(JSON.stringify([part]))
   return { ...context, tag: keepReleasedKey(hash.digest('hex').slice(0, 16)) }
 }

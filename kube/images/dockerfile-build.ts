@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs'
 import { cp, readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sha256 } from '../../engine/resources/content.ts'
-import { madeImage, mirrorAdvice } from './base-images.ts'
+import { findMirrorBaseImage, mirrorAdvice } from './base-images.ts'
 import { outputOf, pullFailed, retryPull } from './build-failures.ts'
-import { adaptDockerfile, type BuildStep, buildOptions, followBuild, put } from './buildah.ts'
-import { finish, layersOf, leaveOut, refuseSecrets } from './built-layout.ts'
+import { adaptDockerfile, type BuildStep, buildOptions, followBuild, writeFileWithParents } from './buildah.ts'
+import { assertNoSecrets, finalizeLayout, readBaseLayers, stubBaseLayers } from './built-layout.ts'
 import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
 import { type PackageSources, packageSources, sourcesFolder, withoutLogins } from './package-sources.ts'
 import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store, type StoreOptions } from './store.ts'
@@ -40,16 +40,17 @@ export async function buildDockerfile(
   const sources = areBuildsUntrusted() ? withoutLogins(await packageSources()) : await packageSources()
   const settings = join(scratch, 'settings')
   try {
-    for (const [name, content] of Object.entries(sources.files)) await put(join(settings, name), content)
+    for (const [name, content] of Object.entries(sources.files))
+      await writeFileWithParents(join(settings, name), content)
     const store = await openStore(request, run)
     const images = baseImages(readDockerfile(request.text, file), file, request.platform, request.args, request.target)
     await importBases(store, images, request)
     await build(store, request, { images, sources }, onStep)
-    const shared = await layersOf(bases)
-    await leaveOut(into, shared)
+    const shared = await readBaseLayers(bases)
+    await stubBaseLayers(into, shared)
     await store.buildah(['push', '--quiet', nameInStore(request), `oci:${into}`], { visiblePaths: [into] })
-    await finish(into, [...Object.keys(sources.variables), ...Object.keys(request.args ?? {})], shared)
-    await refuseSecrets(into, sources.secrets, file, shared)
+    await finalizeLayout(into, [...Object.keys(sources.variables), ...Object.keys(request.args ?? {})], shared)
+    await assertNoSecrets(into, sources.secrets, file, shared)
   } finally {
     for (const name of ['settings', 'store', 'run', 'base']) await removeStore(join(scratch, name))
   }
@@ -69,7 +70,7 @@ async function importBases(store: Store, images: readonly BaseImage[], request: 
     if (record && (await readFile(record, 'utf8').catch(() => '')) === origin) continue
     if (record) await rm(record, { force: true })
     await importBase(store, base, request)
-    if (record) await put(record, origin)
+    if (record) await writeFileWithParents(record, origin)
   }
 }
 
@@ -120,7 +121,7 @@ async function build(
   const aliases = images.filter(isPinned).map(image => ({ ...image, alias: aliasOf(image) }))
   const { text, stages } = await adaptDockerfile({ ...request, cacheKey, aliases }, Object.keys(sources.variables))
   const dockerfile = join(scratch, 'Dockerfile')
-  await put(dockerfile, text)
+  await writeFileWithParents(dockerfile, text)
   const settings = join(scratch, 'settings')
   const mounts = [`${settings}:${sourcesFolder}:ro`, ...(await aptMount(sources, images, settings))]
   const options = [
@@ -155,11 +156,11 @@ async function aptMount(
   images: readonly BaseImage[],
   settings: string,
 ): Promise<readonly string[]> {
-  const releases = images.map(({ reference }) => madeImage(reference)?.release)
+  const releases = images.map(({ reference }) => findMirrorBaseImage(reference)?.release)
   const [release, ...others] = [...new Set(releases)]
   const text = release && others.length === 0 ? aptSources(release) : undefined
   if (text === undefined) return []
-  await put(join(settings, 'debian.sources'), text)
+  await writeFileWithParents(join(settings, 'debian.sources'), text)
   return [`${join(settings, 'debian.sources')}:/etc/apt/sources.list.d/debian.sources:ro`]
 }
 

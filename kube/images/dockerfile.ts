@@ -296,13 +296,13 @@ function expand(word: string, variables: ReadonlyMap<string, string | undefined>
 }
 
 function baseImage(written: string, file: string, line: number): BaseImage {
-  const reference = completeName(written)
+  const reference = normalizeImageName(written)
   if (reference === undefined) throw invalidDockerfile(file, line, `${written} is not the name of an image`)
   return { reference, written, line }
 }
 
 /** `debian` -> `docker.io/library/debian:latest`, as Docker completes names; undefined for an invalid one. */
-export function completeName(written: string): string | undefined {
+export function normalizeImageName(written: string): string | undefined {
   const [, name = '', version = ''] = /^(.+?)((?::\w[\w.-]*)?(?:@sha256:[0-9a-f]{64})?)$/.exec(written) ?? []
   const [first = '', ...rest] = name.split('/')
   const hasHost = rest.length > 0 && (/[.:]/.test(first) || first === 'localhost')

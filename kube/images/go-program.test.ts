@@ -5,9 +5,9 @@ import { writeProgram } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { compileGo, goProgram } from './go-program.ts'
 import type { GoToolchainSource } from './program.ts'
-import { onlyPrograms } from './testing/only-programs.ts'
+import { useFakePrograms } from './testing/fake-programs.ts'
 
-const program = onlyPrograms()
+const program = useFakePrograms()
 
 /** Prints its version as `go version` of Go 1.26 does. */
 const fakeGo = (version: string) =>

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import type { GoToolchainSource, GoVariables, ImageProgram, ImageSource } from './program.ts'
-import { runTool, sums, tryTool } from './tool.ts'
+import { fileChecksums, runTool, tryTool } from './tool.ts'
 
 /** With these tags, programs that use cgo share their compiled packages with those that do not. */
 export const goTags = ['netgo', 'osusergo']
@@ -32,19 +32,19 @@ const reproducible = ['-trimpath', '-buildvcs=false', '-ldflags=-s -w -buildid='
  * `tool` in go.mod.
  */
 export const goProgram: ImageProgram = {
-  isIn: (folder, files) =>
+  detect: (folder, files) =>
     files.includes('go.mod') || (isPackage(folder) && (files.includes('main.go') || toolIn(folder) !== undefined)),
-  result: folder => (isPackage(folder) ? basename(folder) : moduleName(folder)),
-  leavesOut: path => path.endsWith('_test.go'),
-  identity: folder => (isPackage(folder) ? sums(dirname(folder), goSources(dirname(folder))) : []),
-  needs: async (source, supply) => void (await chooseGo(source, supply)),
-  compilation: ({ name, folder }) => ({
+  outputName: folder => (isPackage(folder) ? basename(folder) : moduleName(folder)),
+  excludes: path => path.endsWith('_test.go'),
+  hashInputs: folder => (isPackage(folder) ? fileChecksums(dirname(folder), goSources(dirname(folder))) : []),
+  requireTools: async (source, toolchain) => void (await chooseGo(source, toolchain)),
+  hostBuild: ({ name, folder }) => ({
     name: `${name}-program`,
     folder: isPackage(folder) ? dirname(folder) : folder,
     dockerfile: fileURLToPath(new URL('./toolchains/go/Dockerfile', import.meta.url)),
     args: {
       PACKAGE: toolIn(folder) ?? (isPackage(folder) ? `./${basename(folder)}` : '.'),
-      PROGRAM: goProgram.result(folder),
+      PROGRAM: goProgram.outputName(folder),
     },
   }),
   build: compileGo,
@@ -54,11 +54,11 @@ export const goProgram: ImageProgram = {
 export async function compileGo(
   source: ImageSource,
   into: string,
-  supply?: GoToolchainSource,
+  toolchain?: GoToolchainSource,
   emit?: Emit,
 ): Promise<void> {
   const { name, folder, platform } = source
-  const provideGo = await chooseGo(source, supply)
+  const provideGo = await chooseGo(source, toolchain)
   const [GOOS = '', GOARCH = ''] = platform.split('/')
   const options = { cwd: folder, timeoutSeconds: 1800, env: { ...goEnvironment, ...(await provideGo()), GOOS, GOARCH } }
   const target = [...reproducible, '-mod=readonly', toolIn(folder) ?? '.']
@@ -75,7 +75,10 @@ export async function compileGo(
     if (stale.delete(line)) report({ detail: describeCompiling(total - stale.size, total, seconds()) })
   }
   try {
-    await runTool('go', ['build', '-v', '-o', join(into, goProgram.result(folder)), ...target], { ...options, onLine })
+    await runTool('go', ['build', '-v', '-o', join(into, goProgram.outputName(folder)), ...target], {
+      ...options,
+      onLine,
+    })
     report({ detail: 'built', ended: 'ok' })
   } catch (error) {
     report({ ended: 'failed' })
@@ -102,7 +105,7 @@ const toolIn = (folder: string): string | undefined => {
 
 const goSources = (module: string): readonly string[] =>
   readdirSync(module, { recursive: true, encoding: 'utf8' })
-    .filter(path => /(\.go|^go\.(mod|sum))$/.test(path) && !goProgram.leavesOut(path))
+    .filter(path => /(\.go|^go\.(mod|sum))$/.test(path) && !goProgram.excludes(path))
     .sort()
 
 function moduleName(folder: string): string {
@@ -115,15 +118,15 @@ function moduleName(folder: string): string {
 const oldestGoMinor = 21
 
 /** Returns a function that provides Go, downloading it only if necessary. Reads only. Throws `go-missing`. */
-async function chooseGo({ name }: ImageSource, supply?: GoToolchainSource): Promise<() => Promise<GoVariables>> {
-  const found = await supply?.find()
+async function chooseGo({ name }: ImageSource, toolchain?: GoToolchainSource): Promise<() => Promise<GoVariables>> {
+  const found = await toolchain?.find()
   if (found) return async () => found
   const { code, stdout, stderr } = await tryTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
   const isUsable = code === 0 && !isTooOld
   // Without a network, the installed Go may still be new enough for this module.
-  if (supply && (await supply.canFetch()))
-    return () => supply.fetch().catch(error => (isUsable ? {} : Promise.reject(error)))
+  if (toolchain && (await toolchain.canFetch()))
+    return () => toolchain.fetch().catch(error => (isUsable ? {} : Promise.reject(error)))
   if (isUsable) return async () => ({})
   throw new AndamioError({
     code: 'go-missing',

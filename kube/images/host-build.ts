@@ -12,7 +12,7 @@ import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
 import { hostEnvironment } from '../upstream-access.ts'
 import { copyContext } from './build.ts'
 import { hasCode, needsLogin, outputOf, pullFailed, registryOf, retryPull } from './build-failures.ts'
-import { adaptDockerfile, type BuildStep, buildOptions, followBuild, inNamespaces } from './buildah.ts'
+import { adaptDockerfile, type BuildStep, buildOptions, followBuild, unshareCommand } from './buildah.ts'
 import { buildContext, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
 
@@ -59,7 +59,7 @@ export async function buildOnHost(builder: BuilderHost, image: ImageContext, to:
     }
     await push(builder, image, to)
   } catch (error) {
-    throw await explainShortage(builder, image, error)
+    throw await explainExhaustion(builder, image, error)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
@@ -92,10 +92,10 @@ async function prepareBuilds(image: ImageContext, folder: string, builder: Build
   const output = ['--target', 'build', '--volume', `${work}/image:/out`]
   const builds = [await prepare('image', image, ['--layers'])]
   if (program?.runtime) builds.unshift(await prepare('runtime', buildContext(program.runtime, platform), output))
-  if (program?.compilation) {
+  if (program?.hostBuild) {
     const compilers = Math.max(1, Math.min(builder.on.facts.cpus, Math.floor(builder.memoryMiB / compilerMiB)))
     const options = [...output, '--build-arg', `GOMAXPROCS=${compilers}`]
-    builds.unshift(await prepare('program', buildContext(program.compilation(image), platform), options))
+    builds.unshift(await prepare('program', buildContext(program.hostBuild(image), platform), options))
   } else await program?.build(image, join(folder, 'image'))
   return builds
 }
@@ -143,7 +143,7 @@ async function uploadFolder({ on, onStep }: BuilderHost, folder: string): Promis
 
 /** With chroot isolation, buildah needs no container runtime and leaves the node's network alone. */
 const buildah = [
-  ...inNamespaces,
+  ...unshareCommand,
   ...['env', `TMPDIR=${home}/tmp`, 'BUILDAH_ISOLATION=chroot'],
   ...['buildah', '--root', `${home}/store`, '--runroot', `${runtime}/store`, '--storage-driver', 'overlay'],
   '--log-level=error',
@@ -155,7 +155,7 @@ const loadEnvironment = sh`if [ -e ${hostEnvironment} ]; then set -a; . ${hostEn
 type Access = Pick<Destination, 'reference'> & Partial<Pick<Destination, 'login' | 'ca'>>
 
 /** Runs a script with buildah's options for a registry in "$@". The login arrives by stdin, and is deleted afterwards. */
-function withAccess(on: HostWriter, { reference, login, ca }: Access, script: string): Promise<string> {
+function runWithRegistryAuth(on: HostWriter, { reference, login, ca }: Access, script: string): Promise<string> {
   on.signal.throwIfAborted()
   const auth = login && Buffer.from(`${login.user}:${login.password.reveal()}`).toString('base64')
   const secrets = `${runtime}/registry`
@@ -185,7 +185,7 @@ has && exit
 ${buildah} pull "$@" --platform ${context.platform} ${reference}
 has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
   const attempt = (access: Omit<Access, 'reference'>) =>
-    retryPull(() => withAccess(on, { ...access, reference }, script))
+    retryPull(() => runWithRegistryAuth(on, { ...access, reference }, script))
   onStep({ detail: `pulling ${base.written}` })
   try {
     await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
@@ -227,7 +227,7 @@ exit 1`
 async function push({ on, onStep }: BuilderHost, image: ImageContext, to: Destination): Promise<void> {
   onStep({ detail: 'pushing' })
   const script = sh`${buildah} push "$@" ${localName(image)} docker://${to.reference}`
-  await withAccess(on, to, script + freeDisk).catch(error => {
+  await runWithRegistryAuth(on, to, script + freeDisk).catch(error => {
     if (!hasCode(error, 'command-failed')) throw error
     throw new AndamioError({
       code: 'push-failed',
@@ -240,7 +240,11 @@ async function push({ on, onStep }: BuilderHost, image: ImageContext, to: Destin
 }
 
 /** Returns the error, or a better one if the builder ran out of memory or disk space. A full disk is freed at once. */
-async function explainShortage({ on, memoryMiB }: BuilderHost, image: ImageContext, error: unknown): Promise<unknown> {
+async function explainExhaustion(
+  { on, memoryMiB }: BuilderHost,
+  image: ImageContext,
+  error: unknown,
+): Promise<unknown> {
   if (!(error instanceof AndamioError)) return error
   const output = outputOf(error).join('\n')
   const next = (field: string) =>

@@ -33,7 +33,7 @@ const fileOf = (text: string) => blobFile(folder, sha256(text))
 
 test('an image is found by its name and tag, with the same content', async () => {
   const image = await imageWith('base', 'own')
-  await cache.keep({ name: 'api', tag: '1' }, image)
+  await cache.save({ name: 'api', tag: '1' }, image)
   const found = await cache.find({ name: 'api', tag: '1' })
   expect(found?.manifest).toEqual(image.manifest)
   const texts = await Promise.all((found?.blobs ?? []).map(blob => 'file' in blob && readFile(blob.file, 'utf8')))
@@ -42,14 +42,14 @@ test('an image is found by its name and tag, with the same content', async () =>
 })
 
 test('images share their layers', async () => {
-  await cache.keep({ name: 'api', tag: '1' }, await imageWith('base', 'api'))
-  await cache.keep({ name: 'worker', tag: '1' }, await imageWith('base', 'worker'))
+  await cache.save({ name: 'api', tag: '1' }, await imageWith('base', 'api'))
+  await cache.save({ name: 'worker', tag: '1' }, await imageWith('base', 'worker'))
   // Two manifests, one configuration, three layers.
   expect(await readdir(join(folder, 'blobs/sha256'))).toHaveLength(6)
 })
 
 test('an image that is not whole is built again', async () => {
-  await cache.keep({ name: 'api', tag: '1' }, await imageWith('base', 'own'))
+  await cache.save({ name: 'api', tag: '1' }, await imageWith('base', 'own'))
   await truncate(fileOf('own'), 1)
   expect(await cache.find({ name: 'api', tag: '1' })).toBeUndefined()
   await rm(fileOf('own'))
@@ -57,13 +57,13 @@ test('an image that is not whole is built again', async () => {
 })
 
 test('unused images are deleted, without the layers that others use', async () => {
-  await cache.keep({ name: 'old', tag: '1' }, await imageWith('base', 'old'))
-  await cache.keep({ name: 'used', tag: '1' }, await imageWith('base', 'used'))
+  await cache.save({ name: 'old', tag: '1' }, await imageWith('base', 'old'))
+  await cache.save({ name: 'used', tag: '1' }, await imageWith('base', 'used'))
   const long = new Date(Date.now() - 40 * 24 * 3600 * 1000)
   for (const entry of await readdir(folder, { recursive: true, withFileTypes: true }))
     await utimes(join(entry.parentPath, entry.name), long, long)
   await cache.find({ name: 'used', tag: '1' })
-  await cache.keep({ name: 'new', tag: '1' }, await imageWith('new'))
+  await cache.save({ name: 'new', tag: '1' }, await imageWith('new'))
   expect(await cache.find({ name: 'old', tag: '1' })).toBeUndefined()
   expect(await cache.find({ name: 'used', tag: '1' })).toBeDefined()
   await expect(readFile(fileOf('old'))).rejects.toThrow('ENOENT')

@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path'
 import { blobFile, type Descriptor, type Image, imageOf } from '../registry/oci-layout.ts'
 import type { ImageContext } from './context.ts'
 
-type Named = Pick<ImageContext, 'name' | 'tag'>
+type ImageKey = Pick<ImageContext, 'name' | 'tag'>
 
 /** Unused images are deleted after this time. */
-const keptDays = 30
+const retentionDays = 30
 
 /**
  * Images that were built on this machine, so that the next lab gets them without a build. A tag covers everything that
@@ -24,12 +24,12 @@ export class ImageCache {
     this.#folder = folder
   }
 
-  has(image: Named): boolean {
+  has(image: ImageKey): boolean {
     return existsSync(this.#entry(image))
   }
 
   /** Undefined if the image is missing or incomplete, as after a power failure. */
-  async find(image: Named): Promise<Image | undefined> {
+  async find(image: ImageKey): Promise<Image | undefined> {
     try {
       const found = await imageOf(this.#folder, JSON.parse(await readFile(this.#entry(image), 'utf8')) as Descriptor)
       for (const { file, bytes } of found.blobs) if ((await stat(file)).size !== bytes) return undefined
@@ -40,7 +40,7 @@ export class ImageCache {
     }
   }
 
-  async keep(image: Named, { manifest, blobs }: Image): Promise<void> {
+  async save(image: ImageKey, { manifest, blobs }: Image): Promise<void> {
     const { mediaType, digest, content } = manifest
     await mkdir(dirname(blobFile(this.#folder, digest)), { recursive: true, mode: 0o700 })
     for (const blob of blobs) {
@@ -56,7 +56,7 @@ export class ImageCache {
     await this.#removeUnused()
   }
 
-  #entry({ name, tag }: Named): string {
+  #entry({ name, tag }: ImageKey): string {
     return join(this.#folder, `${name}-${tag}.json`)
   }
 
@@ -81,14 +81,14 @@ export class ImageCache {
     }
   }
 
-  async #touchImage(image: Named, { manifest, blobs }: Image): Promise<void> {
+  async #touchImage(image: ImageKey, { manifest, blobs }: Image): Promise<void> {
     const files = [manifest, ...blobs].map(({ digest }) => blobFile(this.#folder, digest))
     const now = new Date()
     for (const file of [...files, this.#entry(image)]) await utimes(file, now, now)
   }
 
   async #removeUnused(): Promise<void> {
-    const limit = Date.now() - keptDays * 24 * 3600 * 1000
+    const limit = Date.now() - retentionDays * 24 * 3600 * 1000
     const entries = await readdir(this.#folder, { recursive: true, withFileTypes: true })
     for (const entry of entries.filter(entry => entry.isFile())) {
       const file = join(entry.parentPath, entry.name)

@@ -2,9 +2,9 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import type { ApiTarget } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
+import { checkAccount, type ExternalRegistry, externalRegistry } from '../registry/external.ts'
 import { labRegistry } from '../registry/identity.ts'
 import type { Image } from '../registry/oci-layout.ts'
-import { checkAccount, type OutsideRegistry, outsideRegistry } from '../registry/outside.ts'
 import { type RegistryReader, type RegistryWriter, registry } from '../registry/target.ts'
 import { type BuildEnvironment, withBuiltImage } from './build.ts'
 import type { ImageContext } from './context.ts'
@@ -21,7 +21,7 @@ interface ImageState {
  */
 export function image(
   context: ImageContext,
-  place = labPlace,
+  place = labImageRegistry,
   environment?: Late<BuildEnvironment>,
   buildInLab?: () => Promise<boolean> | undefined,
 ): Resource<ImageState, RegistryWriter> {
@@ -50,7 +50,7 @@ export async function push(
   on: RegistryWriter,
   { name, tag }: Pick<ImageContext, 'name' | 'tag'>,
   built: Image,
-  { prefix, repositoryOf, hint }: ImagePlace = labPlace,
+  { prefix, repositoryOf, hint }: ImageRegistry = labImageRegistry,
 ): Promise<void> {
   try {
     await on.push(repositoryOf(name), tag, built)
@@ -70,7 +70,7 @@ export async function push(
 }
 
 /** Registry that our images are pushed to, and their names there. */
-interface ImagePlace {
+interface ImageRegistry {
   /** Prefix of every name: `registry.lab.internal`, `docker.io/somebody`. */
   readonly prefix: string
   /** Repository within the registry for an image name. */
@@ -80,7 +80,7 @@ interface ImagePlace {
   readonly hint: string
 }
 
-export const labPlace: ImagePlace = {
+export const labImageRegistry: ImageRegistry = {
   prefix: labRegistry.name,
   repositoryOf: name => name,
   target: registry,
@@ -90,15 +90,15 @@ export const labPlace: ImagePlace = {
 /**
  * The lab's own registry if none is named. Throws `registry-access` if one is named without an account that may push.
  */
-export function imagePlace(named: OutsideRegistry): ImagePlace {
-  if (named.registry === '') return labPlace
+export function selectImageRegistry(named: ExternalRegistry): ImageRegistry {
+  if (named.registry === '') return labImageRegistry
   checkAccount(named)
   const { registry, account, user } = named
   const within = account === '' ? '' : `${account}/`
   return {
     prefix: `${registry}/${within}`.slice(0, -1),
     repositoryOf: name => within + name,
-    target: outsideRegistry(named),
+    target: externalRegistry(named),
     hint: `Check that ${user || account} may push to ${registry}, that the password is correct and has not expired, and whether the repository must be created first.`,
   }
 }
@@ -106,5 +106,5 @@ export function imagePlace(named: OutsideRegistry): ImagePlace {
 /** Full name of an image of ours, for manifests: `registry.lab.internal/probe:0123456789abcdef`. */
 export const imageReference = (
   { name, tag }: Pick<ImageContext, 'name' | 'tag'>,
-  { prefix }: Pick<ImagePlace, 'prefix'> = labPlace,
+  { prefix }: Pick<ImageRegistry, 'prefix'> = labImageRegistry,
 ): string => `${prefix}/${name}:${tag}`

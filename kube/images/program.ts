@@ -24,19 +24,19 @@ export interface GoToolchainSource {
 /** A kind of program in images: its sources, and how to build it into a build context. */
 export interface ImageProgram {
   /** Whether an image's folder, which contains these files, has such a program. */
-  isIn(folder: string, files: readonly string[]): boolean
+  detect(folder: string, files: readonly string[]): boolean
   /** Name of the program in the build context. */
-  result(folder: string): string
+  outputName(folder: string): string
   /** Files of the folder that are left out of the build context. */
-  leavesOut(path: string): boolean
+  excludes(path: string): boolean
   /** Everything besides the files of the build context that affects the program, each as one text. Reads only. */
-  identity(folder: string): readonly string[]
+  hashInputs(folder: string): readonly string[]
   /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
-  needs?(source: ImageSource, go?: GoToolchainSource): Promise<void>
+  requireTools?(source: ImageSource, go?: GoToolchainSource): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
   build(source: ImageSource, into: string, go?: GoToolchainSource, emit?: Emit): Promise<void>
   /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
-  compilation?(source: ImageSource): ImageBuild
-  /** What the program runs on: a build like `compilation`, whose last stage holds the same files. */
+  hostBuild?(source: ImageSource): ImageBuild
+  /** What the program runs on: a build like `hostBuild`, whose last stage holds the same files. */
   readonly runtime?: ImageBuild
 }

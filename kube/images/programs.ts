@@ -6,4 +6,4 @@ const kinds: readonly ImageProgram[] = [goProgram, nodeProgram]
 
 /** Kind of the program in an image's folder; undefined if its files need no build. */
 export const programOf = (folder: string, files: readonly string[]): ImageProgram | undefined =>
-  kinds.find(kind => kind.isIn(folder, files))
+  kinds.find(kind => kind.detect(folder, files))

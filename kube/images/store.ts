@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import { runProgram } from '../../engine/process/run.ts'
-import { inNamespaces, isOwnOutput } from './buildah.ts'
+import { isBuildahOutput, unshareCommand } from './buildah.ts'
 
 interface RunOptions {
   readonly cwd?: string
@@ -131,16 +131,16 @@ function toBuildahError(error: unknown, args: readonly string[]): unknown {
     code: 'image-build-failed',
     message: `buildah ${args[0]} failed`,
     place: `buildah ${args.join(' ')}`,
-    stderr: error.failure.stderr?.filter(isOwnOutput) ?? [],
+    stderr: error.failure.stderr?.filter(isBuildahOutput) ?? [],
     next: 'Fix the error above and run up again.',
   })
 }
 
 function enterSandbox(mode: Mode, store: string, visiblePaths: readonly string[]): readonly string[] {
   if (mode === 'none') return []
-  if (mode === 'unshared') return inNamespaces
+  if (mode === 'unshared') return unshareCommand
   return [
-    ...(isRoot() ? inNamespaces : ['rootlesskit', '--pidns']),
+    ...(isRoot() ? unshareCommand : ['rootlesskit', '--pidns']),
     'bash',
     sandbox,
     mode,

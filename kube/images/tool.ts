@@ -49,7 +49,7 @@ export async function runTool(program: string, args: readonly string[], options:
 }
 
 /** Names and hashes of files. */
-export const sums = (root: string, files: readonly string[]): readonly string[] =>
+export const fileChecksums = (root: string, files: readonly string[]): readonly string[] =>
   files.map(file => {
     const sum = createHash('sha256').update(readFileSync(join(root, file)))
     return `${file} ${sum.digest('hex')}`

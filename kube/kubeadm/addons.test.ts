@@ -3,7 +3,7 @@ import { Late } from '../../engine/resource/late.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
 import type { ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { addonTrouble, kubeadmAddon, readAddon } from './addons.ts'
+import { describeAddonProblem, kubeadmAddon, readAddon } from './addons.ts'
 
 const dns = kubeadmAddon('CoreDNS', new Late('address', () => '10.0.0.1'))
 const never = { change: () => false }
@@ -49,8 +49,8 @@ describe('waits for enough pods', () => {
 })
 
 test('reports the effect of a missing addon', () => {
-  expect(addonTrouble('CoreDNS', { missing: [], off: false })).toBeUndefined()
-  expect(addonTrouble('kube-proxy', { missing: ['DaemonSet kube-system/kube-proxy'], off: false })).toBe(
+  expect(describeAddonProblem('CoreDNS', { missing: [], off: false })).toBeUndefined()
+  expect(describeAddonProblem('kube-proxy', { missing: ['DaemonSet kube-system/kube-proxy'], off: false })).toBe(
     'kube-proxy lacks DaemonSet kube-system/kube-proxy: Services do not route to their pods',
   )
 })

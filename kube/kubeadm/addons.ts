@@ -5,10 +5,10 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
 import { type AnyObject, type ConfigMap, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { readiness } from '../api/readiness.ts'
+import { nodeReadiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { flannelPods } from '../nodes/pod-network.ts'
-import { podTroubles } from '../nodes/pods-ready.ts'
+import { diagnosePods } from '../nodes/pods-ready.ts'
 import { criSocket, nodePaths, proxyConfigScript } from './config.ts'
 
 export type AddonName = 'CoreDNS' | 'kube-proxy'
@@ -22,7 +22,7 @@ interface Addon {
   /** All objects that kubeadm creates for it, in order of their dependencies. */
   readonly objects: readonly ObjectRef[]
   /** Effect on the lab if it is missing. */
-  readonly without: string
+  readonly impact: string
 }
 
 const namespace = 'kube-system'
@@ -47,7 +47,7 @@ export const addons: Readonly<Record<AddonName, Addon>> = {
       { apiVersion: 'v1', kind: 'Service', namespace, name: 'kube-dns' },
       dnsServer,
     ],
-    without: 'names do not resolve in pods',
+    impact: 'names do not resolve in pods',
   },
   'kube-proxy': {
     phase: 'kube-proxy',
@@ -61,7 +61,7 @@ export const addons: Readonly<Record<AddonName, Addon>> = {
       configMap('kube-proxy'),
       proxy,
     ],
-    without: 'Services do not route to their pods',
+    impact: 'Services do not route to their pods',
   },
 }
 
@@ -103,11 +103,11 @@ function isOff(workload: AnyObject | undefined): boolean {
 }
 
 /** Describes the effect of a missing addon: `CoreDNS is scaled to 0 replicas: names do not resolve in pods`. */
-export function addonTrouble(name: AddonName, { missing, off }: Omit<AddonState, 'ready'>): string | undefined {
-  const { without, workload } = addons[name]
-  if (missing.length > 0) return `${name} lacks ${missing.join(', ')}: ${without}`
+export function describeAddonProblem(name: AddonName, { missing, off }: Omit<AddonState, 'ready'>): string | undefined {
+  const { impact, workload } = addons[name]
+  if (missing.length > 0) return `${name} lacks ${missing.join(', ')}: ${impact}`
   if (!off) return undefined
-  return `${name} ${workload.kind === 'Deployment' ? 'is scaled to 0 replicas' : 'is set to run on no node'}: ${without}`
+  return `${name} ${workload.kind === 'Deployment' ? 'is scaled to 0 replicas' : 'is set to run on no node'}: ${impact}`
 }
 
 const readyLimitSeconds = 300
@@ -160,7 +160,7 @@ export function kubeadmAddon(
     // The previous play has restored it if it was missing.
     if (own === undefined) throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
     const config = `${stringify(initConfiguration(apiAddress.now()))}---\n${own}`
-    const printed = await on.onControlPlane(
+    const printed = await on.readOnControlPlane(
       sh`{ printf %s ${config}; ${raw(proxyConfigScript(nodePaths(), settings.proxyMode))}
 } | kubeadm init phase addon ${phase} --print-manifest --config /dev/stdin`,
     )
@@ -197,7 +197,7 @@ export function kubeadmAddon(
         for (const ref of objects.map(showRef).filter(ref => missing.includes(ref))) {
           const object = desired.get(ref)
           if (!object) throw new Error(`kubeadm prints no ${ref}`)
-          await on.create(withoutVersion(object))
+          await on.create(withoutResourceVersion(object))
         }
       }
       if (off) await on.patch(workload, await buildEnablePatch(on, workload))
@@ -207,7 +207,7 @@ export function kubeadmAddon(
 }
 
 /** kubeadm's Service has a resourceVersion, for its own updates. */
-function withoutVersion({ metadata: { resourceVersion: _, ...metadata }, ...object }: AnyObject): AnyObject {
+function withoutResourceVersion({ metadata: { resourceVersion: _, ...metadata }, ...object }: AnyObject): AnyObject {
   return { ...object, metadata } as AnyObject
 }
 
@@ -231,7 +231,7 @@ async function describeUnavailable(
   let needed = workload?.kind === 'Deployment' ? 1 : (status.desiredNumberScheduled ?? 1)
   if (workload?.kind === 'DaemonSet' && available < needed) {
     const nodes = await reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })
-    needed = nodes.filter(node => readiness(node).ready).length
+    needed = nodes.filter(node => nodeReadiness(node).ready).length
   }
   if (status.observedGeneration === workload?.metadata.generation && available >= needed) return undefined
   return `${available} of ${needed} pods are available`
@@ -242,5 +242,5 @@ async function checkReady(on: ClusterReader, workload: ObjectRef, labelSelector:
   const lacking = await describeUnavailable(on, await on.get(workload))
   if (lacking === undefined) return true
   const pods = await on.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector })
-  return (await podTroubles(on, pods)).join('; ') || lacking
+  return (await diagnosePods(on, pods)).join('; ') || lacking
 }

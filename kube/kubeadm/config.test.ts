@@ -47,11 +47,11 @@ test('API servers behind HAProxy wait longer for etcd, unless the inventory says
 })
 
 const root = useEmptyFolder()
-test.runIf(needs('root', nodePaths().trackedConnections))('kube-proxy sets the number of connections if it may', () => {
+test.runIf(needs('root', nodePaths().conntrackMax))('kube-proxy sets the number of connections if it may', () => {
   const run = (paths: NodePaths) =>
     execFileSync('unshare', ['--net', 'sh', '-euc', proxyConfigScript(paths)], { encoding: 'utf8' })
   expect(parse(run(nodePaths()))).toMatchObject({ conntrack: { maxPerCore: 0 } })
-  write(nodePaths(root).trackedConnections)
+  write(nodePaths(root).conntrackMax)
   expect(parse(run(nodePaths(root)))).not.toHaveProperty('conntrack')
 })
 

@@ -242,15 +242,15 @@ export function componentsOf(
 }
 
 /** Starts the line of `initConfig` that lists the components of a host which does not run all. */
-export const componentsMark = '# components:'
+export const componentsPrefix = '# components:'
 
 const componentsComment = (settings: NodeSettings): string =>
-  componentsOf(settings) === components ? '' : `${componentsMark} ${componentsOf(settings).join(' ')}\n`
+  componentsOf(settings) === components ? '' : `${componentsPrefix} ${componentsOf(settings).join(' ')}\n`
 
 /** Defines the shell function `runs_here COMPONENT`, for scripts that do not know the host's settings. */
 export const runsHereScript = ({ initConfig }: NodePaths): string => sh`runs_here() {
   listed=; if [ -e ${initConfig} ]; then read -r listed <${initConfig} || :; fi
-  case "$listed " in (${componentsMark}*" $1 "*) ;; (${componentsMark}*) return 1 ;; esac
+  case "$listed " in (${componentsPrefix}*" $1 "*) ;; (${componentsPrefix}*) return 1 ;; esac
 }`
 
 /**
@@ -273,7 +273,7 @@ if [ -e ${container} ]; then ignored=$ignored,SystemVerification; fi`
  * Prints kube-proxy's configuration. A container cannot set nf_conntrack_max, and kube-proxy exits if it tries. With
  * `maxPerCore: 0` it leaves the limit unchanged.
  */
-export function proxyConfigScript({ trackedConnections: file }: NodePaths, mode = 'iptables'): string {
+export function proxyConfigScript({ conntrackMax: file }: NodePaths, mode = 'iptables'): string {
   const config = {
     apiVersion: 'kubeproxy.config.k8s.io/v1alpha1',
     kind: 'KubeProxyConfiguration',
@@ -340,22 +340,22 @@ export const nodePaths = (root = '') => ({
   kubeletConfig: `${root}/var/lib/kubelet/config.yaml`,
   etcdMember: `${root}/var/lib/etcd/member`,
   /** andamio's own state folder. */
-  ours: `${root}/var/lib/andamio`,
+  stateDir: `${root}/var/lib/andamio`,
   initConfig: `${root}/var/lib/andamio/kubeadm-init.yaml`,
   /** Changes to the manifests that kubeadm writes. */
   patches: `${root}/var/lib/andamio/patches`,
   /** Exists from the start of an init on an empty host until its successful end. */
-  initBegun: `${root}/var/lib/andamio/init-begun`,
+  initMarker: `${root}/var/lib/andamio/init-begun`,
   /** The same for the join of a control plane. */
-  joinBegun: `${root}/var/lib/andamio/join-begun`,
+  joinMarker: `${root}/var/lib/andamio/join-begun`,
   /** Cached output of kubeadm's dry runs (render.ts). */
   rendered: `${root}/var/lib/andamio/kubeadm`,
   apiProxy: `${root}/etc/api-proxy`,
   machineId: `${root}/etc/machine-id`,
   /** systemd creates it in a container. */
   container: `${root}/run/systemd/container`,
-  listening: `${root}/proc/net`,
-  trackedConnections: `${root}/proc/sys/net/netfilter/nf_conntrack_max`,
+  procNet: `${root}/proc/net`,
+  conntrackMax: `${root}/proc/sys/net/netfilter/nf_conntrack_max`,
 })
 
 export type NodePaths = Readonly<ReturnType<typeof nodePaths>>

@@ -7,14 +7,14 @@ import { nodePaths } from './config.ts'
 import {
   createEncryptionScript,
   encryptionConfig,
-  identity,
+  identityProvider,
   keyNameLine,
   parseKeyNames,
   parseKeys,
 } from './encryption-config.ts'
 
 const root = useEmptyFolder()
-const text = encryptionConfig([{ name: 'key2', secret: new Secret('c2Vjb25kLWtleQ==') }, { name: identity }])
+const text = encryptionConfig([{ name: 'key2', secret: new Secret('c2Vjb25kLWtleQ==') }, { name: identityProvider }])
 
 function create(name: string): string {
   const paths = nodePaths(root)
@@ -30,16 +30,16 @@ test('a host generates a private key of 32 bytes once, and never replaces it', (
   ])
   expect(keys).toEqual([['key1', 32]])
   expect(statSync(nodePaths(root).encryption).mode & 0o777).toBe(0o600)
-  expect(['key1', 'key2', identity].map(create)).toEqual([created, created, created])
+  expect(['key1', 'key2', identityProvider].map(create)).toEqual([created, created, created])
 })
 
 test('the file of an existing lab starts without a key', () => {
-  expect(parseKeys(create(identity))).toEqual([{ name: identity }])
+  expect(parseKeys(create(identityProvider))).toEqual([{ name: identityProvider }])
 })
 
 test('the lines that a probe reads have the names in order, and no secret', () => {
   const lines = execFileSync('grep', ['-E', keyNameLine], { input: text, encoding: 'utf8' })
-  expect(parseKeyNames(lines)).toEqual(['key2', identity])
+  expect(parseKeyNames(lines)).toEqual(['key2', identityProvider])
   expect(lines).not.toContain('c2Vjb25kLWtleQ')
 })
 

@@ -5,7 +5,7 @@ import { write, writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { nodePaths } from './config.ts'
-import { evidenceScript, readEvidence } from './init.ts'
+import { initStateScript, parseInitState } from './init.ts'
 import { initScript } from './init-scripts.ts'
 
 suiteNeeds('linux')
@@ -37,7 +37,7 @@ describe.each(['dash', 'bash'])('the script that runs init, in %s', shell => {
     execFileSync('cat', [join(root, 'calls')], { encoding: 'utf8' })
       .trim()
       .split('\n')
-  const marked = () => readEvidence(execFileSync('sh', ['-c', evidenceScript(nodePaths(root))]).toString()).begun
+  const marked = () => parseInitState(execFileSync('sh', ['-c', initStateScript(nodePaths(root))]).toString()).begun
 
   test('runs all checks on an empty host, and removes the marker after success', () => {
     write(`${nodePaths(root).manifests}/.kubelet-keep`) // the kubelet's package contains it

@@ -28,10 +28,10 @@ const leftoverChecks = [
 export const initScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(prepareScript(paths, settings))}
 skipped=show-join-command
-if [ ! -e ${paths.initBegun} ]; then skipped=$skipped,addon; fi
+if [ ! -e ${paths.initMarker} ]; then skipped=$skipped,addon; fi
 kubeadm init --config ${paths.initConfig} --skip-token-print --skip-phases="$skipped" --ignore-preflight-errors="$ignored" >&2
-if [ ! -e ${paths.initBegun} ]; then kubeadm init phase upload-config kubeadm --config ${paths.initConfig} >&2; fi
-rm -f ${paths.initBegun}`
+if [ ! -e ${paths.initMarker} ]; then kubeadm init phase upload-config kubeadm --config ${paths.initConfig} >&2; fi
+rm -f ${paths.initMarker}`
 
 /** The phases of an init that start the control plane and write nothing to its API. */
 export const startControlPlaneScript = (paths: NodePaths, settings: NodeSettings): string => sh`
@@ -44,10 +44,10 @@ const prepareScript = (paths: NodePaths, settings: NodeSettings): string => sh`
 ${raw(configScript(paths, settings))}
 ${raw(settings.encryption ? createEncryptionScript(paths, settings.encryption) : exitIfEncryptedScript(paths))}
 ignored=none
-for file in ${paths.initBegun} ${paths.adminConf} ${settings.etcdServers ? `${paths.kubernetes}/pki/sa.key` : paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
+for file in ${paths.initMarker} ${paths.adminConf} ${settings.etcdServers ? `${paths.kubernetes}/pki/sa.key` : paths.etcdMember} ${raw(paths.manifests)}/*.yaml; do
   if [ -e "$file" ]; then ignored=${leftoverChecks}; fi
 done
-if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initBegun} 2>/dev/null || [ -e ${paths.initBegun} ]; fi
+if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initMarker} 2>/dev/null || [ -e ${paths.initMarker} ]; fi
 ${raw(ignoreKernelCheckScript(paths))}`
 
 /** A playbook without the survey does not know of the encryption, and its init would drop it. */
@@ -69,7 +69,7 @@ done`
 
 const resetScript = (paths: NodePaths): string => sh`
 kubeadm reset --force --cri-socket ${criSocket}
-rm -f ${paths.initBegun} ${paths.joinBegun}
+rm -f ${paths.initMarker} ${paths.joinMarker}
 ${raw(removePodNetworkScript)}`
 
 /** Removes what kubeadm has created on a node. */

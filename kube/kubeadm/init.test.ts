@@ -11,11 +11,11 @@ import { nodePaths } from './config.ts'
 import {
   type ControlPlane,
   evaluateControlPlane,
-  evidenceScript,
-  type InitEvidence,
+  type InitState,
+  initStateScript,
+  isSafeToReset,
   kubeadmInit,
-  mayReset,
-  readEvidence,
+  parseInitState,
   runInit,
 } from './init.ts'
 
@@ -26,7 +26,7 @@ const root = useEmptyFolder()
 const conf = (cluster: string, user = '') =>
   `apiVersion: v1\nclusters:\n- cluster:\n    server: https://10.0.0.10:6443\n  name: ${cluster}\ncontexts:\n- context: {}\n  name: me@${cluster}\n${user}`
 
-const nothing: InitEvidence = {
+const nothing: InitState = {
   cluster: null,
   adminConf: false,
   begun: false,
@@ -36,7 +36,7 @@ const nothing: InitEvidence = {
   etcdMember: false,
   listening: false,
 }
-const whole: InitEvidence = {
+const whole: InitState = {
   cluster: 'lab',
   adminConf: true,
   begun: false,
@@ -48,7 +48,7 @@ const whole: InitEvidence = {
 }
 
 describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
-  const look = () => readEvidence(execFileSync(shell, ['-c', evidenceScript(nodePaths(root))], { encoding: 'utf8' }))
+  const look = () => parseInitState(execFileSync(shell, ['-c', initStateScript(nodePaths(root))], { encoding: 'utf8' }))
 
   test('an empty host has no evidence', () => {
     expect(look()).toEqual(nothing)
@@ -60,9 +60,9 @@ describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
     write(paths.kubeletConf, conf('lab', '    client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem\n'))
     write(`${paths.manifests}/etcd.yaml`)
     write(`${paths.etcdMember}/wal`)
-    write(`${paths.listening}/tcp`)
+    write(`${paths.procNet}/tcp`)
     write(
-      `${paths.listening}/tcp6`,
+      `${paths.procNet}/tcp6`,
       '   0: 00000000000000000000000000000000:192B 00000000000000000000000000000000:0000 0A 0\n',
     )
     expect(look()).toEqual(whole)
@@ -70,7 +70,7 @@ describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
 
   test('a connection to port 6443 elsewhere is not a listener here', () => {
     write(
-      `${nodePaths(root).listening}/tcp`,
+      `${nodePaths(root).procNet}/tcp`,
       '   0: 0A00370A:C350 0B00370A:192B 01 0\n   1: 0A00370A:192B 0B00370A:C350 01 0\n',
     )
     expect(look().listening).toBe(false)
@@ -119,7 +119,7 @@ describe('a reset is allowed only for an init of ours that never finished', () =
     ['a kubelet.conf that was created again by hand', { ...whole, finalized: false }, false],
     ['a healthy control plane', whole, false],
   ])('%s', (_, evidence, may) => {
-    expect(mayReset(evidence)).toBe(may)
+    expect(isSafeToReset(evidence)).toBe(may)
   })
 })
 

@@ -8,7 +8,6 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { nodes } from '../nodes/target.ts'
-import { type ClusterParts, clusterParts, readParts } from './cluster-parts.ts'
 import {
   type DesiredSettings,
   findForeignAddress,
@@ -24,8 +23,9 @@ import {
   restoreObjectsScript,
   startControlPlaneScript,
 } from './init-scripts.ts'
+import { type InitStatus, initStatusProbe, readInitStatus } from './init-status.ts'
 import { reportProgress } from './progress.ts'
-import { lostCluster } from './wipe.ts'
+import { clusterLoss } from './wipe.ts'
 
 interface KubeadmInit extends DesiredSettings {
   /** Addresses of the host. */
@@ -40,7 +40,7 @@ interface KubeadmInit extends DesiredSettings {
   readonly takeOver: boolean
 }
 
-export type ControlPlane = InitEvidence & {
+export type ControlPlane = InitState & {
   readonly api: 'ready' | 'not ready' | 'down'
   readonly lacking: readonly string[]
 }
@@ -57,15 +57,15 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
   const { host, lab, takeOver } = desired
   const paths = nodePaths()
   const settings = resolveSettings(desired)
-  const isForeign = ({ cluster }: InitEvidence): boolean => cluster !== null && cluster !== lab
+  const isForeign = ({ cluster }: InitState): boolean => cluster !== null && cluster !== lab
   // With an external etcd, a reset would leave objects without their keys.
   const mayDiscardCluster = takeOver && !desired.hasPeers && !desired.etcdServers
 
   const probe: JointProbe<ControlPlane> = {
     of: 'both',
-    host: initEvidence(paths),
-    api: clusterParts(host),
-    combine: (onHost: Answer<InitEvidence>, api: Answer<ClusterParts>) => evaluateControlPlane(onHost, api, host),
+    host: initStateProbe(paths),
+    api: initStatusProbe(host),
+    combine: (onHost: Answer<InitState>, api: Answer<InitStatus>) => evaluateControlPlane(onHost, api, host),
   }
 
   return {
@@ -75,9 +75,9 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     diff(current) {
       if (current.is === 'absent') return [{ attribute: 'control plane', before: null, after: 'ready' }]
       const changes = differences(current.state, lab)
-      if (!mayDiscardCluster || isForeign(current.state) || mayReset(current.state)) return changes
+      if (!mayDiscardCluster || isForeign(current.state) || isSafeToReset(current.state)) return changes
       const loses = [
-        { ...lostCluster, detail: `only if it does not start, ${lostCluster.detail}`, risk: 'fallback' as const },
+        { ...clusterLoss, detail: `only if it does not start, ${clusterLoss.detail}`, risk: 'fallback' as const },
       ]
       return changes.map((change, index) => (index === 0 ? { ...change, loses } : change))
     },
@@ -91,14 +91,14 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
     async apply(on, current) {
       if (desired.hasPeers) return restoreObjects(on)
       if (current.is === 'absent') return bringUp(on, true)
-      if (isForeign(current.state) || mayReset(current.state)) {
+      if (isForeign(current.state) || isSafeToReset(current.state)) {
         await clear(on)
         return bringUp(on, true)
       }
       await bringUp(on, isUnfinished(current.state)).catch(async error => {
         if (!isStartupFailure(error)) throw error
         if (!mayDiscardCluster) throw controlPlaneDown(host, error)
-        await (await on.on(nodes)).consent([{ ...lostCluster, host }])
+        await (await on.on(nodes)).consent([{ ...clusterLoss, host }])
         await copyCluster(on)
         await resetNode(on, paths)
         await bringUp(on, true)
@@ -120,14 +120,14 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
 
   async function restoreObjects(on: HostWriter): Promise<void> {
     const api = await waitForApi(on)
-    if ((await readParts(api, host)).missing.length > 0)
+    if ((await readInitStatus(api, host)).missing.length > 0)
       await on.run(restoreObjectsScript(paths, settings.now()), { what: 'kubeadm init phase', timeoutSeconds: 600 })
     await untilComplete(api)
   }
 
   function untilComplete(api: ClusterWriter): Promise<void> {
     return api.until(`the API server on ${host}`, apiLimitSeconds, async () => {
-      const { failing, missing } = await readParts(api, host)
+      const { failing, missing } = await readInitStatus(api, host)
       return failing.length + missing.length === 0 || [...failing, ...missing].join(', ')
     })
   }
@@ -138,9 +138,11 @@ export function kubeadmInit(desired: KubeadmInit): Resource<ControlPlane> {
 
   /** Reads the host again: the init of a killed run may have succeeded since the probe. */
   async function clear(on: HostWriter): Promise<void> {
-    const evidence = readEvidence(await on.run(evidenceScript(paths), { what: 'check the progress of kubeadm init' }))
-    if (isForeign(evidence)) await copyCluster(on)
-    else if (!mayReset(evidence)) return
+    const hostState = parseInitState(
+      await on.run(initStateScript(paths), { what: 'check the progress of kubeadm init' }),
+    )
+    if (isForeign(hostState)) await copyCluster(on)
+    else if (!isSafeToReset(hostState)) return
     await resetNode(on, paths)
   }
 }
@@ -161,31 +163,31 @@ const isUnfinished = (state: ControlPlane): boolean =>
 
 /** Combines the state of the host with that of the API. */
 export function evaluateControlPlane(
-  onHost: Answer<InitEvidence>,
-  api: Answer<ClusterParts>,
+  onHost: Answer<InitState>,
+  api: Answer<InitStatus>,
   host: string,
 ): Answer<ControlPlane> {
   if (onHost.is !== 'present') return onHost.is === 'absent' ? absent : onHost
-  const evidence = onHost.state
+  const hostState = onHost.state
   if (api.is === 'present') {
     const ready = api.state.failing.length === 0
-    return present({ ...evidence, api: ready ? 'ready' : 'not ready', lacking: ready ? api.state.missing : [] })
+    return present({ ...hostState, api: ready ? 'ready' : 'not ready', lacking: ready ? api.state.missing : [] })
   }
   // The API may run and be unreachable from here: it is down only if nothing listens on its port.
-  if (evidence.listening) {
+  if (hostState.listening) {
     const why = api.is === 'unknown' ? api.why : 'there is no admin.conf'
-    if (evidence.adminConf) return unknown(`${host} listens on port 6443, but does not answer this machine: ${why}`)
+    if (hostState.adminConf) return unknown(`${host} listens on port 6443, but does not answer this machine: ${why}`)
   }
-  return present({ ...evidence, api: 'down', lacking: [] })
+  return present({ ...hostState, api: 'down', lacking: [] })
 }
 
 function differences(state: ControlPlane, lab: string): readonly Change[] {
   const changes: Change[] = []
   if (state.cluster !== null && state.cluster !== lab)
-    changes.push({ attribute: 'cluster', before: state.cluster, after: lab, loses: [lostCluster] })
+    changes.push({ attribute: 'cluster', before: state.cluster, after: lab, loses: [clusterLoss] })
   if (state.begun || !state.finalized || !state.adminConf)
     changes.push({ attribute: 'init', before: 'unfinished', after: 'finished' })
-  if (mayReset(state)) changes.push({ attribute: 'files of that init', before: 'present', after: 'reset' })
+  if (isSafeToReset(state)) changes.push({ attribute: 'files of that init', before: 'present', after: 'reset' })
   for (const part of state.lacking) changes.push({ attribute: part, before: null, after: 'present' })
   if (state.api !== 'ready') changes.push({ attribute: 'API', before: state.api, after: 'ready' })
   return changes
@@ -257,7 +259,7 @@ const hasLostApi = (stderr: readonly string[] = []): boolean =>
   )
 
 /** Progress of an init, according to a control plane's files and sockets. */
-export type InitEvidence = {
+export type InitState = {
   /** Cluster name in admin.conf, else in kubelet.conf: the lab's name if we created the cluster. */
   readonly cluster: string | null
   readonly adminConf: boolean
@@ -276,20 +278,20 @@ export type InitEvidence = {
 const apiPortInHex = '192B'
 
 /** Prints one word per line for each file that exists. A partly written file counts. */
-export const evidenceScript = (paths: NodePaths): string => sh`
+export const initStateScript = (paths: NodePaths): string => sh`
 there() { if [ -e "$1" ]; then echo "$2"; fi; }
 there ${paths.adminConf} adminConf
-there ${paths.initBegun} begun
-if [ -s ${paths.initBegun} ]; then echo foundKeys; fi
+there ${paths.initMarker} begun
+if [ -s ${paths.initMarker} ]; then echo foundKeys; fi
 there ${paths.etcdMember} etcdMember
 for file in ${raw(paths.manifests)}/*.yaml; do if [ -e "$file" ]; then echo manifests; break; fi; done
 if grep -qs kubelet-client-current.pem ${paths.kubeletConf}; then echo finalized; fi
-if grep -qsE ':${raw(apiPortInHex)} [0-9A-F:]+ 0A ' ${paths.listening}/tcp ${paths.listening}/tcp6; then echo listening; fi
+if grep -qsE ':${raw(apiPortInHex)} [0-9A-F:]+ 0A ' ${paths.procNet}/tcp ${paths.procNet}/tcp6; then echo listening; fi
 for file in ${paths.adminConf} ${paths.kubeletConf}; do
   if [ -e "$file" ]; then echo "cluster $(sed -n 's/^  name: //p' <"$file")"; break; fi
 done`
 
-export function readEvidence(output: string): InitEvidence {
+export function parseInitState(output: string): InitState {
   const lines = new Set(output.split('\n'))
   const cluster = output.match(/^cluster ?(.*)$/m)
   return {
@@ -304,12 +306,12 @@ export function readEvidence(output: string): InitEvidence {
   }
 }
 
-const initEvidence = (paths: NodePaths = nodePaths()): HostProbe<InitEvidence> => ({
+const initStateProbe = (paths: NodePaths = nodePaths()): HostProbe<InitState> => ({
   of: 'host',
   keys: [],
-  script: () => evidenceScript(paths),
+  script: () => initStateScript(paths),
   parse: output => {
-    const found = readEvidence(output)
+    const found = parseInitState(output)
     const { listening: _, ...onDisk } = found
     return Object.values(onDisk).some(Boolean) ? present(found) : absent
   },
@@ -320,6 +322,6 @@ const initEvidence = (paths: NodePaths = nodePaths()): HostProbe<InitEvidence> =
  * That needs both the marker and an unfinished kubelet.conf, so that neither a leftover marker nor a restored
  * kubelet.conf can destroy a cluster.
  */
-export const mayReset = ({ begun, foundKeys, finalized }: InitEvidence): boolean => begun && !foundKeys && !finalized
+export const isSafeToReset = ({ begun, foundKeys, finalized }: InitState): boolean => begun && !foundKeys && !finalized
 
-const hasLostData = ({ etcdMember, begun, finalized }: InitEvidence): boolean => finalized && !begun && !etcdMember
+const hasLostData = ({ etcdMember, begun, finalized }: InitState): boolean => finalized && !begun && !etcdMember

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { describe, expect, it, test } from 'vitest'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
-import { makeAuthority } from '../../engine/pki/x509.ts'
+import { createCaCertificate } from '../../engine/pki/x509.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
@@ -15,10 +15,10 @@ import {
   caHash,
   evaluateWorker,
   fingerprint,
-  type JoinEvidence,
-  joinScript,
+  type JoinState,
+  joinStateScript,
   kubeadmJoin,
-  readJoinEvidence,
+  parseJoinState,
   type Worker,
   withDelayDiagnosis,
   withJoinToken,
@@ -26,11 +26,11 @@ import {
 
 suiteNeeds('linux', 'openssl')
 
-const authority = await makeAuthority('kubernetes', 1)
+const authority = await createCaCertificate('kubernetes', 1)
 const ca = fingerprint(authority.certificate)
 const machineId = '0123456789abcdef0123456789abcdef'
 
-const blank: JoinEvidence = {
+const blank: JoinState = {
   machineId,
   kubeletConf: false,
   leftovers: false,
@@ -38,7 +38,7 @@ const blank: JoinEvidence = {
   ca: null,
   kubelet: 'inactive',
 }
-const joined: JoinEvidence = {
+const joined: JoinState = {
   machineId,
   kubeletConf: true,
   leftovers: true,
@@ -88,11 +88,11 @@ test.each<[string, Worker, readonly string[]]>([
 const root = useEmptyFolder()
 
 describe.each(['dash', 'bash'])('the evidence on disk, read by %s', shell => {
-  const look = (files: (paths: ReturnType<typeof nodePaths>) => Record<string, string>): JoinEvidence => {
+  const look = (files: (paths: ReturnType<typeof nodePaths>) => Record<string, string>): JoinState => {
     const paths = nodePaths(root)
     const all = { [paths.machineId]: `${machineId}\n`, ...files(paths) }
     for (const [path, content] of Object.entries(all)) write(path, content)
-    return readJoinEvidence(execFileSync(shell, ['-c', joinScript(paths)], { encoding: 'utf8' }))
+    return parseJoinState(execFileSync(shell, ['-c', joinStateScript(paths)], { encoding: 'utf8' }))
   }
 
   test('an empty host has only a machine-id', () => {

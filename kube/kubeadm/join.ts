@@ -10,13 +10,12 @@ import { sha256 } from '../../engine/resources/content.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
-import { controlPlaneTrouble } from '../api/control-plane-trouble.ts'
+import { diagnoseControlPlane } from '../api/control-plane-health.ts'
 import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { readiness, restored } from '../api/readiness.ts'
+import { nodeReadiness, restoredNodeMessage } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { isSetByUs } from '../manifest/ownership.ts'
-import { controlPlaneRole } from './cluster-parts.ts'
 import {
   findForeignAddress,
   ignoreKernelCheckScript,
@@ -27,7 +26,8 @@ import {
   patchesScript,
 } from './config.ts'
 import { copyClusterScript, resetNode } from './init-scripts.ts'
-import { drainNode, findDrainLosses } from './only-nodes.ts'
+import { controlPlaneRole } from './init-status.ts'
+import { drainNode, findDrainLosses } from './node-lifecycle.ts'
 import { reportProgress } from './progress.ts'
 
 export interface KubeadmJoin {
@@ -52,7 +52,7 @@ export interface KubeadmJoin {
   }
 }
 
-export type Worker = JoinEvidence & { readonly clusterCa: string | null; readonly node: NodeEvidence['node'] }
+export type Worker = JoinState & { readonly clusterCa: string | null; readonly node: NodeState['node'] }
 
 const joinLimitSeconds = 900
 const readyLimitSeconds = 600
@@ -68,8 +68,8 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
     hasJoined(node) && node.controlPlane === (desired.controlPlane !== undefined)
   const probe: JointProbe<Worker> = {
     of: 'both',
-    host: joinEvidence(),
-    api: nodeEvidence(host, desired.controlPlane !== undefined),
+    host: joinStateProbe(),
+    api: nodeStateProbe(host, desired.controlPlane !== undefined),
     combine: evaluateWorker,
   }
   return {
@@ -116,19 +116,19 @@ const hasJoined = (worker: Worker): boolean =>
 
 /** A new machine has no pods to lose, and a restored Node keeps its pods. */
 const hasPods = (worker: Worker): boolean =>
-  worker.node !== null && !isOtherMachine(worker) && worker.node.why !== restored
+  worker.node !== null && !isOtherMachine(worker) && worker.node.why !== restoredNodeMessage
 
 const lossesOf = (worker: Worker): Pick<Change, 'loses'> =>
   hasPods(worker) && worker.node?.losses?.length ? { loses: worker.node.losses } : {}
 
-export const lostNode = {
+export const foreignNodeLoss = {
   what: 'its node of another cluster',
   detail: 'with its pods and any member of etcd',
   consent: 'take-over',
 } as const
 
 /** Combines the state of the host with that of the API. */
-export function evaluateWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvidence>): Answer<Worker> {
+export function evaluateWorker(onHost: Answer<JoinState>, api: Answer<NodeState>): Answer<Worker> {
   if (onHost.is !== 'present') return onHost
   if (api.is === 'unknown') return api
   const { ca: clusterCa = null, node = null } = api.is === 'present' ? api.state : {}
@@ -138,7 +138,8 @@ export function evaluateWorker(onHost: Answer<JoinEvidence>, api: Answer<NodeEvi
 
 function differences(worker: Worker): readonly Change[] {
   const { kubelet, node } = worker
-  if (isForeign(worker)) return [{ attribute: 'cluster', before: 'another', after: 'this one', loses: [lostNode] }]
+  if (isForeign(worker))
+    return [{ attribute: 'cluster', before: 'another', after: 'this one', loses: [foreignNodeLoss] }]
   if (isOtherMachine(worker)) return [{ attribute: 'node', before: 'a machine that is gone', after: 'ready' }]
   if (!hasJoined(worker))
     return [
@@ -163,7 +164,7 @@ async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promis
   if (worker.kubeletConf || worker.leftovers) await resetNode(on, nodePaths())
   if (worker.controlPlane) await on.run(sh`rm -f ${nodePaths().encryption}`, { what: "remove the Secrets' key" })
   // A restored Node keeps its labels, taints and pods.
-  if (worker.node && worker.node.why !== restored) await api.delete(nodeOf(on.host), worker.node.uid)
+  if (worker.node && worker.node.why !== restoredNodeMessage) await api.delete(nodeOf(on.host), worker.node.uid)
 }
 
 /** On tmpfs, so that the token is never on a disk; deleted when the script ends. */
@@ -179,7 +180,7 @@ ignored=none
 ${raw(ignoreKernelCheckScript(paths))}
 join() { kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" "$@" >&2; }
 join ${raw(controlPlane ? resumeJoin(paths) : '')}
-rm -f ${paths.joinBegun}`
+rm -f ${paths.joinMarker}`
 
 /** kubeadm gives etcd 2 s to answer, just while the kubelet starts. The phases from there on can be repeated. */
 function resumeJoin({ bootstrapConf }: NodePaths): string {
@@ -190,17 +191,17 @@ function resumeJoin({ bootstrapConf }: NodePaths): string {
 /** kubeadm gives up if the API server is briefly unavailable, as on a busy machine. The join is then retried. */
 async function join(on: HostWriter, api: ClusterWriter, desired: KubeadmJoin): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    let trouble: string | undefined
+    let problem: string | undefined
     try {
       return await joinOnce(on, api, desired, latest => {
-        trouble = latest
+        problem = latest
       })
     } catch (error) {
       const hasFailed = error instanceof AndamioError && error.failure.code === 'command-failed'
       if (!hasFailed || attempt === maxAttempts) throw error
-      const now = await controlPlaneTrouble(api).catch(() => 'the API server does not answer')
-      if ((trouble ?? now) === undefined) throw error
-      const check = async () => (await controlPlaneTrouble(api)) ?? true
+      const now = await diagnoseControlPlane(api).catch(() => 'the API server does not answer')
+      if ((problem ?? now) === undefined) throw error
+      const check = async () => (await diagnoseControlPlane(api)) ?? true
       await api.until('the control plane to be ready, to join again', readyLimitSeconds, check)
       await desired.controlPlane?.leave(on)
       await resetNode(on, nodePaths())
@@ -212,7 +213,7 @@ async function joinOnce(
   on: HostWriter,
   api: ClusterWriter,
   desired: KubeadmJoin,
-  onTrouble: (trouble: string) => void,
+  onProblem: (problem: string) => void,
 ): Promise<void> {
   await desired.controlPlane?.prepare(on)
   await withJoinToken(api, desired.host, async token => {
@@ -235,10 +236,10 @@ async function joinOnce(
     })
     const [tokenId = ''] = token.reveal().split('.')
     await withDelayDiagnosis(joining, {
-      check: () => joinTrouble(api, tokenId),
-      onChange: trouble => {
-        if (trouble) onTrouble(trouble)
-        setPrefix(trouble)
+      check: () => diagnoseSlowJoin(api, tokenId),
+      onChange: problem => {
+        if (problem) onProblem(problem)
+        setPrefix(problem)
       },
     })
   })
@@ -248,7 +249,7 @@ async function untilReady(api: ClusterWriter, host: string): Promise<void> {
   const check = async (): Promise<true | string> => {
     const node = await api.get<Node>(nodeOf(host))
     if (!node) return 'the cluster has no node of this name yet'
-    const { ready, why } = readiness(node)
+    const { ready, why } = nodeReadiness(node)
     return ready || why
   }
   await api.until(`node ${host} to be ready`, readyLimitSeconds, check)
@@ -274,21 +275,21 @@ const duplicateNode = (host: string, machineId: string): Failure => ({
  * Causes of a slow join outside its own host: an unhealthy control plane, or a token that the cluster has not
  * signed yet. Undefined if there are none. Throws the errors of the reader.
  */
-export async function joinTrouble(reader: ClusterReader, tokenId: string): Promise<string | undefined> {
-  const [trouble, info] = await Promise.all([
-    controlPlaneTrouble(reader),
+export async function diagnoseSlowJoin(reader: ClusterReader, tokenId: string): Promise<string | undefined> {
+  const [problem, info] = await Promise.all([
+    diagnoseControlPlane(reader),
     reader.get<ConfigMap>({ apiVersion: 'v1', kind: 'ConfigMap', namespace: 'kube-public', name: 'cluster-info' }),
   ])
   const signed = info?.data?.[`jws-kubeconfig-${tokenId}`] !== undefined
   const unsigned = signed ? undefined : 'its token is not signed in kube-public/cluster-info yet'
-  return [trouble, unsigned].filter(Boolean).join('; ') || undefined
+  return [problem, unsigned].filter(Boolean).join('; ') || undefined
 }
 
 interface Watch {
   /** Returns what the work waits for, if anything. */
   check(): Promise<string | undefined>
   /** Called when that changes. */
-  onChange(trouble: string | undefined): void
+  onChange(problem: string | undefined): void
   readonly everySeconds?: number
 }
 
@@ -303,9 +304,9 @@ export async function withDelayDiagnosis<T>(
     for (;;) {
       await sleep(everySeconds * 1000, undefined, { signal: stop.signal })
       // An error of the watcher must not fail the work.
-      const trouble = await check().catch(() => undefined)
-      if (trouble !== latest && !stop.signal.aborted) onChange(trouble)
-      latest = trouble
+      const problem = await check().catch(() => undefined)
+      if (problem !== latest && !stop.signal.aborted) onChange(problem)
+      latest = problem
     }
   }
   watching().catch(() => undefined) // ends when it is aborted
@@ -364,7 +365,7 @@ export async function withJoinToken(
 }
 
 /** State of the cluster membership, according to a worker's files. */
-export type JoinEvidence = {
+export type JoinState = {
   readonly machineId: string
   /** kubelet.conf exists: the kubelet has joined some cluster. */
   readonly kubeletConf: boolean
@@ -379,7 +380,7 @@ export type JoinEvidence = {
 }
 
 /** State of the node of that name, according to the API. */
-type NodeEvidence = {
+type NodeState = {
   readonly ca: string
   readonly node: {
     readonly uid: string
@@ -393,7 +394,7 @@ type NodeEvidence = {
   } | null
 }
 
-export const joinScript = (paths: NodePaths): string => sh`
+export const joinStateScript = (paths: NodePaths): string => sh`
 printf 'machine '; cat ${paths.machineId}
 if [ -e ${paths.kubeletConf} ]; then echo kubeletConf; fi
 for file in ${paths.bootstrapConf} ${paths.ca} ${paths.kubeletConfig}; do if [ -e "$file" ]; then echo leftovers; break; fi; done
@@ -402,7 +403,7 @@ if [ -e ${paths.ca} ]; then printf 'ca '; base64 -w0 ${paths.ca}; echo
 elif [ -e ${paths.kubeletConf} ]; then sed -n 's/^ *certificate-authority-data: /ca /p' ${paths.kubeletConf}; fi
 printf 'kubelet %s\n' "$(systemctl is-active kubelet 2>/dev/null)"`
 
-export function readJoinEvidence(output: string): JoinEvidence {
+export function parseJoinState(output: string): JoinState {
   const machineId = output.match(/^machine (\S+)$/m)?.[1]
   if (machineId === undefined) throw new Error('it reports no machine-id')
   const ca = output.match(/^ca (\S+)$/m)?.[1]
@@ -416,21 +417,22 @@ export function readJoinEvidence(output: string): JoinEvidence {
   }
 }
 
-const joinEvidence = (paths: NodePaths = nodePaths()): HostProbe<JoinEvidence> => ({
+const joinStateProbe = (paths: NodePaths = nodePaths()): HostProbe<JoinState> => ({
   of: 'host',
   keys: [],
-  script: () => joinScript(paths),
-  parse: output => present(readJoinEvidence(output)),
+  script: () => joinStateScript(paths),
+  parse: output => present(parseJoinState(output)),
 })
 
-const nodeEvidence = (name: string, isControlPlane: boolean): ApiProbe<NodeEvidence, ClusterReader> => ({
+const nodeStateProbe = (name: string, isControlPlane: boolean): ApiProbe<NodeState, ClusterReader> => ({
   of: 'api',
   target: cluster,
   async read(reader) {
     const node = await reader.get<Node>({ apiVersion: 'v1', kind: 'Node', name })
     const ca = fingerprint(reader.ca)
     if (!node) return present({ ca, node: null })
-    const stays = readiness(node).ready && (node.metadata.labels?.[controlPlaneRole] !== undefined) === isControlPlane
+    const stays =
+      nodeReadiness(node).ready && (node.metadata.labels?.[controlPlaneRole] !== undefined) === isControlPlane
     return present({
       ca,
       node: { ...summarizeNode(node), losses: stays ? [] : await findDrainLosses(reader, name, 'none') },
@@ -438,11 +440,11 @@ const nodeEvidence = (name: string, isControlPlane: boolean): ApiProbe<NodeEvide
   },
 })
 
-const summarizeNode = (node: Node): NonNullable<NodeEvidence['node']> => ({
+const summarizeNode = (node: Node): NonNullable<NodeState['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
   cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),
-  ...readiness(node),
+  ...nodeReadiness(node),
 })
 
 /** SHA-256 of the certificate, as `AB:CD:...`, independent of the PEM's formatting. */

@@ -18,7 +18,7 @@ phase addon coredns --print-manifest >coredns`,
 
 type Recipe = keyof typeof recipes
 
-export const recordOf = (recipe: Recipe, paths = nodePaths()): string => `${paths.rendered}/${recipe}`
+export const dryRunRecordPath = (recipe: Recipe, paths = nodePaths()): string => `${paths.rendered}/${recipe}`
 
 /** Covered by a tmpfs in a mount namespace of its own, so that rendering leaves no trace on the host. */
 const scratch = '/var/tmp'
@@ -27,7 +27,7 @@ const scratch = '/var/tmp'
  * What kubeadm writes for some settings, by a dry run of the host's own kubeadm. That takes seconds, so the host keeps
  * a record of the result, which is valid until the settings change.
  */
-export class Rendering {
+export class KubeadmDryRun {
   readonly #host: string
   readonly #record: string
   readonly #script: string
@@ -37,7 +37,7 @@ export class Rendering {
   constructor(recipe: Recipe, settings: NodeSettings, paths: NodePaths = nodePaths()) {
     const inputs = { ...paths, patches: `${scratch}/patches`, initConfig: `${scratch}/kubeadm.yaml` }
     this.#host = settings.host
-    this.#record = recordOf(recipe, paths)
+    this.#record = dryRunRecordPath(recipe, paths)
     this.#script = sh`set -eu
 mount -t tmpfs tmpfs ${scratch}
 # kubeadm takes a CA without its key, as on a worker, for an external one.

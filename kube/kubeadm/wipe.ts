@@ -7,7 +7,7 @@ import { removePodNetworkScript } from '../nodes/pod-network.ts'
 import { type NodesWriter, nodes } from '../nodes/target.ts'
 import { criSocket, labLabel, nodePaths } from './config.ts'
 
-const { adminConf, encryption, etcdMember, kubeletConf, kubernetes, ours } = nodePaths()
+const { adminConf, encryption, etcdMember, kubeletConf, kubernetes, stateDir } = nodePaths()
 
 /**
  * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is discarded as a
@@ -23,11 +23,11 @@ tasks() { ctr --namespace k8s.io tasks list --quiet 2>/dev/null; }
 for task in $(tasks); do
   ctr --namespace k8s.io tasks delete --force "$task" >/dev/null 2>&1 || ! tasks | grep -xF "$task" >&2 || exit 1
 done
-rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${ours}/${name}`)}
+rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${stateDir}/${name}`)}
 ${raw(removePodNetworkScript)}`
 
 /** Wipes a node. If it has data of etcd or keys, they are moved aside. */
-const setAsideScript = (name: string): string => sh`
+const backUpAndWipeScript = (name: string): string => sh`
 aside=/var/backups/andamio/${name}-$(date -u +%Y%m%dT%H%M%SZ)
 if [ -e ${etcdMember} ] || [ -e ${kubernetes}/pki/ca.key ] || [ -e ${kubernetes}/pki/etcd/ca.key ] || [ -e ${encryption} ]; then
   mkdir -p -m 0700 "$aside"
@@ -36,30 +36,30 @@ fi
 ${raw(wipeNodeScript)}
 if [ -e ${etcdMember} ]; then mv ${etcdMember} "$aside"; fi`
 
-export const clearNodeScript = setAsideScript('before-restore')
+export const clearNodeScript = backUpAndWipeScript('before-restore')
 
 /** Discards what is left of a cluster on a control plane, for `--take-over`. */
 export function kubeadmReset(host: string): Resource<boolean, NodesWriter> {
-  const changes = [{ attribute: 'cluster', before: 'without its data or keys', after: null, loses: [lostCluster] }]
+  const changes = [{ attribute: 'cluster', before: 'without its data or keys', after: null, loses: [clusterLoss] }]
   return task({ kind: 'kubeadm-reset', id: host }, nodes, changes, async writer =>
-    (await writer.shell(host)).run(setAsideScript('before-reset'), { what: 'kubeadm reset', timeoutSeconds: 900 }),
+    (await writer.shell(host)).run(backUpAndWipeScript('before-reset'), { what: 'kubeadm reset', timeoutSeconds: 900 }),
   )
 }
 
-export const lostCluster = {
+export const clusterLoss = {
   what: 'its cluster',
   detail: "with all objects and pods; etcd's data and the keys are copied to /var/backups/andamio",
   consent: 'take-over',
 } as const
 
 /** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
-export const foreignScript = (lab: string): string => sh`
+export const detectForeignNodeScript = (lab: string): string => sh`
 if [ -e ${kubeletConf} ] && ! grep -qxF ${`  name: ${lab}`} ${kubeletConf} &&
   ! grep -qsE ${`${labLabel}=${lab}([ ,"]|$)`} /var/lib/kubelet/kubeadm-flags.env; then echo foreign; fi`
 
 /** Throws `foreign-cluster` if a running host is, or may be, a node of another cluster. */
-export async function refuseForeign({ lab, readOn }: Reach, host: string, next: string): Promise<void> {
-  const answer = await readOn(host, foreignScript(lab))
+export async function assertNotForeignNode({ lab, readOn }: Reach, host: string, next: string): Promise<void> {
+  const answer = await readOn(host, detectForeignNodeScript(lab))
   if (answer.is === 'absent' || (answer.is === 'present' && answer.state === '')) return
   throw new AndamioError({
     code: 'foreign-cluster',

@@ -7,8 +7,8 @@ import { builtInKind, gatewayKindOf, kindOf } from '../api/kinds.ts'
 import { type AnyObject, groupOf, type KindRef, keyOf, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import { isGatewayCrd, parentsOf } from './gateway/routes.ts'
 import { normalize, restartAnnotation, withField } from './normalize.ts'
-import { isProvided, ownerLabel, ownerOf } from './ownership.ts'
-import type { Note, ReadObject } from './read/reading.ts'
+import { isClusterDefault, ownerLabel, ownerOf } from './ownership.ts'
+import type { Note, ParsedObject } from './read/parsed.ts'
 import {
   claimFields,
   definedKindOf,
@@ -19,7 +19,7 @@ import {
   subjectsOf,
 } from './references.ts'
 
-export interface Document extends ReadObject {
+export interface Document extends ParsedObject {
   /** For a template with values that were not known yet, whose `object` has placeholders: renders it again. */
   readonly render?: () => AnyObject | Late<unknown>
 }
@@ -44,7 +44,7 @@ export interface Bundle {
 }
 
 /** One object of the lab. */
-export interface Declared extends ReadObject {
+export interface Declared extends ParsedObject {
   readonly bundle: Bundle
   readonly ref: ObjectRef
   /** Its name in plans and events. */
@@ -117,7 +117,7 @@ export class Catalog {
   }
 
   /** The declared objects that must exist before this one can be applied and become ready. */
-  needsOf({ object, bundle }: Declared): readonly Declared[] {
+  dependenciesOf({ object, bundle }: Declared): readonly Declared[] {
     const volumes = claimFields(object).flatMap(({ value }) => this.#volumes.get(storageClassOf(value)) ?? [])
     const references = referencesOf(object)
     return [
@@ -198,7 +198,7 @@ export class Catalog {
   #addNamespaces(): void {
     for (const { bundle, ref, file, place } of [...this.#byKey.values()]) {
       const namespace = namespaceRef(ref.namespace ?? 'default')
-      if (bundle.numbered || isProvided(namespace) || this.find(namespace)) continue
+      if (bundle.numbered || isClusterDefault(namespace) || this.find(namespace)) continue
       const object = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace.name } }
       this.#add(bundle, { object, file, place }, true)
     }

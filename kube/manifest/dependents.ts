@@ -1,15 +1,15 @@
 /** What Kubernetes deletes along with an object: what it owns, what is in a Namespace, the objects of a CRD. */
 import { isNotFound } from '../api/errors.ts'
-import { builtIn, kindOf, rareCoreKinds, type ServedKind } from '../api/kinds.ts'
+import { builtInKinds, kindOf, rareCoreKinds, type ServedKind } from '../api/kinds.ts'
 import { type AnyObject, groupOf, type KubeObject, refOf } from '../api/objects.ts'
-import type { ClusterReader, Where } from '../api/reader.ts'
+import type { ClusterReader, ListOptions } from '../api/reader.ts'
 import { holdsData } from './ownership.ts'
 import { definedKindOf, isClaimOf, stringsAt } from './references.ts'
 
 export const claimKind = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }
 
 /** Reads the metadata of all kinds at once. */
-export async function listAllKinds(reader: ClusterReader, where: Where = {}): Promise<readonly KubeObject[]> {
+export async function listAllKinds(reader: ClusterReader, where: ListOptions = {}): Promise<readonly KubeObject[]> {
   const listKind = (kind: ServedKind) =>
     reader.listMetadata(kind, where).catch((error: unknown) => {
       // Discovery still lists a kind for a moment after its CRD is gone.
@@ -17,7 +17,7 @@ export async function listAllKinds(reader: ClusterReader, where: Where = {}): Pr
       throw error
     })
   const list = (kinds: readonly ServedKind[]) => Promise.all(kinds.map(listKind))
-  return (await Promise.all([list([...builtIn, ...rareCoreKinds]), reader.otherKinds().then(list)])).flat(2)
+  return (await Promise.all([list([...builtInKinds, ...rareCoreKinds]), reader.otherKinds().then(list)])).flat(2)
 }
 
 /** Lists the candidates for dependents of `roots` that hold data. The whole cluster is read only if needed. */
@@ -68,5 +68,5 @@ const isEphemeral = ({ metadata }: KubeObject): boolean =>
   metadata.ownerReferences?.some(({ kind, name }) => kind === 'Pod' && metadata.name.startsWith(`${name}-`)) ?? false
 
 /** The claims and other data that would be deleted with an object. */
-export const dataOf = (root: AnyObject, all: readonly KubeObject[]): readonly KubeObject[] =>
+export const dependentDataOf = (root: AnyObject, all: readonly KubeObject[]): readonly KubeObject[] =>
   dependentsOf([root], all).filter(object => holdsData(object) && !isEphemeral(object))

@@ -5,9 +5,9 @@ import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { Catalog, Declared } from './catalog.ts'
 import { withField } from './normalize.ts'
-import { appliedKeys, isOurs, managersOf, setPath, wasApplied } from './ownership.ts'
+import { appliedKeys, fieldSetPath, isManagedByLab, managersOf, wasApplied } from './ownership.ts'
 import { keepGenerated } from './read/generated.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
 import { configsOf, podTemplatePath, scaleTargetOf } from './references.ts'
 
 /**
@@ -95,18 +95,20 @@ async function resolveReplicas(
   const [written, current] = [fieldAt(object, replicas), fieldAt(live, replicas)]
   const ref = refOf(object)
   // Giving up a field that nobody else owns would reset it to 1.
-  const unchanged = () => withField(object, replicas, wasApplied(live, setPath(...replicas)) ? current : undefined)
+  const unchanged = () => withField(object, replicas, wasApplied(live, fieldSetPath(...replicas)) ? current : undefined)
   // Zero replicas switch an autoscaler off.
   if (catalog.isAutoscaled(ref)) {
     const scaled = written === 0 || current === 0 ? object : unchanged()
     return { object: scaled, formerAutoscalers: [] }
   }
-  const wasScaled = managersOf(live, setPath(...replicas)).some(({ manager }) => manager === 'kube-controller-manager')
+  const wasScaled = managersOf(live, fieldSetPath(...replicas)).some(
+    ({ manager }) => manager === 'kube-controller-manager',
+  )
   if (current === undefined || (!wasScaled && (written ?? 1) === current)) return { object, formerAutoscalers: [] }
 
   const all = await reader.list(autoscalerKind, { namespace: ref.namespace })
   const autoscalers = all.filter(autoscaler => scaleTargetOf(autoscaler) === showRef(ref))
-  const isForeign = (autoscaler: AnyObject) => !isOurs(catalog.lab, autoscaler)
+  const isForeign = (autoscaler: AnyObject) => !isManagedByLab(catalog.lab, autoscaler)
   if (autoscalers.some(isForeign) && written !== 0) return { object: unchanged(), formerAutoscalers: [] }
   return {
     object: wasScaled ? withField(object, replicas, written ?? 1) : object,

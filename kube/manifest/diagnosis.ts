@@ -5,7 +5,7 @@ import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podState } from '../api/readiness.ts'
 import { isSetByKubectl } from './ownership.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
 import { podTemplatePath, referencesOf, stringsAt } from './references.ts'
 import { isObserved } from './status.ts'
 
@@ -74,11 +74,11 @@ export interface Fault {
   /** The wait ends when the fault has lasted this long. Without it, the fault is only shown. */
   readonly seconds?: number
   /** It may clear once another workload has started, so its timeout runs only while nothing else is starting. */
-  readonly mayPass?: true
+  readonly mayBeTransient?: true
   /** The fault is normal for a short while, and is shown only after this time. */
-  readonly quietSeconds?: number
+  readonly warnAfterSeconds?: number
   /** Other pods use the capacity that this pod needs. */
-  readonly needsRoom?: true
+  readonly needsCapacity?: true
   readonly next: string
 }
 
@@ -96,26 +96,26 @@ const faults: readonly Fault[] = [
   {
     pattern: /^CreateContainerConfigError:/,
     seconds: 60,
-    mayPass: true,
+    mayBeTransient: true,
     next: 'Add the ConfigMap, Secret or key that the message names, or correct the container.',
   },
   {
     pattern: /^(CrashLoopBackOff|Error|OOMKilled|StartError|RunContainerError):/,
     seconds: 120,
-    mayPass: true,
+    mayBeTransient: true,
     next: "Correct what the container's log shows.",
   },
   {
     pattern: /^Unschedulable:.*Insufficient/,
-    needsRoom: true,
+    needsCapacity: true,
     seconds: 60,
-    mayPass: true,
+    mayBeTransient: true,
     next: "Lower the pod's resource requests, or give the lab more or larger workers.",
   },
   {
     pattern: /^Unschedulable:.*(free ports|anti-affinity|Too many pods|ReadWriteOncePod)/,
-    needsRoom: true,
-    quietSeconds: 30,
+    needsCapacity: true,
+    warnAfterSeconds: 30,
     next: 'Lower the number of replicas, or add a worker.',
   },
   {
@@ -130,7 +130,7 @@ const faults: readonly Fault[] = [
     seconds: 20,
     next: 'Open a worker for pods with kubectl uncordon, or remove its taint.',
   },
-  { pattern: /^Unschedulable:/, quietSeconds: 10, next: "Fix the cause in the scheduler's message." },
+  { pattern: /^Unschedulable:/, warnAfterSeconds: 10, next: "Fix the cause in the scheduler's message." },
 ]
 
 /** A further line of advice, or none. An apply keeps the fields that its manifest lacks, so `up` cannot undo every edit. */
@@ -157,7 +157,7 @@ export function faultOf(pod: Pod): Fault | undefined {
  * those that clear within seconds: a new namespace's ServiceAccount, and a node authorizer that has not seen the pod
  * yet.
  */
-export const obstacle =
+export const blockingEventPattern =
   /MountVolume.* not found|is forbidden(?![^;]*("default" not found|no relationship found))|ProvisioningFailed|failed calling webhook/
 
 const shownEvents = 3
@@ -181,7 +181,7 @@ export async function readClaimWarnings(reader: ClusterReader, pod: Pod): Promis
 }
 
 /** A pod's last warnings, and the end of the log of its failing container. */
-export async function readEvidence(reader: ClusterReader, pod: Pod): Promise<readonly string[]> {
+export async function readPodDiagnostics(reader: ClusterReader, pod: Pod): Promise<readonly string[]> {
   const { namespace = '', name } = pod.metadata
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status
   const failing = [...initContainerStatuses, ...containerStatuses].find(

@@ -4,7 +4,7 @@ import { secretDigest } from '../../engine/shell/secret.ts'
 import type { AnyObject } from '../api/objects.ts'
 import { revisionAnnotation } from './desired.ts'
 import { withField } from './normalize.ts'
-import { isSupplied } from './ownership.ts'
+import { hasSuppliedValues } from './ownership.ts'
 
 /** An object as YAML for diffs, without the API server's own fields, and with hashes in place of a Secret's data. */
 export function textOf(object: AnyObject): string {
@@ -37,7 +37,8 @@ const serverFields = new Set([
 /** Every leaf that an apply would change, as `spec.template.spec.containers[web].image`. Secrets are keyed digests. */
 export function differences(live: AnyObject, next: AnyObject): readonly Difference[] {
   const [before, after] = [leaves(live), leaves(next)]
-  const display = (attribute: string, value: Json): Json => shownValue(isSupplied(next) ? next : live, attribute, value)
+  const display = (attribute: string, value: Json): Json =>
+    shownValue(hasSuppliedValues(next) ? next : live, attribute, value)
   return [...new Set([...before.keys(), ...after.keys()])].flatMap(attribute => {
     const [oldValue, newValue] = [before.get(attribute) ?? null, after.get(attribute) ?? null]
     if (JSON.stringify(oldValue) === JSON.stringify(newValue)) return []
@@ -55,7 +56,7 @@ const isServerField = (path: string): boolean => serverFields.has(path)
 
 /** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, also in kubectl's copy of it. */
 const shownValue = (object: AnyObject, path: string, value: Json): Json =>
-  (object.kind === 'Secret' || isSupplied(object)) &&
+  (object.kind === 'Secret' || hasSuppliedValues(object)) &&
   value !== null &&
   /^(data|stringData)\.|last-applied-configuration$/.test(path)
     ? secretDigest(JSON.stringify(value))

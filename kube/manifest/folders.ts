@@ -8,7 +8,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import type { Bundle, Document } from './catalog.ts'
 import { folderType, listFolder, readManifestFile, readText } from './read/files.ts'
 import { parseManifests } from './read/parse.ts'
-import { failedReading, joinReadings, type ParsedManifests, refuseMistakes, showPath } from './read/reading.ts'
+import { assertNoMistakes, mergeParsed, type ParsedManifests, showPath, toParseFailure } from './read/parsed.ts'
 
 /** The project's own manifests. */
 export const manifestsRoot = fileURLToPath(new URL('../../manifests', import.meta.url))
@@ -21,17 +21,17 @@ export function readFolder(name: string, data: TemplateData, path = join(manifes
   try {
     files = listFiles(path)
   } catch (error) {
-    return { name, documents: [], mistakes: failedReading(error).mistakes }
+    return { name, documents: [], mistakes: toParseFailure(error).mistakes }
   }
-  const readings = files.map(file => {
-    const reading = readFile(join(path, file), data)
-    return { ...reading, objects: reading.objects.map(document => ({ ...document, file: `${name}/${file}` })) }
+  const results = files.map(file => {
+    const parsed = readFile(join(path, file), data)
+    return { ...parsed, objects: parsed.objects.map(document => ({ ...document, file: `${name}/${file}` })) }
   })
-  const { objects: documents, mistakes, notes } = joinReadings(readings)
+  const { objects: documents, mistakes, notes } = mergeParsed(results)
   // A template may switch all its objects off; any other folder without objects is more likely a mistake.
   const isEmpty =
     documents.length + mistakes.length === 0 && !files.some(file => isTemplate(readText(join(path, file))))
-  const numbered = files.every((file, index) => isNumbered(file) || readings[index]?.objects.length === 0)
+  const numbered = files.every((file, index) => isNumbered(file) || results[index]?.objects.length === 0)
   const warning = { place: showPath(path), message: 'The folder has no manifests; nothing of it is applied or pruned' }
   return { name, numbered, isEmpty, documents, mistakes, notes: isEmpty ? [...notes, warning] : notes }
 }
@@ -58,18 +58,18 @@ function readFile(path: string, data: TemplateData): ParsedManifests {
       ? readTemplate(text, showPath(path), data)
       : readManifestFile(path)
   } catch (error) {
-    return failedReading(error)
+    return toParseFailure(error)
   }
 }
 
-const lastParsed = new Map<string, { readonly text: string; readonly reading: ParsedManifests }>()
+const lastParsed = new Map<string, { readonly text: string; readonly parsed: ParsedManifests }>()
 
 /** A run reads each folder several times, and most files render to the same text. */
 function parseOnce(text: string, file: string): ParsedManifests {
   const last = lastParsed.get(file)
-  const reading = last?.text === text ? last.reading : parseManifests(text, file, { system: true })
-  lastParsed.set(file, { text, reading })
-  return reading
+  const parsed = last?.text === text ? last.parsed : parseManifests(text, file, { system: true })
+  lastParsed.set(file, { text, parsed })
+  return parsed
 }
 
 /** Values that are not known yet get placeholders, so that the names of the objects are known in advance. */
@@ -78,28 +78,28 @@ function readTemplate(text: string, file: string, all: TemplateData): ParsedMani
   const data = Object.fromEntries(Object.entries(all).filter(([key]) => new RegExp(`\\bit\\.${key}\\b`).test(text)))
   const parse = (content: unknown): ParsedManifests =>
     parseOnce(content instanceof Secret ? content.reveal() : String(content), file)
-  const outline = parse(renderOutline(text, data, file))
+  const draft = parse(renderDraft(text, data, file))
   const content = render(text, data, file)
-  if (!(content instanceof Late) || content.value !== undefined) return outline
+  if (!(content instanceof Late) || content.value !== undefined) return draft
 
   let complete: ParsedManifests | undefined
-  const objects = outline.objects.map(
+  const objects = draft.objects.map(
     (document, index): Document => ({
       ...document,
       render() {
         if (!complete && content.value === undefined) return content
         complete ??= parse(content.value)
-        refuseMistakes(complete.mistakes)
+        assertNoMistakes(complete.mistakes)
         const object = complete.objects[index]?.object
         if (!object) throw new Error(`${file} names fewer objects after its values are known`)
         return object
       },
     }),
   )
-  return { ...outline, objects }
+  return { ...draft, objects }
 }
 
-function renderOutline(text: string, data: TemplateData, file: string): unknown {
+function renderDraft(text: string, data: TemplateData, file: string): unknown {
   try {
     const content = render(text, withPlaceholders(data) as TemplateData, file)
     return content instanceof Late ? content.now() : content

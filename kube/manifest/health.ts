@@ -9,7 +9,7 @@ import { type AnyObject, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { Declared } from './catalog.ts'
 import { readGatewayStatus } from './gateway/status.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
 import { isPausedByHand, statusOf } from './status.ts'
 
 /** Pods keep serving requests without objects of these kinds. */
@@ -39,7 +39,7 @@ export const objectHealth = ({ ref, object }: Declared): Health<string> => ({
 })
 
 /** A placeholder for the objects of a manifest that could not be read. */
-export function unreadObjects({ place = 'A manifest', message }: Failure): Resource<boolean, undefined> {
+export function unreadableManifest({ place = 'A manifest', message }: Failure): Resource<boolean, undefined> {
   const probe = onOperator(async () => present(true))
   const outage: Outage = {
     part: place,

@@ -4,8 +4,17 @@ import { type AnyObject, groupOf, type KubeObject, keyOf, type ObjectRef, refOf,
 import type { ClusterReader } from '../api/reader.ts'
 import { volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
-import { claimKind, dataOf, dependentsOf, listAllKinds, listPossibleDependents } from './dependents.ts'
-import { holdsData, isOurs, isProvided, labelOf, ownerLabel, ownerOf, setPath, wasApplied } from './ownership.ts'
+import { claimKind, dependentDataOf, dependentsOf, listAllKinds, listPossibleDependents } from './dependents.ts'
+import {
+  fieldSetPath,
+  holdsData,
+  isClusterDefault,
+  isManagedByLab,
+  ownerLabel,
+  ownerLabelOf,
+  ownerOf,
+  wasApplied,
+} from './ownership.ts'
 import { definedKindOf, isClaimOf, namespaceRef, referencesOf, stringsAt } from './references.ts'
 
 export interface PruneOptions {
@@ -53,13 +62,15 @@ export async function findLeftovers(
   catalog: Catalog,
   { includes, data, storage }: PruneOptions,
 ): Promise<Leftovers> {
-  const ours = (await listAllKinds(reader, { labelSelector: ownerLabel })).filter(object => isOurs(catalog.lab, object))
+  const ours = (await listAllKinds(reader, { labelSelector: ownerLabel })).filter(object =>
+    isManagedByLab(catalog.lab, object),
+  )
   // Only the cluster knows the scope of some kinds, so a declared object is also recognised without its namespace.
   const declared = new Set(catalog.objects.flatMap(({ ref }) => [keyOf(ref), keyOf({ ...ref, namespace: '' })]))
   const empty = catalog.bundles.filter(({ isEmpty }) => isEmpty).map(({ name }) => ownerOf(catalog.lab, name))
   const isIncluded = (owner: string): boolean => includes(owner) && !empty.includes(owner)
   const isPrunable = (object: KubeObject): boolean =>
-    !declared.has(identify(object)) && isIncluded(labelOf(object) ?? '') && (data || !holdsData(object))
+    !declared.has(identify(object)) && isIncluded(ownerLabelOf(object) ?? '') && (data || !holdsData(object))
   if (!ours.some(isPrunable)) return noLeftovers
 
   const [candidates, claims, volumes] = await Promise.all([
@@ -71,11 +82,11 @@ export async function findLeftovers(
     catalog,
     ours.filter(object => !isPrunable(object)),
   )
-  const isProvisioner = (object: KubeObject): boolean => labelOf(object) === storage?.owner
+  const isProvisioner = (object: KubeObject): boolean => ownerLabelOf(object) === storage?.owner
   const roots = candidates.filter(object => !isInUse(object) && !isProvisioner(object))
   const others = await listPossibleDependents(reader, roots, claims)
   const owners = roots.flatMap(owner => {
-    const owned = dataOf(owner, others).filter(object => !data || isInUse(object as AnyObject))
+    const owned = dependentDataOf(owner, others).filter(object => !data || isInUse(object as AnyObject))
     return owned.length > 0 ? [{ owner, owned }] : []
   })
   const unused = candidates.filter(object => !isInUse(object) && !owners.some(({ owner }) => isKeptWith(owner, object)))
@@ -88,7 +99,7 @@ export async function findLeftovers(
   const unusedKeys = new Set(unused.map(identify))
   const deletedVolumes = volumes.filter(volume => {
     if (unusedKeys.has(identify(volume))) return isBoundTo(deletedClaims, volume) || !isBoundTo(claims, volume)
-    return provisionerOf(volume) !== undefined && labelOf(volume) === undefined && isBoundTo(deletedClaims, volume)
+    return provisionerOf(volume) !== undefined && ownerLabelOf(volume) === undefined && isBoundTo(deletedClaims, volume)
   })
   const needsProvisioner = (volume: AnyObject): boolean =>
     storage !== undefined && isReclaimed(volume) && provisionerOf(volume)?.startsWith(storage.provisioner) === true
@@ -115,7 +126,7 @@ export async function findLeftovers(
 const isKeptWith = (owner: AnyObject, object: AnyObject): boolean =>
   object === owner ||
   referencesOf(owner).map(keyOf).includes(identify(object)) ||
-  (labelOf(object) === labelOf(owner) && stringsAt(owner, 'metadata.finalizers').length > 0)
+  (ownerLabelOf(object) === ownerLabelOf(owner) && stringsAt(owner, 'metadata.finalizers').length > 0)
 
 const describeKept = (owner: AnyObject, owned: readonly KubeObject[], isInUse: boolean): string =>
   `${showRef(refOf(owner))} is in no file, but stays: it would take ${owned.map(refOf).map(showRef).join(', ')} with it. ` +
@@ -151,7 +162,7 @@ function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: An
     const ref = refOf(object)
     if (!holdsData(object)) return false
     if (kindOf(ref) === claimKind.kind && sets.some(set => isClaimOf(set.object, ref))) return true
-    return used.has(keyOf(ref)) || isProvided(ref) || kinds.has(definedKindOf(object) ?? '')
+    return used.has(keyOf(ref)) || isClusterDefault(ref) || kinds.has(definedKindOf(object) ?? '')
   }
 }
 
@@ -165,7 +176,9 @@ function isDeletedWith(objects: readonly AnyObject[], claim: AnyObject): boolean
       case 'PersistentVolume': {
         const reservedFor = stringsAt(object, 'spec.claimRef.namespace', 'spec.claimRef.name').join('/')
         const isMadeBySet = claim.metadata.managedFields?.every(({ manager }) => /^kube-/.test(manager))
-        return isMadeBySet && reservedFor === `${namespace}/${name}` && wasApplied(object, setPath('spec', 'claimRef'))
+        return (
+          isMadeBySet && reservedFor === `${namespace}/${name}` && wasApplied(object, fieldSetPath('spec', 'claimRef'))
+        )
       }
       default:
         return object.metadata.uid === uid

@@ -8,22 +8,22 @@ import { type AnyObject, type KubeObject, refOf, showRef } from '../api/objects.
 import type { ClusterReader } from '../api/reader.ts'
 import { showLocation, volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
-import { claimKind, dataOf, deletesClaims, dependentsOf, listAllKinds } from './dependents.ts'
+import { claimKind, deletesClaims, dependentDataOf, dependentsOf, listAllKinds } from './dependents.ts'
 import type { Difference } from './differences.ts'
 import { manifestsRoot } from './folders.ts'
 import { isRoute } from './gateway/routes.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
-import { holdsData, isLabelledByUs, isMadeByKubernetes, isSupplied, labelOf, ownerOf } from './ownership.ts'
-import { fieldAt } from './read/reading.ts'
 import {
-  findAbandoned,
+  findAbandonedMounts,
   findReplacedEmptyDirs,
   isSameStore,
   type Mount,
   mountsOf,
   type Store,
   storesOf,
-} from './readers.ts'
+} from './mounts.ts'
+import { hasSuppliedValues, holdsData, isLabelledByUs, isMadeByKubernetes, ownerLabelOf, ownerOf } from './ownership.ts'
+import { fieldAt } from './read/parsed.ts'
 import { isClaimOf, stringsAt } from './references.ts'
 
 /** On a workload: the names of its emptyDir volumes that hold data and not scratch files, separated by commas. */
@@ -41,11 +41,11 @@ const lossOf = (what: string, detail = '', consent: Loss['consent'] = 'none'): H
 export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Catalog): readonly HostLoss[] {
   const { objects, staying, others, claims, volumes } = leftovers
   const isListed = (data: KubeObject): boolean => objects.some(listed => show(listed) === show(data))
-  const unlisted = dataOf(object, others).filter(data => !isListed(data))
+  const unlisted = dependentDataOf(object, others).filter(data => !isListed(data))
   const dependentLosses = unlisted.map(data => lossOf(show(data), `which depends on ${show(object)}`, 'prune-data'))
   if (holdsData(object)) return [...dataLosses(object, leftovers), ...dependentLosses]
 
-  const owner = labelOf(object) ?? ''
+  const owner = ownerLabelOf(object) ?? ''
   const app = owner.slice(catalog.lab.length + 1)
   // A bundled system is installed and removed as a dependency, so only its data counts as a loss.
   const isRemovedApp =
@@ -116,7 +116,7 @@ const storeOfClaim = ({ metadata: { name, namespace = 'default' } }: AnyObject):
 function accessLosses(before: readonly Mount[], workloads: readonly AnyObject[]): readonly HostLoss[] {
   if (before.length === 0) return []
   const after = workloads.flatMap(mountsOf)
-  const losses = findAbandoned(before, after).map(({ workload, store, path }) => {
+  const losses = findAbandonedMounts(before, after).map(({ workload, store, path }) => {
     const isMounted = after.some(mount => mount.workload === workload && isSameStore(mount.store, store))
     const files = `whose files stay in ${store.type === 'claim' ? 'its volume' : 'that folder'}`
     const what = `the access of ${workload} to ${store.type} ${store.name}`
@@ -181,7 +181,7 @@ export async function findUpdateLosses(
   changes: readonly Difference[],
   others: readonly AnyObject[] = [],
 ): Promise<readonly HostLoss[]> {
-  if (isSupplied(next)) return passwordLosses(live, next, changes)
+  if (hasSuppliedValues(next)) return passwordLosses(live, next, changes)
   const access = accessLosses(mountsOf(live), [next, ...others])
   if (!endsPods(live, next, changes)) return access
   const isReplaced =
@@ -204,7 +204,7 @@ function passwordLosses(live: AnyObject, next: AnyObject, changes: readonly Diff
     const before = read(live, key)
     if (before === '' || !changes.some(({ attribute }) => attribute === `data.${key}`)) return false
     const kept = passwordsIn(read(next, key))
-    return namesPassword(key) || passwordsIn(before).some(password => !kept.includes(password))
+    return isPasswordKey(key) || passwordsIn(before).some(password => !kept.includes(password))
   })
   if (keys.length === 0) return []
   return [
@@ -213,7 +213,7 @@ function passwordLosses(live: AnyObject, next: AnyObject, changes: readonly Diff
 }
 
 /** `DB_PASS`, `PGPASSWORD`, `secretKeyBase`; but not `BYPASS_CACHE`, `PASSWORD_FILE`, or a key that can be issued again. */
-function namesPassword(key: string): boolean {
+function isPasswordKey(key: string): boolean {
   const words = key.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase()
   if (/^tls\.key$|[_.-](url|uri|file|path|dir|name|id|length|prefix|enabled)$/.test(words)) return false
   return words

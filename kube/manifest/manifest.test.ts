@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Change, Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
-import { readTexts } from '../../engine/resource/show-texts.ts'
+import { readTexts } from '../../engine/resource/text-diffs.ts'
 import { ApiRefusal } from '../api/errors.ts'
 import type { AnyObject } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'

@@ -9,7 +9,7 @@ import {
   isNotFound,
   isPortTaken,
   isUnknownKind,
-  namesTakenPort,
+  mentionsPortConflict,
   nodePortsOf,
   reasonToWait,
 } from '../api/errors.ts'
@@ -19,28 +19,28 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
 import type { Catalog, Declared } from './catalog.ts'
-import { claimKind, dataOf, deletesClaims, listPossibleDependents } from './dependents.ts'
+import { claimKind, deletesClaims, dependentDataOf, listPossibleDependents } from './dependents.ts'
 import { type Desired, readDesired } from './desired.ts'
 import { type Difference, differences, textOf } from './differences.ts'
 import { isGatewayCrd } from './gateway/routes.ts'
-import { explainHeldClaim } from './held-claim.ts'
 import { endsPods, findTerminatingClaimLosses, findUpdateLosses } from './losses.ts'
 import { withField } from './normalize.ts'
 import {
   adoptFields,
   belongsTo,
+  fieldSetPath,
   isApplied,
+  isClusterDefault,
   isLabelledByUs,
-  isOurs,
-  isProvided,
-  labelOf,
+  isManagedByLab,
   ownerLabel,
-  setPath,
+  ownerLabelOf,
 } from './ownership.ts'
 import { deleteAll } from './prune.ts'
-import { fieldAt, isMapping } from './read/reading.ts'
+import { fieldAt, isMapping } from './read/parsed.ts'
 import { managesCrds } from './references.ts'
 import { isAwaited, isTerminating, statusOf } from './status.ts'
+import { explainTerminatingClaim } from './terminating-claim.ts'
 import {
   describeUnchangedClaims,
   findPortHolders,
@@ -93,8 +93,8 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     lastRead = await readDesired(reader, catalog, declared)
     const [live, desired] = lastRead
     if (!live) return desired instanceof Late || !needsValidation ? absent : validate(reader, desired.object)
-    if (!belongsTo(catalog.lab, live) && !isProvided(ref))
-      return present(declared.implicit ? unchanged : notOurs(catalog, declared, live))
+    if (!belongsTo(catalog.lab, live) && !isClusterDefault(ref))
+      return present(declared.implicit ? unchanged : ownershipConflict(catalog, declared, live))
     if (desired instanceof Late) {
       const differs = [{ attribute: 'object', before: 'applied', after: { late: desired.what } }]
       return present(await withLosses(reader, catalog, live, declared.object, { differs }))
@@ -106,7 +106,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     if (isOutdated && reads < maxReads) return read(reader, reads + 1)
     const comparison = await compare(reader, catalog, live, desired.object, next, file)
     const terminalState = !wasWritten && !comparison.refusal && !comparison.replace && findTerminalState(live)
-    const refusal = terminalState && (await findHeldClaim(reader, catalog, live))
+    const refusal = terminalState && (await findTerminatingClaim(reader, catalog, live))
     if (refusal) return present({ differs: asReplacement(comparison, terminalState).differs, refusal })
     const update = terminalState ? asReplacement(comparison, terminalState) : comparison
     // An apply keeps the fields of other managers, such as a volume that was added by hand.
@@ -126,7 +126,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
   function mayBeAccepted({ code, cause }: Failure, will: WillChange): boolean {
     if (code === 'unknown-kind')
       return catalog.objects.some(({ object, id }) => managesCrds(object) && will.change({ kind: 'manifest', id }))
-    const needs = cause?.startsWith('403') ? catalog.needsOf(declared) : [catalog.crdOf(ref)]
+    const needs = cause?.startsWith('403') ? catalog.dependenciesOf(declared) : [catalog.crdOf(ref)]
     return (
       code === 'manifest-refused' && needs.some(needed => needed && will.change({ kind: 'manifest', id: needed.id }))
     )
@@ -172,9 +172,9 @@ async function tryApply(reader: ClusterReader, lab: string, object: AnyObject): 
     return (await reader.dryRun(object)) ?? object
   } catch (error) {
     if (!isRefusal(error)) throw error
-    if (!namesTakenPort(error.failure.cause ?? '') || nodePortsOf(object).length === 0) return error
+    if (!mentionsPortConflict(error.failure.cause ?? '') || nodePortsOf(object).length === 0) return error
     const holders = await findPortHolders(reader, object)
-    if (!holders.every(holder => isOurs(lab, holder))) return error
+    if (!holders.every(holder => isManagedByLab(lab, holder))) return error
     const next = await tryApply(
       reader,
       lab,
@@ -264,8 +264,8 @@ async function withLosses(
   const [first, ...rest] = differs
   if (!first || (refusal && !replace)) return comparison
   const claims = replace && !live.metadata.deletionTimestamp ? await reader.list(claimKind) : undefined
-  const owned = claims ? dataOf(live, await listPossibleDependents(reader, [live], claims)) : []
-  if (owned.length > 0) return { ...comparison, refusal: ownsData(catalog, live, owned.map(refOf)) }
+  const owned = claims ? dependentDataOf(live, await listPossibleDependents(reader, [live], claims)) : []
+  if (owned.length > 0) return { ...comparison, refusal: ownedDataRefusal(catalog, live, owned.map(refOf)) }
 
   const own = catalog.find(refOf(live))
   const others = catalog.objects.flatMap(declared => (declared === own ? [] : declared.object))
@@ -281,7 +281,7 @@ async function withLosses(
   }
 }
 
-const ownsData = (
+const ownedDataRefusal = (
   catalog: Catalog,
   live: AnyObject,
   owned: readonly ObjectRef[],
@@ -300,10 +300,14 @@ function findTerminalState(live: AnyObject): string | undefined {
 }
 
 /** A deleted claim stays while pods use it, so waiting for its deletion would not help. */
-async function findHeldClaim(reader: ClusterReader, catalog: Catalog, live: AnyObject): Promise<Comparison['refusal']> {
+async function findTerminatingClaim(
+  reader: ClusterReader,
+  catalog: Catalog,
+  live: AnyObject,
+): Promise<Comparison['refusal']> {
   if (kindOf(live) !== 'PersistentVolumeClaim') return undefined
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: live.metadata.namespace })
-  const held = await explainHeldClaim({ asked: { inventory: catalog.inventory } }, reader, live, pods)
+  const held = await explainTerminatingClaim({ asked: { inventory: catalog.inventory } }, reader, live, pods)
   return held && { code: 'claim-terminating', ...held }
 }
 
@@ -326,7 +330,7 @@ function overlay<T>(live: T, desired: unknown): T {
 
 async function adoptStaleFields(on: ClusterWriter, live: AnyObject, desired: AnyObject): Promise<void> {
   const paths = [
-    ...findStaleFields(live, desired).map(path => setPath(...path)),
+    ...findStaleFields(live, desired).map(path => fieldSetPath(...path)),
     ...findStalePullPolicies(live, desired),
   ]
   if (paths.length > 0) await on.patch(refOf(live), { metadata: { managedFields: adoptFields(live, paths) } })
@@ -341,7 +345,7 @@ async function removeConflicts(
   if (kindOf(object) !== 'Service' || nodePortsOf(object).length === 0) return
   const reserved = catalog.ofKind('Service').flatMap(service => nodePortsOf(service.object))
   for (const holder of await findPortHolders(on, object))
-    if (isOurs(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
+    if (isManagedByLab(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
 }
 
 /** Applies the object. What it needs may be so new that the API does not accept it at the first attempt. */
@@ -368,8 +372,8 @@ async function write(on: ClusterWriter, object: AnyObject, place: string): Promi
 const kubectl = ({ inventory }: Catalog, verb: string, { kind, name, namespace }: ObjectRef): string =>
   `${commandFor({ asked: { inventory } }, 'kubectl')} ${verb} ${kind} ${name}${namespace ? ` -n ${namespace}` : ''}`
 
-function notOurs(catalog: Catalog, { ref, object, bundle }: Declared, live: AnyObject): Comparison {
-  const [found = null, owner = null] = [labelOf(live), labelOf(object)]
+function ownershipConflict(catalog: Catalog, { ref, object, bundle }: Declared, live: AnyObject): Comparison {
+  const [found = null, owner = null] = [ownerLabelOf(live), ownerLabelOf(object)]
   const keep =
     bundle.system === 'ingress' && isGatewayCrd(object)
       ? 'Keep your own Gateway API with `vars: { ingress: { gatewayApi: never } }`'
@@ -392,7 +396,7 @@ function refusalOf(ref: ObjectRef, error: AndamioError): NonNullable<Comparison[
     code: 'manifest-refused',
     message: `The cluster refuses ${showRef(ref)}`,
     cause,
-    next: namesTakenPort(cause)
+    next: mentionsPortConflict(cause)
       ? 'Choose another NodePort, or delete the Service that has this one: `kubectl get services -A` shows it.'
       : 'Correct the manifest and run the command again.',
   }

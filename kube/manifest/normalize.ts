@@ -3,7 +3,7 @@ import type { Json } from '../../engine/report/events.ts'
 import { kindOf } from '../api/kinds.ts'
 import type { AnyObject } from '../api/objects.ts'
 import { generatedAnnotation, ownerLabel } from './ownership.ts'
-import { fieldAt, isMapping, type Mapping, type ReadObject } from './read/reading.ts'
+import { fieldAt, isMapping, type Mapping, type ParsedObject } from './read/parsed.ts'
 import { containerLists, podSpecOf, valuesAt } from './references.ts'
 
 /** `"false"` on a ConfigMap, Secret or workload: the program reloads its files. Read here, and not sent to the cluster. */
@@ -42,7 +42,7 @@ interface Placement {
 }
 
 export function normalize(
-  { object, generated = [] }: ReadObject,
+  { object, generated = [] }: ParsedObject,
   { owner, namespace }: Placement,
   warn: (message: string) => void = () => undefined,
 ): AnyObject {

@@ -5,7 +5,7 @@ import { isCustom, kindOf } from '../api/kinds.ts'
 import { type Bundle, type Catalog, type Declared, indexBy } from './catalog.ts'
 import { selects } from './lint/services.ts'
 import { managesCrds, podSpecOf, podTemplatePath, stringsAt } from './references.ts'
-import { needsOnlyOpenNodes } from './status.ts'
+import { waitsOnlyForSchedulableNodes } from './status.ts'
 
 /** Objects that are applied without a wait between them, and then waited for together. */
 export interface Stage {
@@ -54,7 +54,8 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
   const split = (some: readonly Declared[], nameOf: (declared: Declared) => string): readonly Stage[] =>
     [...indexBy(some, declared => [nameOf(declared)])].map(([name, objects]) => ({ name, bundle, objects }))
   // Nothing depends on the lab's probe Deployment, so it is waited for last.
-  const isDeferrable = (stage: Stage): boolean => stage.objects.some(({ object }) => needsOnlyOpenNodes(object))
+  const isDeferrable = (stage: Stage): boolean =>
+    stage.objects.some(({ object }) => waitsOnlyForSchedulableNodes(object))
   if (bundle.numbered)
     return split(objects, ({ file }) => file).map(stage => ({ ...stage, isAwaitedLast: isDeferrable(stage) }))
 
@@ -144,7 +145,7 @@ export function orderSteps(catalog: Catalog): readonly Step[] {
   function addObject(declared: Declared, stage: Stage): void {
     if (visited.has(declared)) return
     visited.add(declared)
-    for (const needed of catalog.needsOf(declared)) addObject(needed, stage)
+    for (const needed of catalog.dependenciesOf(declared)) addObject(needed, stage)
     steps.push({ apply: declared, batch: `${stage.name} ${batchOf(declared)}` })
   }
 

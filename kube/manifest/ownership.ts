@@ -11,7 +11,7 @@ import {
   refOf,
 } from '../api/objects.ts'
 import { fieldManager } from '../api/reader.ts'
-import { fieldAt, isMapping } from './read/reading.ts'
+import { fieldAt, isMapping } from './read/parsed.ts'
 
 /** Label on every object that we apply: its lab, and its app or folder of manifests. */
 export const ownerLabel = 'andamio.dev/owned-by'
@@ -19,13 +19,14 @@ export const ownerLabel = 'andamio.dev/owned-by'
 /** `lab.folder`, the top folder only: a label value must not contain slashes, and files may move within the folder. */
 export const ownerOf = (lab: string, folder: string): string => `${lab}.${folder.split('/')[0]}`
 
-export const labelOf = (object: KubeObject): string | undefined => object.metadata.labels?.[ownerLabel]
+export const ownerLabelOf = (object: KubeObject): string | undefined => object.metadata.labels?.[ownerLabel]
 
 /** An object moves with its file to another folder or app, but not between labs. */
-export const belongsTo = (lab: string, object: KubeObject): boolean => labelOf(object)?.startsWith(`${lab}.`) ?? false
+export const belongsTo = (lab: string, object: KubeObject): boolean =>
+  ownerLabelOf(object)?.startsWith(`${lab}.`) ?? false
 
 /** Kubernetes creates these itself. A manifest may add to them, although they do not have our label. */
-export function isProvided(ref: ObjectRef): boolean {
+export function isClusterDefault(ref: ObjectRef): boolean {
   if (kindOf(ref) === 'ServiceAccount') return ref.name === 'default'
   return kindOf(ref) === 'Namespace' && ['default', 'kube-system', 'kube-public', 'kube-node-lease'].includes(ref.name)
 }
@@ -38,7 +39,7 @@ export const isKubernetesManager = (manager: string): boolean =>
 export function isMadeByKubernetes(object: KubeObject): boolean {
   const { namespace, annotations = {}, managedFields = [] } = object.metadata
   if (kindOf(object) === 'Lease' || 'pv.kubernetes.io/provisioned-by' in annotations) return true
-  if (managedFields.length === 0) return isProvided(refOf(object)) || namespace === 'kube-system'
+  if (managedFields.length === 0) return isClusterDefault(refOf(object)) || namespace === 'kube-system'
   return managedFields.every(({ manager }) => isKubernetesManager(manager))
 }
 
@@ -48,7 +49,8 @@ export const generatedAnnotation = 'andamio.dev/generated'
 /** Marks a Secret or a ConfigMap with values that are not in Git, and may be passwords. */
 export const suppliedAnnotation = 'andamio.dev/supplied'
 
-export const isSupplied = ({ metadata }: KubeObject): boolean => suppliedAnnotation in (metadata.annotations ?? {})
+export const hasSuppliedValues = ({ metadata }: KubeObject): boolean =>
+  suppliedAnnotation in (metadata.annotations ?? {})
 
 const dataKinds = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace', 'CustomResourceDefinition']
 
@@ -63,18 +65,18 @@ export function holdsData(object: KubeObject): boolean {
 }
 
 /** Steps in a `FieldSet`: `['f:spec', 'f:replicas']`. */
-export type SetPath = readonly string[]
+export type FieldSetPath = readonly string[]
 
-export const setPath = (...names: readonly string[]): SetPath => names.map(name => `f:${name}`)
+export const fieldSetPath = (...names: readonly string[]): FieldSetPath => names.map(name => `f:${name}`)
 
 export const isOurApply = ({ manager, operation }: ManagedFields): boolean =>
   manager === fieldManager && operation === 'Apply'
 
-export const managersOf = ({ metadata }: KubeObject, path: SetPath): readonly ManagedFields[] =>
+export const managersOf = ({ metadata }: KubeObject, path: FieldSetPath): readonly ManagedFields[] =>
   (metadata.managedFields ?? []).filter(({ fieldsV1 }) => fieldAt(fieldsV1, path) !== undefined)
 
 /** Whether the manifest had this field when we last applied it. */
-export const wasApplied = (live: KubeObject, path: SetPath): boolean => managersOf(live, path).some(isOurApply)
+export const wasApplied = (live: KubeObject, path: FieldSetPath): boolean => managersOf(live, path).some(isOurApply)
 
 /** The keys that a top-level mapping had when we last applied it. */
 export function appliedKeys({ metadata }: KubeObject, field: string): readonly string[] {
@@ -84,11 +86,11 @@ export function appliedKeys({ metadata }: KubeObject, field: string): readonly s
 
 /** Whether we gave the field its value, by an apply or a patch. */
 export const isSetByUs = (object: KubeObject, ...path: readonly string[]): boolean =>
-  managersOf(object, setPath(...path)).some(({ manager }) => manager === fieldManager)
+  managersOf(object, fieldSetPath(...path)).some(({ manager }) => manager === fieldManager)
 
 /** Whether a user has set this field, or one below it, with kubectl. */
 export const isSetByKubectl = (object: KubeObject, ...path: readonly string[]): boolean =>
-  managersOf(object, setPath(...path)).some(({ manager }) => manager.startsWith('kubectl'))
+  managersOf(object, fieldSetPath(...path)).some(({ manager }) => manager.startsWith('kubectl'))
 
 /**
  * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML pass it on to others,
@@ -97,12 +99,12 @@ export const isSetByKubectl = (object: KubeObject, ...path: readonly string[]): 
 export const isLabelledByUs = (object: KubeObject): boolean => isSetByUs(object, 'metadata', 'labels', ownerLabel)
 
 /** Whether the lab may delete or change the object although no file names it. */
-export const isOurs = (lab: string, object: KubeObject): boolean =>
+export const isManagedByLab = (lab: string, object: KubeObject): boolean =>
   belongsTo(lab, object) && isLabelledByUs(object) && !object.metadata.ownerReferences?.length
 
 /** The object's `managedFields`, with these fields added to ours: an apply that lacks them then removes them. */
-export function adoptFields({ metadata }: KubeObject, paths: readonly SetPath[]): readonly ManagedFields[] {
-  const add = (fields: FieldSet, [step, ...rest]: SetPath): FieldSet =>
+export function adoptFields({ metadata }: KubeObject, paths: readonly FieldSetPath[]): readonly ManagedFields[] {
+  const add = (fields: FieldSet, [step, ...rest]: FieldSetPath): FieldSet =>
     step === undefined ? { ...fields, '.': {} } : { ...fields, [step]: add(fields[step] ?? {}, rest) }
   return (metadata.managedFields ?? []).map(entry =>
     isOurApply(entry) ? { ...entry, fieldsV1: paths.reduce(add, entry.fieldsV1 ?? {}) } : entry,

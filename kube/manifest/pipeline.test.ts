@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { AnyObject } from '../api/objects.ts'
 import { type Bundle, Catalog } from './catalog.ts'
-import { applied } from './pipeline.ts'
+import { manifestResources } from './pipeline.ts'
 import {
   claim,
   clusterRole,
@@ -36,7 +36,7 @@ const idsOf = (...bundles: readonly Bundle[]) => catalogOf(...bundles).objects.m
 
 /** Names of objects, and waits in brackets. */
 const orderOf = (...bundles: readonly Bundle[]): string =>
-  applied(catalogOf(...bundles), { readySeconds: 1 })
+  manifestResources(catalogOf(...bundles), { readySeconds: 1 })
     .map(({ kind, id }) => (kind === 'manifest' ? id.replace(/.*[ /]/, '') : `[${id}]`))
     .join(' ')
 

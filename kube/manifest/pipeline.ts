@@ -6,12 +6,12 @@
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog, Declared } from './catalog.ts'
-import { objectHealth, unreadObjects } from './health.ts'
+import { objectHealth, unreadableManifest } from './health.ts'
 import type { PruneOptions } from './leftovers.ts'
 import { manifest } from './manifest.ts'
 import { orderSteps } from './order.ts'
-import { pruned, pruneWorkloads } from './prune.ts'
-import { refuseMistakes } from './read/reading.ts'
+import { manifestsPruned, pruneWorkloads } from './prune.ts'
+import { assertNoMistakes } from './read/parsed.ts'
 import { manifestReady } from './ready.ts'
 import { rebindVolumes } from './rebind.ts'
 import { isAwaited } from './status.ts'
@@ -30,7 +30,7 @@ interface Options {
 /** For `status`: the objects that could be read, and the mistakes of the others. */
 export const declaredObjects = (catalog: Catalog): readonly AnyResource[] => [
   ...catalog.objects.map(declared => resourceOf(declared, catalog)),
-  ...catalog.mistakes.map(unreadObjects),
+  ...catalog.mistakes.map(unreadableManifest),
 ]
 
 const resourceOf = (declared: Declared, catalog: Catalog, writes?: boolean): AnyResource => ({
@@ -39,15 +39,18 @@ const resourceOf = (declared: Declared, catalog: Catalog, writes?: boolean): Any
 })
 
 /** The resources that apply the objects, wait for them and prune, in order. Throws if there are mistakes. */
-export function applied(catalog: Catalog, { readySeconds, only, prune, writes }: Options = {}): readonly AnyResource[] {
-  refuseMistakes(catalog.mistakes)
+export function manifestResources(
+  catalog: Catalog,
+  { readySeconds, only, prune, writes }: Options = {},
+): readonly AnyResource[] {
+  assertNoMistakes(catalog.mistakes)
   const isSelected = ({ bundle }: Declared): boolean => only === undefined || bundle.system === only
   const included = new Set(catalog.objects.filter(isSelected))
   if (only !== undefined)
-    for (const declared of included) for (const needed of catalog.needsOf(declared)) included.add(needed)
+    for (const declared of included) for (const needed of catalog.dependenciesOf(declared)) included.add(needed)
 
   const names = new Set<string>()
-  const makeRoom = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
+  const freeCapacity = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
   const unblock = (on: ClusterWriter) => rebindVolumes(on, catalog)
   const resources = orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
     if ('apply' in step)
@@ -58,7 +61,9 @@ export function applied(catalog: Catalog, { readySeconds, only, prune, writes }:
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    return [manifestReady(id, awaited, { inventory: catalog.inventory, limitSeconds: readySeconds, makeRoom, unblock })]
+    return [
+      manifestReady(id, awaited, { inventory: catalog.inventory, limitSeconds: readySeconds, freeCapacity, unblock }),
+    ]
   })
-  return prune ? [...resources, pruned(catalog, prune)] : resources
+  return prune ? [...resources, manifestsPruned(catalog, prune)] : resources
 }

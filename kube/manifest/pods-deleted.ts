@@ -6,7 +6,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
 import { findTerminatingClaimLosses } from './losses.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
 import { valuesAt } from './references.ts'
 
 const limitSeconds = 300

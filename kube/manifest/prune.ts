@@ -1,5 +1,5 @@
 import type { Loss } from '../../engine/report/events.ts'
-import { shortened } from '../../engine/report/text.ts'
+import { truncateList } from '../../engine/report/text.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
@@ -12,7 +12,7 @@ import { claimKind } from './dependents.ts'
 import { findLeftovers, isRecycled, noLeftovers, type PruneOptions } from './leftovers.ts'
 import { pruneLosses } from './losses.ts'
 import { apiExtensions } from './order.ts'
-import { labelOf, ownerLabel } from './ownership.ts'
+import { ownerLabel, ownerLabelOf } from './ownership.ts'
 import { isClaimOf, podTemplatePath, stringsAt } from './references.ts'
 
 const deletionTimeoutSeconds = 300
@@ -40,7 +40,7 @@ type Pruning = {
 }
 
 /** Deletes objects that we have applied and that are no longer in our files. */
-export function pruned(catalog: Catalog, options: PruneOptions): Resource<Pruning, ClusterWriter> {
+export function manifestsPruned(catalog: Catalog, options: PruneOptions): Resource<Pruning, ClusterWriter> {
   /** From the last probe, whose result has only their names. */
   let leftovers = noLeftovers
   return {
@@ -111,8 +111,8 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
 /** The claims of a StatefulSet outlive it. With its label, a later `--prune-data` still finds them. */
 async function labelClaims(on: ClusterWriter, set: AnyObject): Promise<void> {
   for (const claim of await on.list(claimKind, { namespace: set.metadata.namespace }))
-    if (isClaimOf(set, refOf(claim)) && labelOf(claim) === undefined)
-      await on.patch(refOf(claim), { metadata: { labels: { [ownerLabel]: labelOf(set) } } })
+    if (isClaimOf(set, refOf(claim)) && ownerLabelOf(claim) === undefined)
+      await on.patch(refOf(claim), { metadata: { labels: { [ownerLabel]: ownerLabelOf(set) } } })
 }
 
 async function waitForDeletion(on: ClusterWriter, objects: readonly AnyObject[]): Promise<void> {
@@ -124,6 +124,6 @@ async function waitForDeletion(on: ClusterWriter, objects: readonly AnyObject[])
       const finalizers = stringsAt(live, 'metadata.finalizers').join(', ')
       return [`${showRef(refOf(live))}${finalizers && ` (finalizers: ${finalizers})`}`]
     })
-    return remaining.length === 0 || shortened(remaining, 5).join(', ')
+    return remaining.length === 0 || truncateList(remaining, 5).join(', ')
   })
 }

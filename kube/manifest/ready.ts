@@ -7,23 +7,23 @@ import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podState } from '../api/readiness.ts'
 import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
-import { isOfCondition, isSchedulable } from '../nodes/labels.ts'
-import { podTroubles } from '../nodes/pods-ready.ts'
+import { isConditionTaint, isSchedulable } from '../nodes/labels.ts'
+import { diagnosePods } from '../nodes/pods-ready.ts'
 import type { Declared } from './catalog.ts'
 import {
   adviseUndo,
+  blockingEventPattern,
   type Fault,
   faultOf,
   isOwnedBy,
-  obstacle,
   readClaimWarnings,
-  readEvidence,
+  readPodDiagnostics,
   readPods,
   readWarnings,
 } from './diagnosis.ts'
 import { readGatewayStatus } from './gateway/status.ts'
-import { fieldAt } from './read/reading.ts'
-import { isObserved, isPausedByHand, needsOnlyOpenNodes, type Status, statusOf } from './status.ts'
+import { fieldAt } from './read/parsed.ts'
+import { isObserved, isPausedByHand, type Status, statusOf, waitsOnlyForSchedulableNodes } from './status.ts'
 
 /** Objects that are not ready, with the reason. */
 type Reasons = { readonly [object: string]: string }
@@ -46,7 +46,7 @@ const listNodes = (reader: ClusterReader) => reader.list<Node>({ apiVersion: 'v1
 
 async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Status> {
   const status = (await readGatewayStatus(reader, live)) ?? statusOf(live)
-  if (status.ready || !needsOnlyOpenNodes(live) || !isObserved(live)) return status
+  if (status.ready || !waitsOnlyForSchedulableNodes(live) || !isObserved(live)) return status
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
   const schedulable = (await listNodes(reader)).filter(isSchedulable).length
   return schedulable < count('spec', 'replicas') && count('status', 'availableReplicas') >= schedulable
@@ -54,12 +54,12 @@ async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Statu
     : status
 }
 
-interface Wait {
+interface WaitOptions {
   /** For the commands in the advice. */
   readonly inventory?: string | undefined
   readonly limitSeconds: number
   /** Called once if a pod cannot be scheduled: a workload that is yet to be pruned may be using the capacity. */
-  makeRoom(on: ClusterWriter): Promise<void>
+  freeCapacity(on: ClusterWriter): Promise<void>
   /** Called while objects stay unready, to remove a cause that waiting would not resolve. */
   unblock?(on: ClusterWriter): Promise<void>
 }
@@ -68,7 +68,7 @@ interface Wait {
 export function manifestReady(
   stage: string,
   objects: readonly Declared[],
-  wait: Wait,
+  wait: WaitOptions,
 ): Resource<Reasons, ClusterWriter> {
   return {
     kind: 'manifest-ready',
@@ -117,14 +117,14 @@ class Rollout {
   #lastProgress = performance.now()
   readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
   readonly #shown = new Set<string>()
-  readonly #wait: Wait
+  readonly #wait: WaitOptions
   /** Since when a paused Deployment has had no pod that is starting. */
   readonly #stalled = new Map<Declared, number>()
   /** Since when only Gateways and routes have been left, one of them rejected. */
   #rejectedSince: number | undefined
-  #hasMadeRoom = false
+  #hasFreedCapacity = false
 
-  constructor(on: ClusterWriter, objects: readonly Declared[], wait: Wait) {
+  constructor(on: ClusterWriter, objects: readonly Declared[], wait: WaitOptions) {
     this.#wait = wait
     this.#on = on
     this.#objects = objects
@@ -152,7 +152,7 @@ class Rollout {
     const { current, outdated } = await readPods(this.#on, live)
     if (status.failed) {
       const pod = current.findLast(pod => !podReadiness(pod).ready)
-      const evidence = await (pod ? readEvidence(this.#on, pod) : readWarnings(this.#on, live))
+      const evidence = await (pod ? readPodDiagnostics(this.#on, pod) : readWarnings(this.#on, live))
       throw failure(declared, status.why, evidence, 'Correct the cause above.')
     }
     await this.#unblockStatefulSet(live, outdated)
@@ -163,11 +163,11 @@ class Rollout {
 
     const pods = [...current, ...outdated]
     const details = await Promise.all([
-      pods.length > 0 ? podTroubles(this.#on, pods) : readWarnings(this.#on, live),
+      pods.length > 0 ? diagnosePods(this.#on, pods) : readWarnings(this.#on, live),
       ...current.slice(-1).map(pod => readClaimWarnings(this.#on, pod)),
     ])
     const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
-    if (obstacle.test(reason) && this.#isNew(declared, obstacle)) this.#warn(reason)
+    if (blockingEventPattern.test(reason) && this.#isNew(declared, blockingEventPattern)) this.#warn(reason)
     return reason
   }
 
@@ -204,13 +204,13 @@ class Rollout {
     const since = known?.fault === fault ? known.since : performance.now()
     this.#faults.set(declared, { fault, since })
     if (await this.#isFinal(declared, fault, since))
-      throw failure(declared, why, await readEvidence(this.#on, pod), fault.next, adviseUndo(this.#lab, live))
-    if (fault.needsRoom && !this.#hasMadeRoom) {
-      this.#hasMadeRoom = true
-      await this.#wait.makeRoom(this.#on)
+      throw failure(declared, why, await readPodDiagnostics(this.#on, pod), fault.next, adviseUndo(this.#lab, live))
+    if (fault.needsCapacity && !this.#hasFreedCapacity) {
+      this.#hasFreedCapacity = true
+      await this.#wait.freeCapacity(this.#on)
     }
-    if (performance.now() - since >= (fault.quietSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
-      this.#warn([`${declared.id}: ${why}`, ...(await readEvidence(this.#on, pod)), fault.next].join('\n'))
+    if (performance.now() - since >= (fault.warnAfterSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
+      this.#warn([`${declared.id}: ${why}`, ...(await readPodDiagnostics(this.#on, pod)), fault.next].join('\n'))
   }
 
   #warn(text: string): void {
@@ -224,11 +224,11 @@ class Rollout {
     return isNew
   }
 
-  async #isFinal({ bundle, ref }: Declared, { seconds, mayPass }: Fault, since: number): Promise<boolean> {
+  async #isFinal({ bundle, ref }: Declared, { seconds, mayBeTransient }: Fault, since: number): Promise<boolean> {
     // A numbered file may depend on anything outside its wait, and a Job has its own limit of retries.
-    if (seconds === undefined || (mayPass && (bundle.numbered || ref.kind === 'Job'))) return false
-    if (performance.now() - Math.max(since, mayPass ? this.#lastProgress : 0) < seconds * 1000) return false
-    return !(await listNodes(this.#on)).some(({ spec }) => spec.taints?.some(isOfCondition))
+    if (seconds === undefined || (mayBeTransient && (bundle.numbered || ref.kind === 'Job'))) return false
+    if (performance.now() - Math.max(since, mayBeTransient ? this.#lastProgress : 0) < seconds * 1000) return false
+    return !(await listNodes(this.#on)).some(({ spec }) => spec.taints?.some(isConditionTaint))
   }
 
   /** A StatefulSet waits for a broken pod to become ready before it replaces it, even by a corrected one. */

@@ -2,8 +2,8 @@
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../api/objects.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Catalog } from './catalog.ts'
-import { reservation } from './held-claim.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
+import { reserveVolumePatch } from './terminating-claim.ts'
 
 /** The claim that a volume was bound to, if the volume is released and has kept its files. */
 function formerClaimOf(volume: AnyObject): ObjectRef | undefined {
@@ -21,7 +21,7 @@ export async function rebindVolumes(on: ClusterWriter, catalog: Catalog): Promis
     const claim = former && (await on.find(former))
     if (!claim || fieldAt(claim, ['status', 'phase']) !== 'Pending') continue
     if (fieldAt(volume, ['spec', 'claimRef', 'uid']) === undefined) continue
-    await on.patch(ref, reservation)
+    await on.patch(ref, reserveVolumePatch)
     on.notify('info', `${showRef(refOf(claim))} gets its former volume ${ref.name} back, with its files.`)
   }
 }

@@ -1,8 +1,8 @@
 /** What an object needs, read from its fields. No schema has checked the objects yet, so any field may be malformed. */
 import type { Json } from '../../engine/report/events.ts'
-import { builtIn, gatewayKindOf, kindOf } from '../api/kinds.ts'
+import { builtInKinds, gatewayKindOf, kindOf } from '../api/kinds.ts'
 import { type AnyObject, type KindRef, keyOf, type ObjectRef } from '../api/objects.ts'
-import { type FieldPath, fieldAt, type Mapping } from './read/reading.ts'
+import { type FieldPath, fieldAt, type Mapping } from './read/parsed.ts'
 
 /** The values at a path such as `spec.volumes.name`, where a list stands for each of its items. */
 export function valuesAt(root: unknown, path: string): readonly Json[] {
@@ -162,7 +162,7 @@ export interface Reference {
   readonly holder: Field
 }
 
-const kindsByName = new Map(builtIn.map(kind => [kind.kind, kind]))
+const kindsByName = new Map(builtInKinds.map(kind => [kind.kind, kind]))
 
 /** All references of an object to objects of built-in kinds. */
 export function listReferences(object: AnyObject): readonly Reference[] {

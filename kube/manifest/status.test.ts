@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { AnyObject } from '../api/objects.ts'
-import type { ClusterReader, Where } from '../api/reader.ts'
+import type { ClusterReader, ListOptions } from '../api/reader.ts'
 import { podsOfWorkload } from './diagnosis.ts'
 import { statusOf } from './status.ts'
 
@@ -109,8 +109,10 @@ test.each<[string, AnyObject, string]>([
 })
 
 test("finds a workload's pods by its selector, and none without one", async () => {
-  const requests: Where[] = []
-  const reader = { list: async (_: object, where: Where) => void requests.push(where) } as unknown as ClusterReader
+  const requests: ListOptions[] = []
+  const reader = {
+    list: async (_: object, where: ListOptions) => void requests.push(where),
+  } as unknown as ClusterReader
   const matchExpressions = [
     { key: 'tier', operator: 'In', values: ['a', 'b'] },
     { key: 'old', operator: 'DoesNotExist' },

@@ -3,7 +3,7 @@ import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, type Condition, conditionOf, type KubeObject } from '../api/objects.ts'
 import type { Readiness } from '../api/readiness.ts'
 import { isSetByUs } from './ownership.ts'
-import { fieldAt, type Mapping } from './read/reading.ts'
+import { fieldAt, type Mapping } from './read/parsed.ts'
 
 export interface Status extends Readiness {
   /** It will not become ready unless it is changed. */
@@ -51,7 +51,7 @@ export const isAwaited = ({ kind, metadata }: AnyObject): boolean =>
   !readyAtOnce.has(kind) && metadata.annotations?.[waitAnnotation] !== 'false'
 
 /** A Deployment with at most one pod per node, which is ready without pods on cordoned or tainted nodes. */
-export const needsOnlyOpenNodes = ({ metadata }: KubeObject): boolean =>
+export const waitsOnlyForSchedulableNodes = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[waitAnnotation] === 'open-nodes'
 
 const readyAtOnce = new Set(

@@ -8,9 +8,17 @@ import { deletesClaims } from './dependents.ts'
 import { configAnnotation } from './desired.ts'
 import type { Difference } from './differences.ts'
 import { withField } from './normalize.ts'
-import { appliedKeys, holdsData, isOurApply, managersOf, type SetPath, setPath, wasApplied } from './ownership.ts'
+import {
+  appliedKeys,
+  type FieldSetPath,
+  fieldSetPath,
+  holdsData,
+  isOurApply,
+  managersOf,
+  wasApplied,
+} from './ownership.ts'
 import { parseQuantity } from './quantity.ts'
-import { fieldAt } from './read/reading.ts'
+import { fieldAt } from './read/parsed.ts'
 import { containerLists, isClaimOf, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
 
 /**
@@ -30,18 +38,18 @@ export function findStaleFields(live: AnyObject, desired: AnyObject): readonly (
       [...template, 'spec', 'serviceAccountName'],
       [...template, 'spec', 'serviceAccount'],
     ]
-    const hadAccount = [name, alias].some(path => wasApplied(live, setPath(...path)))
+    const hadAccount = [name, alias].some(path => wasApplied(live, fieldSetPath(...path)))
     if (hadAccount && !fieldAt(desired, name) && fieldAt(desired, alias) !== fieldAt(live, name))
       paths.push(name, alias)
   }
-  const isUnowned = (path: readonly string[]) => managersOf(live, setPath(...path)).every(isOurApply)
+  const isUnowned = (path: readonly string[]) => managersOf(live, fieldSetPath(...path)).every(isOurApply)
   return paths.filter(
     path => fieldAt(live, path) !== undefined && fieldAt(desired, path) === undefined && isUnowned(path),
   )
 }
 
 /** The default of `imagePullPolicy` depends on the tag, so the server has to choose it again for a new image. */
-export function findStalePullPolicies(live: AnyObject, desired: AnyObject): readonly SetPath[] {
+export function findStalePullPolicies(live: AnyObject, desired: AnyObject): readonly FieldSetPath[] {
   const template = podTemplatePath(desired)
   if (!template?.length) return []
   return containerLists.flatMap(list =>
@@ -50,7 +58,7 @@ export function findStalePullPolicies(live: AnyObject, desired: AnyObject): read
       const running = valuesAt(podSpecOf(live), list).find(other => fieldAt(other, ['name']) === name)
       const isLatest = /:latest(@|$)/.test(image) || !/:[^/]*$/.test(image)
       if (policy || !running || (fieldAt(running, ['imagePullPolicy']) === 'Always') === isLatest) return []
-      return [[...setPath(...template, 'spec', list), `k:${JSON.stringify({ name })}`, 'f:imagePullPolicy']]
+      return [[...fieldSetPath(...template, 'spec', list), `k:${JSON.stringify({ name })}`, 'f:imagePullPolicy']]
     }),
   )
 }
@@ -66,7 +74,7 @@ export function needsReplacing(live: AnyObject, desired: AnyObject, changes: rea
     case 'Service':
       return (
         fieldAt(live, ['spec', 'clusterIP']) === 'None' &&
-        wasApplied(live, setPath('spec', 'clusterIP')) &&
+        wasApplied(live, fieldSetPath('spec', 'clusterIP')) &&
         stringsAt(desired, 'spec.clusterIP', 'spec.clusterIPs').join('') === ''
       )
     case 'ReplicaSet':

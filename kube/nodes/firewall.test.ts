@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import type { RoleView } from '../../engine/play/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { present } from '../../engine/resource/resource.ts'
-import { closedFirewall, firewallScript, openFirewall } from './firewall.ts'
+import { findFirewallProblem, firewallAllowsPods, firewallScript } from './firewall.ts'
 
 const addresses: Readonly<Record<string, string>> = { cp: '192.0.2.11', worker1: '192.0.2.12' }
 const view = {
@@ -18,7 +18,7 @@ const view = {
 } as unknown as RoleView
 
 function look(output: string) {
-  const resource = openFirewall(view)
+  const resource = firewallAllowsPods(view)
   if (resource.probe.of !== 'host') throw new Error('the probe must run on the host')
   const answer = resource.probe.parse(output)
   if (answer.is !== 'present') throw new Error('the probe must return a state')
@@ -75,11 +75,11 @@ iptables -I FORWARD -d 10.244.0.0/16 -j ACCEPT`,
   ],
 ])('suggests the commands that open %s', (name, commands) => {
   const next = `Allow it on cp, also for its next boot, then run again:\n${commands}`
-  expect(closedFirewall(view, recorded(`${name}.txt`))).toMatchObject({ code: 'firewall-closed', next })
+  expect(findFirewallProblem(view, recorded(`${name}.txt`))).toMatchObject({ code: 'firewall-closed', next })
 })
 
 it('refuses a host that has not joined, but only warns for a node of the cluster', () => {
-  const goesOn = (output: string) => openFirewall(view).goesOn?.(present(look(output)))
+  const goesOn = (output: string) => firewallAllowsPods(view).goesOn?.(present(look(output)))
   expect(goesOn(recorded('ufw.txt'))).toBe(false)
   expect(goesOn(`joined\n${recorded('ufw.txt')}`)).toBe(true)
 })

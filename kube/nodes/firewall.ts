@@ -25,7 +25,7 @@ if command -v nft; then nft list ruleset 2>/dev/null | sed '/^table ip6 /,/^}/d;
  * between hosts are open. A host that has not joined yet is refused; with a joined one the run continues, and fails at
  * its end. The user's rules are never changed.
  */
-export function openFirewall(view: RoleView): Resource<FirewallState> {
+export function firewallAllowsPods(view: RoleView): Resource<FirewallState> {
   return {
     kind: 'firewall',
     id: 'lets pods through',
@@ -50,7 +50,7 @@ export function openFirewall(view: RoleView): Resource<FirewallState> {
 }
 
 /** The same for read-only callers, from the output of `firewallScript`; undefined if pods can pass. */
-export function closedFirewall(view: RoleView, output: string): Failure | undefined {
+export function findFirewallProblem(view: RoleView, output: string): Failure | undefined {
   const drops = dropsOf(view, output)
   return drops.length === 0 ? undefined : failureOf(view.host, drops)
 }

@@ -1,12 +1,19 @@
 import { expect, test } from 'vitest'
 import { absent, present } from '../../engine/resource/resource.ts'
 import type { Node } from '../api/objects.ts'
-import { controlPlaneTaint, type LabelsAndTaints, nodeMarks, parseMarks, patchOf, stateOf } from './labels.ts'
+import {
+  controlPlaneTaint,
+  type LabelsAndTaints,
+  nodeLabelsAndTaints,
+  parseLabelsAndTaints,
+  patchOf,
+  stateOf,
+} from './labels.ts'
 
 const theirs = { key: 'theirs', effect: 'NoExecute' }
 const plain = { metadata: { name: 'n', resourceVersion: '7', labels: { theirs: 'a' } }, spec: { taints: [theirs] } }
 const node = plain as unknown as Node
-const ours = parseMarks({ disk: 'ssd', rack: 1 }, ['gpu=yes:NoSchedule'])
+const ours = parseLabelsAndTaints({ disk: 'ssd', rack: 1 }, ['gpu=yes:NoSchedule'])
 const join = { kind: 'kubeadm-join', id: 'n' }
 
 /** RFC 7386. */
@@ -21,7 +28,7 @@ function merge(target: unknown, patch: unknown): unknown {
 
 const apply = (to: Node, marks: LabelsAndTaints) => merge(to, patchOf(to, marks)) as Node
 const changes = (of: Node | undefined, marks: LabelsAndTaints, joins = false) =>
-  nodeMarks('n', marks, join)
+  nodeLabelsAndTaints('n', marks, join)
     .diff(of ? present(stateOf(of)) : absent, { change: () => joins })
     .map(({ attribute, before, after }) => `${attribute}: ${before} -> ${after}`)
 
@@ -55,5 +62,5 @@ test.each([
   [{}, ['gpu=yes']],
   [{}, ['gpu=yes:Never']],
 ])('refuses the labels %j with the taints %j', (labels, taints) => {
-  expect(() => parseMarks(labels, taints)).toThrow(/^not a valid (label|taint): /)
+  expect(() => parseLabelsAndTaints(labels, taints)).toThrow(/^not a valid (label|taint): /)
 })

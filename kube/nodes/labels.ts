@@ -16,7 +16,10 @@ const keyPattern = /^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?\/)?[a-zA-Z0-9]([-\w.]
 const valuePattern = /^([a-zA-Z0-9]([-\w.]{0,61}[a-zA-Z0-9])?)?$/
 
 /** Taints are written as for `kubectl taint`: `gpu=yes:NoSchedule`. Throws `TypeError` for what the API would reject. */
-export function parseMarks(labels: { readonly [key: string]: unknown }, taints: readonly string[]): LabelsAndTaints {
+export function parseLabelsAndTaints(
+  labels: { readonly [key: string]: unknown },
+  taints: readonly string[],
+): LabelsAndTaints {
   const labelEntries = Object.entries(labels).map(([key, value]) => {
     if (keyPattern.test(key) && valuePattern.test(String(value))) return [`label ${key}`, String(value)]
     throw new TypeError(`not a valid label: ${key}=${value}`)
@@ -33,12 +36,13 @@ export function parseMarks(labels: { readonly [key: string]: unknown }, taints: 
 const nameOf = ({ key, effect }: Taint): string => `taint ${key}:${effect}`
 
 /** Kubernetes sets these taints itself while a node is not ready, or short of memory or disk. */
-export const isOfCondition = ({ key }: Taint): boolean =>
+export const isConditionTaint = ({ key }: Taint): boolean =>
   key.startsWith('node.kubernetes.io/') && key !== 'node.kubernetes.io/unschedulable'
 
 /** False if a cordon, or a taint that will not clear by itself, keeps ordinary pods off the node. */
 export const isSchedulable = ({ spec }: Node): boolean =>
-  !spec.unschedulable && (spec.taints ?? []).every(taint => taint.effect === 'PreferNoSchedule' || isOfCondition(taint))
+  !spec.unschedulable &&
+  (spec.taints ?? []).every(taint => taint.effect === 'PreferNoSchedule' || isConditionTaint(taint))
 
 type State = { readonly marks: LabelsAndTaints; readonly owned: readonly string[] }
 
@@ -56,7 +60,7 @@ const withRemovals = (desired: LabelsAndTaints, { owned }: State): LabelsAndTain
 })
 
 /** The labels and taints of a node. Those that others have set stay. `join` may replace the node with a new one. */
-export function nodeMarks(host: string, desired: LabelsAndTaints, join: Ref): Resource<State, ClusterWriter> {
+export function nodeLabelsAndTaints(host: string, desired: LabelsAndTaints, join: Ref): Resource<State, ClusterWriter> {
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name: host }
   const fresh: State = { marks: controlPlaneTaint in desired ? { [controlPlaneTaint]: '' } : {}, owned: [] }
   return {

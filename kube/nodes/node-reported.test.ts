@@ -6,7 +6,7 @@ import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import type { Node, Pod } from '../api/objects.ts'
-import { bootScript, evaluateReports, nodeReported, readBoot, staleIn } from './node-reported.ts'
+import { bootScript, evaluateReports, findStaleStatus, nodeReported, parseBootInfo } from './node-reported.ts'
 
 suiteNeeds('linux')
 
@@ -16,7 +16,7 @@ function bootWith(onDisk: readonly string[], inRun: readonly string[]) {
     ids.map(id => [join(top, 'containerd/io.containerd.grpc.v1.cri/containers', id, 'status'), ''])
   const cwd = writeFolder(Object.fromEntries([...filesIn('var/lib', onDisk), ...filesIn('run', inRun)]))
   const script = bootScript.replace(/\/(var\/lib|run)\/containerd/g, '.$&')
-  return readBoot(execFileSync('dash', ['-euc', script], { cwd, encoding: 'utf8' }))
+  return parseBootInfo(execFileSync('dash', ['-euc', script], { cwd, encoding: 'utf8' }))
 }
 
 const bootID = () => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
@@ -36,7 +36,7 @@ const pod = (id: string, phase = 'Running') =>
 
 test('reads the boot id, also of a host without containerd', () => {
   expect(bootWith([], [])).toEqual({ id: bootID(), earlierContainers: [] })
-  expect(() => readBoot('')).toThrow('no boot id')
+  expect(() => parseBootInfo('')).toThrow('no boot id')
 })
 
 test.each([
@@ -50,7 +50,7 @@ test.each([
     'the report of pod of-old is from before its start',
   ],
 ])('reports when %s', (_, pods, stale) => {
-  expect(staleIn(bootWith(['old', 'current'], ['current']), node(bootID()), pods)).toBe(stale)
+  expect(findStaleStatus(bootWith(['old', 'current'], ['current']), node(bootID()), pods)).toBe(stale)
   expect(nodeReported('worker1').diff(present({ stale }), { change: () => false })).toHaveLength(stale ? 1 : 0)
 })
 

@@ -5,7 +5,7 @@ import type { Node, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 
 /** One boot of a host. */
-export type Boot = {
+export type BootInfo = {
   /** `/proc/sys/kernel/random/boot_id`; the kubelet reports it as the node's `bootID`. */
   readonly id: string
   /** Ids of the containers that are left from earlier boots. */
@@ -13,7 +13,7 @@ export type Boot = {
 }
 
 /** State of a node and its pods, according to the API. */
-export type Reports = {
+export type KubeletReports = {
   readonly bootId: string
   /** The containers that are reported as running. */
   readonly running: readonly { readonly pod: string; readonly id: string }[]
@@ -42,7 +42,7 @@ export function nodeReported(host: string): Resource<Staleness> {
     },
     async apply(on) {
       const api = await on.on(cluster)
-      const started = readBoot(await on.run(bootScript, { what: 'read the boot id' }))
+      const started = parseBootInfo(await on.run(bootScript, { what: 'read the boot id' }))
       const check = async (): Promise<true | string> => {
         const reports = await readReports(api, host)
         if (!reports) return 'the cluster has no node of this name yet'
@@ -63,20 +63,20 @@ for folder in /var/lib/containerd/io.containerd.grpc.v1.cri/containers/*/; do
   [ ! -d "$folder" ] || [ -e "/run/containerd/io.containerd.grpc.v1.cri/containers/$id" ] || echo "earlier $id"
 done`
 
-export function readBoot(output: string): Boot {
+export function parseBootInfo(output: string): BootInfo {
   const [, id] = output.match(/^boot (\S+)$/m) ?? []
   if (id === undefined) throw new Error('it reports no boot id')
   return { id, earlierContainers: output.match(/(?<=^earlier )\S+$/gm) ?? [] }
 }
 
-const boot: HostProbe<Boot> = {
+const boot: HostProbe<BootInfo> = {
   of: 'host',
   keys: [],
   script: () => bootScript,
-  parse: output => present(readBoot(output)),
+  parse: output => present(parseBootInfo(output)),
 }
 
-const reportsOf = (host: string): ApiProbe<Reports, ClusterReader> => ({
+const reportsOf = (host: string): ApiProbe<KubeletReports, ClusterReader> => ({
   of: 'api',
   target: cluster,
   async read(reader) {
@@ -85,7 +85,7 @@ const reportsOf = (host: string): ApiProbe<Reports, ClusterReader> => ({
   },
 })
 
-async function readReports(reader: ClusterReader, host: string): Promise<Reports | undefined> {
+async function readReports(reader: ClusterReader, host: string): Promise<KubeletReports | undefined> {
   const [node, pods] = await Promise.all([
     reader.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host }),
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${host}` }),
@@ -93,17 +93,17 @@ async function readReports(reader: ClusterReader, host: string): Promise<Reports
   return node && reportsIn(node, pods)
 }
 
-const reportsIn = (node: Node, pods: readonly Pod[]): Reports => ({
+const reportsIn = (node: Node, pods: readonly Pod[]): KubeletReports => ({
   bootId: node.status.nodeInfo?.bootID ?? '',
-  running: runningIn(pods),
+  running: runningContainers(pods),
 })
 
 /** Names the report of a node or its pods that is older than the current boot; empty if there is none. */
-export const staleIn = (boot: Boot, node: Node, pods: readonly Pod[]): string =>
+export const findStaleStatus = (boot: BootInfo, node: Node, pods: readonly Pod[]): string =>
   findStaleReport(boot, reportsIn(node, pods))
 
 /** Ignores completed pods, which the kubelet does not report again. */
-const runningIn = (pods: readonly Pod[]): Reports['running'] =>
+const runningContainers = (pods: readonly Pod[]): KubeletReports['running'] =>
   pods
     .filter(({ status }) => status.phase !== 'Succeeded' && status.phase !== 'Failed')
     .flatMap(({ metadata, status }) =>
@@ -112,13 +112,13 @@ const runningIn = (pods: readonly Pod[]): Reports['running'] =>
       ),
     )
 
-export function evaluateReports(onHost: Answer<Boot>, api: Answer<Reports>): Answer<Staleness> {
+export function evaluateReports(onHost: Answer<BootInfo>, api: Answer<KubeletReports>): Answer<Staleness> {
   // Without a node there are no reports, whatever the host's state is, even if it does not exist yet.
   if (api.is !== 'present') return api
   return onHost.is === 'present' ? present({ stale: findStaleReport(onHost.state, api.state) }) : onHost
 }
 
-function findStaleReport(boot: Boot, { bootId, running }: Reports): string {
+function findStaleReport(boot: BootInfo, { bootId, running }: KubeletReports): string {
   if (bootId !== boot.id) return 'its kubelet has not reported since its host started'
   const gone = running.find(({ id }) => boot.earlierContainers.includes(id))
   return gone ? `the report of pod ${gone.pod} is from before its start` : ''

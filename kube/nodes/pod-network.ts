@@ -16,7 +16,7 @@ rm -rf /run/flannel /var/lib/cni /etc/cni/net.d/10-flannel.conflist`
  * Rules for systemd-tmpfiles. The plugins do not sync their records, so a power failure leaves those of new pods empty.
  * Flannel then fails to remove the pod's old network, for ever, and the pod neither starts nor ends.
  */
-export const podNetworkAtBoot = `# No pod's network survives a boot, so its records are removed.
+export const cniCleanupRules = `# No pod's network survives a boot, so its records are removed.
 r! /var/lib/cni/flannel/*
 r! /var/lib/cni/results/flannel-*
 r! /var/lib/cni/networks/flannel/[0-9]*

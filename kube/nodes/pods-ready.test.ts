@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podTroubles } from './pods-ready.ts'
+import { diagnosePods } from './pods-ready.ts'
 
 const pod = (name: string, status: Partial<Pod['status']>, more: object = {}): Pod => ({
   apiVersion: 'v1',
@@ -43,10 +43,10 @@ test('uses the last warning if the containers have no reason', async () => {
     { lastTimestamp: null, eventTime: '2026-05-01T10:00:10.5Z', message: 'no volume ' },
     { lastTimestamp: '2026-05-01T10:00:01Z', message: 'no image' },
   ]
-  expect(await podTroubles(clusterWith(...events), [pod('stuck', waiting('ContainerCreating'))])).toEqual([
+  expect(await diagnosePods(clusterWith(...events), [pod('stuck', waiting('ContainerCreating'))])).toEqual([
     'pod stuck: web: ContainerCreating: no volume',
   ])
-  expect(await podTroubles(clusterWith(), [pod('stuck', {})])).toEqual(['pod stuck: it is starting'])
+  expect(await diagnosePods(clusterWith(), [pod('stuck', {})])).toEqual(['pod stuck: it is starting'])
 })
 
 test('reads no events for pods with a reason, terminating pods and ready pods', async () => {
@@ -55,7 +55,7 @@ test('reads no events for pods with a reason, terminating pods and ready pods', 
     pod('going', {}, { deletionTimestamp: '2026-05-01T10:00:00Z' }),
     pod('well', { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] }),
   ]
-  expect(await podTroubles(clusterWith(), pods)).toEqual([
+  expect(await diagnosePods(clusterWith(), pods)).toEqual([
     'pod torn: web: ImagePullBackOff: there is none',
     'pod going: it is terminating',
   ])
@@ -75,7 +75,7 @@ test('quotes the last line of the log if a container ended with an error', async
     restartCount: 3,
     state: { terminated: { exitCode: 1, reason: 'Error' } },
   }
-  expect(await podTroubles({ logs } as never, [pod('torn', { containerStatuses: [ended] })])).toEqual([
+  expect(await diagnosePods({ logs } as never, [pod('torn', { containerStatuses: [ended] })])).toEqual([
     'pod torn: web: Error: it ended with status 1 (3 restarts): open /etc/web.conf: permission denied',
   ])
   expect(asked).toEqual([['app', 'torn', 'web', 1]])
@@ -83,7 +83,7 @@ test('quotes the last line of the log if a container ended with an error', async
 
 test('keeps the end of a long message, which has the cause', async () => {
   const message = `${'rpc error: '.repeat(60)}failed to set bridge addr`
-  const [told = ''] = await podTroubles(clusterWith({ message }), [pod('stuck', {})])
+  const [told = ''] = await diagnosePods(clusterWith({ message }), [pod('stuck', {})])
   expect(told).toMatch(/^pod stuck: it is starting: \.\.\. rpc error: .*failed to set bridge addr$/)
   expect(told.length).toBeLessThan(300)
 })

@@ -57,7 +57,7 @@ export function podsReady(options: PodsReadyOptions): Resource<Pods, ClusterWrit
         const pods = await listPods(on)
         const found = summarize(pods)
         if (isSatisfied(found)) return true
-        const problems = await podTroubles(on, pods)
+        const problems = await diagnosePods(on, pods)
         return problems.length > 0 ? problems.join('; ') : `${found.ready} of ${atLeast} pods are there`
       })
     },
@@ -72,7 +72,7 @@ const maxMessageLength = 240
  * If the containers have no reason, the last warning about the pod is used: a missing network or volume, a failing probe.
  * This takes another request for each of those pods, so use it for waits and not for probes.
  */
-export async function podTroubles(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly string[]> {
+export async function diagnosePods(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly string[]> {
   const problems = pods.map(async pod => {
     const { ready, why } = podReadiness(pod)
     if (ready) return []

@@ -25,7 +25,7 @@ export interface NodesWriter extends NodesReader {
    * A rolling change: runs `change` when no other host is being changed in this way. Once a change has failed, throws
    * `rollout-stopped` for all that follow.
    */
-  inTurn<T>(host: string, change: () => Promise<T>): Promise<T>
+  runSerially<T>(host: string, change: () => Promise<T>): Promise<T>
   /** Does `work` only the first time that the run asks for this name. */
   once(name: string, work: () => Promise<unknown>): Promise<unknown>
 }
@@ -36,7 +36,7 @@ export const nodes: ApiTarget<NodesReader, NodesWriter> = {
   group: controlPlaneGroup,
   async open(lab: Reach) {
     const reader = readerOf(lab)
-    const inTurn = createQueue()
+    const runSerially = createQueue()
     const done = new Map<string, Promise<unknown>>()
     const once: NodesWriter['once'] = (name, work) =>
       done.set(name, done.get(name) ?? work()).get(name) as Promise<unknown>
@@ -51,7 +51,7 @@ export const nodes: ApiTarget<NodesReader, NodesWriter> = {
         hostsOf: lab.hostsOf,
         shell: lab.shellOn,
         apiWriter: () => apiWriter(target),
-        inTurn,
+        runSerially,
         once,
       }),
       roundTrips: () => 0,
@@ -66,7 +66,7 @@ export const readerOf = (lab: Reach): NodesReader => ({
   api: () => lab.api(cluster).then(session => (session.is === 'present' ? present(session.state.reader) : session)),
 })
 
-export const onNodes = <S extends Json>(
+export const nodesProbe = <S extends Json>(
   read: (reader: NodesReader) => Promise<Answer<S>>,
 ): ApiProbe<S, NodesReader> => ({
   of: 'api',
@@ -85,7 +85,7 @@ export function expectPresent<S>(answer: Answer<S>, what: string): S {
   })
 }
 
-export function createQueue(): NodesWriter['inTurn'] {
+export function createQueue(): NodesWriter['runSerially'] {
   const limit = pLimit(1)
   let failedOn: string | undefined
   return (host, change) =>

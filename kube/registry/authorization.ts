@@ -8,7 +8,7 @@ export interface Login {
   readonly user: string
   readonly password: Secret
   /** Sends the password only after the registry has asked for it, for registries other than the lab's. */
-  readonly whenAsked?: true
+  readonly onlyAfterChallenge?: true
 }
 
 /** Authentication that a registry requires: the password itself, or a token from another server. */
@@ -19,7 +19,7 @@ type Challenge =
 interface Token {
   readonly text: string
   /** The expiry time, on the clock of `performance.now()`. */
-  readonly until: number
+  readonly expiresAt: number
   /** Number of requests that it was used for. */
   uses: number
 }
@@ -49,7 +49,7 @@ export class Authorization {
   constructor(login: Login, ca?: string) {
     this.#login = login
     this.#ca = ca
-    if (!login.whenAsked) this.#challenge = { scheme: 'basic' }
+    if (!login.onlyAfterChallenge) this.#challenge = { scheme: 'basic' }
   }
 
   /** Authorization header of a request; undefined until the registry has asked for authentication. */
@@ -65,7 +65,7 @@ export class Authorization {
    * Handles the challenge of a 401. Returns true if a retry may succeed: it is the first challenge, it wants a scope
    * that the token lacks, or it refuses a token that it accepted before.
    */
-  learn(repository: string, wwwAuthenticate = ''): boolean {
+  handleChallenge(repository: string, wwwAuthenticate = ''): boolean {
     if (!this.#challenge) {
       this.#challenge = parseChallenge(wwwAuthenticate)
       return this.#challenge !== undefined
@@ -83,7 +83,7 @@ export class Authorization {
 
   async #tokenFor(repository: string, { realm, service }: Extract<Challenge, { scheme: 'bearer' }>): Promise<Token> {
     const known = this.#tokens.get(repository)
-    if (known && performance.now() < known.until) return known
+    if (known && performance.now() < known.expiresAt) return known
     const url = new URL(realm)
     if (service !== undefined) url.searchParams.set('service', service)
     url.searchParams.set('account', this.#login.user)
@@ -93,7 +93,7 @@ export class Authorization {
     ]
     for (const scope of scopes) url.searchParams.append('scope', scope)
     const { text, seconds } = parseToken(await this.#fetch(url), realm)
-    const token = { text, until: performance.now() + (seconds - marginSeconds) * 1000, uses: 0 }
+    const token = { text, expiresAt: performance.now() + (seconds - marginSeconds) * 1000, uses: 0 }
     this.#tokens.set(repository, token)
     return token
   }

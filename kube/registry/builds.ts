@@ -17,9 +17,9 @@ const build = z.object({
   time: z.iso.datetime(),
 })
 export type Build = z.infer<typeof build>
-export type Tagged = Pick<Build, 'name' | 'tag'>
+export type BuildRef = Pick<Build, 'name' | 'tag'>
 
-export const without = (builds: readonly Build[], others: readonly Tagged[]): Build[] =>
+export const excludeBuilds = (builds: readonly Build[], others: readonly BuildRef[]): Build[] =>
   builds.filter(({ name, tag }) => !others.some(other => other.name === name && other.tag === tag))
 
 const buildLog = z.object({
@@ -48,7 +48,7 @@ export async function updateBuildLog(stateFolder: string, change: (log: BuildLog
 
 export const recordBuild = (stateFolder: string, build: Build): Promise<void> =>
   updateBuildLog(stateFolder, log => ({
-    builds: [...without(log.builds, [build]), build],
+    builds: [...excludeBuilds(log.builds, [build]), build],
     pushesSinceCollection: log.pushesSinceCollection + 1,
   }))
 
@@ -63,7 +63,7 @@ const kindsWithImages = Object.entries({
 }).flatMap(([apiVersion, kinds]) => kinds.map(kind => ({ apiVersion, kind })))
 
 /** The builds whose tag or digest is in any field of these objects. */
-export function namedIn(objects: readonly unknown[], builds: readonly Build[]): readonly Build[] {
+export function findReferencedBuilds(objects: readonly unknown[], builds: readonly Build[]): readonly Build[] {
   const text = JSON.stringify(objects)
   return builds.filter(({ tag, digest }) => text.includes(tag) || text.includes(digest))
 }
@@ -71,7 +71,7 @@ export function namedIn(objects: readonly unknown[], builds: readonly Build[]): 
 /** The builds that workloads, their history or custom resources name. Throws if any of those cannot be listed. */
 export async function findUsedBuilds(reader: ClusterReader, builds: readonly Build[]): Promise<readonly Build[]> {
   const kinds = [...kindsWithImages, ...(await reader.otherKinds()).filter(isCustom)]
-  const used = await Promise.all(kinds.map(async kind => namedIn(await reader.list(kind), builds)))
+  const used = await Promise.all(kinds.map(async kind => findReferencedBuilds(await reader.list(kind), builds)))
   return [...new Set(used.flat())]
 }
 
@@ -83,8 +83,8 @@ const scriptFor = (call: string, builds: readonly Build[]): string =>
     'END',
   ].join('\n')
 
-export const collectRegistryScript = (folder: string, builds: readonly Build[]): string =>
+export const registryGcScript = (folder: string, builds: readonly Build[]): string =>
   scriptFor(sh`collect_registry ${folder}`, builds)
 
-export const collectNodeScript = (builds: readonly Build[]): string =>
+export const nodeGcScript = (builds: readonly Build[]): string =>
   scriptFor(sh`collect_node ${labRegistry.name}`, builds)

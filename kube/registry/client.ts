@@ -3,7 +3,7 @@ import * as https from 'node:https'
 import { isIP } from 'node:net'
 import type { Duplex, Writable } from 'node:stream'
 import { type ConnectionOptions, connect, rootCertificates } from 'node:tls'
-import { piecesOfFile } from '../../engine/archive/hash-of-file.ts'
+import { readChunks } from '../../engine/archive/hash-of-file.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { Authorization, type Login } from './authorization.ts'
 import type { Blob, Image } from './oci-layout.ts'
@@ -28,7 +28,7 @@ interface RegistrySocket {
   /** Aborts requests. */
   readonly signal: AbortSignal
   /** Idle timeout. Default: 30. */
-  readonly silenceSeconds?: number
+  readonly idleTimeoutSeconds?: number
 }
 
 /** The registry answered with an error. */
@@ -83,13 +83,13 @@ export class RegistryClient {
   #inFlight = 0
   readonly #endpoint: RegistryEndpoint | RegistrySocket
   /** Rejects if this run may not write, or cannot know whether it may. */
-  readonly #mayWrite: () => Promise<void>
+  readonly #assertMayWrite: () => Promise<void>
   readonly #agent: http.Agent
   readonly #authorization: Authorization | undefined
 
   constructor(endpoint: RegistryEndpoint | RegistrySocket, mayWrite: () => Promise<void> = async () => undefined) {
     this.#endpoint = endpoint
-    this.#mayWrite = mayWrite
+    this.#assertMayWrite = mayWrite
     const shared = { keepAlive: true, maxSockets: 4 }
     this.#agent =
       'socket' in endpoint
@@ -103,7 +103,7 @@ export class RegistryClient {
   }
 
   /** Whether the registry responds yet. */
-  answers(): Promise<boolean> {
+  ping(): Promise<boolean> {
     return this.#call({ method: 'GET', path: '/v2/', repository: '' }).then(
       ({ status }) => status === 200,
       () => false,
@@ -188,7 +188,7 @@ export class RegistryClient {
   }
 
   async #call(request: Request): Promise<Response> {
-    if (request.method !== 'HEAD' && request.method !== 'GET') await this.#mayWrite()
+    if (request.method !== 'HEAD' && request.method !== 'GET') await this.#assertMayWrite()
     if (this.#inFlight++ === 0) this.roundTrips++
     return this.#sendAuthorized(request).finally(() => this.#inFlight--)
   }
@@ -200,7 +200,7 @@ export class RegistryClient {
     const headers = { ...request.headers, ...(authorization && { authorization }) }
     const response = await this.#send({ ...request, headers })
     if (response.status !== 401 || request.path instanceof URL || challenges === maxChallenges) return response
-    const canRetry = this.#authorization?.learn(request.repository, response.headers['www-authenticate'])
+    const canRetry = this.#authorization?.handleChallenge(request.repository, response.headers['www-authenticate'])
     return canRetry ? this.#sendAuthorized(request, challenges + 1) : response
   }
 
@@ -225,7 +225,7 @@ export class RegistryClient {
   }
 
   get #idleSeconds(): number {
-    return 'socket' in this.#endpoint ? (this.#endpoint.silenceSeconds ?? defaultIdleSeconds) : defaultIdleSeconds
+    return 'socket' in this.#endpoint ? (this.#endpoint.idleTimeoutSeconds ?? defaultIdleSeconds) : defaultIdleSeconds
   }
 
   #request(
@@ -275,7 +275,7 @@ function retryAfterSeconds({ 'retry-after': value, date }: http.IncomingHttpHead
 
 /** Writes a file of any size into a stream and ends it. Rejects if either fails. */
 async function sendFile(file: string, into: Writable): Promise<void> {
-  for await (const piece of piecesOfFile(file)) {
+  for await (const piece of readChunks(file)) {
     // The callback means that the stream no longer needs the buffer.
     await new Promise<void>((resolve, reject) => {
       into.write(piece, error => (error ? reject(error) : resolve()))

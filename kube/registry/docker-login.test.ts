@@ -2,10 +2,10 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { onlyPrograms } from '../images/testing/only-programs.ts'
+import { useFakePrograms } from '../images/testing/fake-programs.ts'
 import { findLogin } from './docker-login.ts'
 
-const program = onlyPrograms()
+const program = useFakePrograms()
 
 async function loginIn(config: object, registry: string): Promise<string | undefined> {
   const folder = writeFolder()

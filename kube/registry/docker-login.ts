@@ -43,13 +43,13 @@ async function readLogin(file: string, registry: string): Promise<RegistryLogin 
     return { user, password: new Secret(password.join(':')) }
   }
   const helper = credHelpers[server] ?? credsStore
-  return helper ? askHelper(helper, server) : undefined
+  return helper ? runCredentialHelper(helper, server) : undefined
 }
 
 const helperResponse = z.object({ Username: z.string().min(1), Secret: z.string().min(1) })
 
 /** The protocol of github.com/docker/docker-credential-helpers. */
-async function askHelper(helper: string, server: string): Promise<RegistryLogin> {
+async function runCredentialHelper(helper: string, server: string): Promise<RegistryLogin> {
   const running = promisify(execFile)(`docker-credential-${helper}`, ['get'], { timeout: 60_000 })
   running.child.stdin?.on('error', () => undefined).end(server)
   const response = helperResponse.parse(JSON.parse((await running).stdout))

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { hash } from 'bcryptjs'
 import * as z from 'zod'
 import {
-  existingAuthority,
-  openAuthority,
+  loadExistingCa,
+  openCa,
   readPrivateJson,
   type ServerCertificate,
   writePrivateFile,
@@ -40,14 +40,14 @@ type Stored = z.infer<typeof stored>
 
 /** Reads the identity, and creates what is missing or expires soon. `address` is the storage host's internal IP. */
 export async function openRegistryIdentity(folder: string, lab: string, address: string): Promise<RegistryIdentity> {
-  const authority = await openAuthority(folder, lab)
+  const authority = await openCa(folder, lab)
   const pair = await authority.server('registry', namesOf(address))
   return identity(authority.certificate, pair, (await readPassword(folder)) ?? (await makePassword(folder)))
 }
 
 /** Like `openRegistryIdentity`, but creates nothing: undefined if something is missing or expires soon. */
 export async function existingRegistryIdentity(folder: string, address: string): Promise<RegistryIdentity | undefined> {
-  const authority = await existingAuthority(folder)
+  const authority = await loadExistingCa(folder)
   const pair = await authority?.existingServer('registry', namesOf(address))
   const password = await readPassword(folder)
   return authority && pair && password && identity(authority.certificate, pair, password)
@@ -55,7 +55,7 @@ export async function existingRegistryIdentity(folder: string, address: string):
 
 /** The password and the CA, without the server's private key: all that a client needs. */
 export async function registryAccess(folder: string): Promise<{ ca: string; password: Secret } | undefined> {
-  const [authority, password] = [await existingAuthority(folder), await readPassword(folder)]
+  const [authority, password] = [await loadExistingCa(folder), await readPassword(folder)]
   return authority && password && { ca: authority.certificate, password: new Secret(password.password) }
 }
 

@@ -13,7 +13,7 @@ export interface PullSettings {
   readonly ca?: string | undefined
 }
 
-export interface ImageOffer {
+export interface ImageAvailability {
   /** `amd64`, `arm64`; empty if the registry does not have the image. */
   readonly architectures: readonly string[]
   /** What remains of Docker Hub's rate limit for this address or login. */
@@ -35,7 +35,7 @@ export async function inspectImage(
   architecture: string,
   settings: PullSettings,
   signal: AbortSignal,
-): Promise<ImageOffer> {
+): Promise<ImageAvailability> {
   const [, registry = '', repository = '', tag, digest] =
     /^([^/]+)\/([^:@]+)(?::([^@]+))?(?:@(.+))?$/.exec(reference) ?? []
   const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
-import { openAuthority } from '../../engine/pki/authority.ts'
+import { openCa } from '../../engine/pki/authority.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { RegistryClient } from './client.ts'
@@ -36,7 +36,7 @@ beforeEach(() => {
 
 /** Starts a server with the recorded answers of a registry; unexpected requests get 500. */
 async function start(registry: RecordedRegistry): Promise<RegistryClient> {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { key, certificate } = await authority.server('registry', [registry.host, '127.0.0.1'])
   const basic = `Basic ${Buffer.from(`${registry.user}:${password}`).toString('base64')}`
   const own = `repository:${registry.repository}:pull,push`
@@ -58,7 +58,7 @@ async function start(registry: RecordedRegistry): Promise<RegistryClient> {
     requests.push(line)
     const body = await buffer(request)
     const blobs = `/v2/${registry.repository}/blobs`
-    if (line === `HEAD ${blobs}/${digestOf(there)}`) return answer.writeHead(registry.blobThere).end()
+    if (line === `HEAD ${blobs}/${digestOf(there)}`) return answer.writeHead(registry.existingBlobStatus).end()
     if (line === `HEAD ${blobs}/${digestOf(missing)}`) return answer.writeHead(404).end()
     if (line === `POST ${blobs}/uploads/`) return answer.writeHead(202, { location: registry.location }).end()
     if (line === upload + encodeURIComponent(digestOf(missing)) && body.equals(missing))
@@ -73,7 +73,7 @@ async function start(registry: RecordedRegistry): Promise<RegistryClient> {
     port,
     name: registry.host,
     ca: await readFile(join(folder, 'pki/ca.crt'), 'utf8'),
-    login: { user: registry.user, password: new Secret(password), whenAsked: true },
+    login: { user: registry.user, password: new Secret(password), onlyAfterChallenge: true },
   })
 }
 
@@ -92,7 +92,7 @@ describe.each(recordedRegistries.map(registry => [registry.of, registry] as cons
 async function scripted(
   answers: Record<string, readonly (readonly [status: number, headers?: OutgoingHttpHeaders, body?: string])[]>,
 ): Promise<RegistryClient> {
-  const authority = await openAuthority(folder, 'demo')
+  const authority = await openCa(folder, 'demo')
   const { key, certificate } = await authority.server('registry', ['registry.example.org', 'localhost', '127.0.0.1'])
   const left = new Map(Object.entries(answers).map(([line, list]) => [line, [...list]]))
   const server = createServer({ key: key.reveal(), cert: certificate }, async (request, answer) => {
@@ -112,7 +112,7 @@ async function scripted(
     port,
     name: 'registry.example.org',
     ca: await readFile(join(folder, 'pki/ca.crt'), 'utf8'),
-    login: { user: 'me', password: new Secret(password), whenAsked: true },
+    login: { user: 'me', password: new Secret(password), onlyAfterChallenge: true },
   })
 }
 

@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:https'
 import { type AddressInfo, createConnection } from 'node:net'
 import { expect, test } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { noOtherTargets } from '../../engine/play/testing/reach.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
@@ -76,7 +76,7 @@ test('a tag is absent only after a 404; two concurrent requests are one round tr
 test('reaches the registry through a jump host, and still verifies its certificate', async () => {
   const [{ key, certificate }, other] = await Promise.all([
     openRegistryIdentity(folder, 'demo', address),
-    makeAuthority('somebody', 2).then(authority => makeServer(authority, [labRegistry.name], 2)),
+    createCaCertificate('somebody', 2).then(authority => createServerCertificate(authority, [labRegistry.name], 2)),
   ])
   let server: Server
   const opened: unknown[] = []

@@ -5,7 +5,7 @@ import type { ApiSession, ApiTarget, Reach } from '../../engine/resource/probe.t
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import type { Secret } from '../../engine/shell/secret.ts'
 import { LoginRefused } from './authorization.ts'
-import { recordBuild, type Tagged } from './builds.ts'
+import { type BuildRef, recordBuild } from './builds.ts'
 import { RegistryClient, RegistryError } from './client.ts'
 import { labRegistry, registryAccess } from './identity.ts'
 import type { Image } from './oci-layout.ts'
@@ -90,7 +90,7 @@ export interface RegistryReader {
 export interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>
   /** Marks a pushed image as a build, which the lab's registry may remove when it is old. */
-  record?(build: Tagged): Promise<void>
+  record?(build: BuildRef): Promise<void>
 }
 
 /**

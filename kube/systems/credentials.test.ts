@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openAuthority } from '../../engine/pki/authority.ts'
+import { openCa } from '../../engine/pki/authority.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { credentials } from '../../systems/file-manager/variants.ts'
 import { CredentialsStore } from './credentials.ts'
@@ -42,7 +42,7 @@ test('creates two tokens of 256 bits, readable only by their owner', async () =>
 
 test('renews a certificate with less than a month left, and keeps the tokens', async () => {
   const before = await storeIn(folder).open('demo')
-  const ending = await (await openAuthority(folder, 'demo')).server('short', [verifiedName], 29)
+  const ending = await (await openCa(folder, 'demo')).server('short', [verifiedName], 29)
   await writeFile(join(folder, 'pki/file-manager.crt'), ending.certificate)
   await writeFile(join(folder, 'pki/file-manager.key'), ending.key.reveal())
   expect(await storeIn(folder).state()).toEqual({ certificate: false, tokens: true })

@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import * as z from 'zod'
 import {
-  type Authority,
-  existingAuthority,
-  openAuthority,
+  type CertificateAuthority,
+  loadExistingCa,
+  openCa,
   readPrivateJson,
   type ServerCertificate,
   writePrivateFile,
@@ -51,7 +51,7 @@ export class CredentialsStore {
 
   /** Reads the credentials, and creates what is missing or expires in less than 30 days. */
   async open(lab: string): Promise<Credentials> {
-    const authority = await openAuthority(this.#folder, lab)
+    const authority = await openCa(this.#folder, lab)
     const names = this.#spec.certificate
     const certificate =
       names.length === 0 ? noCertificate : await authority.server(this.#system, names, certificateDays)
@@ -60,7 +60,7 @@ export class CredentialsStore {
 
   /** Like `open`, but creates nothing: undefined if something is missing or expires soon. */
   async existing(): Promise<Credentials | undefined> {
-    const authority = await existingAuthority(this.#folder)
+    const authority = await loadExistingCa(this.#folder)
     const certificate = authority && (await this.#existingCertificate(authority))
     const tokens = await this.#tokens()
     return authority && certificate && tokens && credentials(authority.certificate, certificate, tokens)
@@ -68,12 +68,12 @@ export class CredentialsStore {
 
   /** Stored credentials that are valid. Reads only. */
   async state(): Promise<{ certificate: boolean; tokens: boolean }> {
-    const authority = await existingAuthority(this.#folder)
+    const authority = await loadExistingCa(this.#folder)
     const certificate = authority && (await this.#existingCertificate(authority))
     return { certificate: certificate !== undefined, tokens: (await this.#tokens()) !== undefined }
   }
 
-  async #existingCertificate(authority: Authority): Promise<ServerCertificate | undefined> {
+  async #existingCertificate(authority: CertificateAuthority): Promise<ServerCertificate | undefined> {
     const names = this.#spec.certificate
     return names.length === 0 ? noCertificate : authority.existingServer(this.#system, names)
   }

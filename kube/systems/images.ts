@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { buildContext, type ImageContext, imageContext, isFolder, repositoryName } from '../../kube/images/context.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { type AnySystem, ownFolder, type UsedSystem } from './system.ts'
 
 export interface SystemImage {
@@ -136,7 +136,7 @@ function imageFieldsIn(value: unknown): readonly Container[] {
   if (value === null || typeof value !== 'object') return []
   // Without a tag or a digest, the operator may append one from another field.
   const { image } = value as { readonly image?: unknown }
-  const isReference = typeof image === 'string' && /:[^/]+$/.test(image) && completeName(image) !== undefined
+  const isReference = typeof image === 'string' && /:[^/]+$/.test(image) && normalizeImageName(image) !== undefined
   return [...(isReference ? [value as Container] : []), ...Object.values(value).flatMap(imageFieldsIn)]
 }
 

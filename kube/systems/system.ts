@@ -9,7 +9,7 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import type { AppImage } from '../../kube/images/context.ts'
-import type { ReadObject } from '../../kube/manifest/read/reading.ts'
+import type { ParsedObject } from '../../kube/manifest/read/parsed.ts'
 
 type Vars = Readonly<Record<string, Var>>
 
@@ -22,7 +22,7 @@ export interface Use {
   /** Of an app: its images, by the names that its objects have for them. */
   readonly builds?: Readonly<Record<string, AppImage>>
   /** Of an app: its objects, which are not templates. */
-  readonly documents?: readonly ReadObject[]
+  readonly documents?: readonly ParsedObject[]
   /** Of an app: the namespace of objects that name none. */
   readonly namespace?: string
   /** Data for templates of manifests, as `it.NAME.…`; dashed names are in camel case: `it.fileManager`. */
@@ -160,7 +160,7 @@ const useFields: Record<keyof Use, true> = {
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 
 /** Throws `system-invalid` for a field that does not exist: a typing error would leave out what it was meant for. */
-export const refuseUnknownFields = (system: AnySystem): void => validateFields(system.name, '', system, systemFields)
+export const assertKnownFields = (system: AnySystem): void => validateFields(system.name, '', system, systemFields)
 
 function validateFields(name: string, where: string, given: object, fields: object): void {
   const unknown = Object.keys(given).find(field => !Object.hasOwn(fields, field))

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { findMissing, findObstacles } from './drain.ts'
+import { findDegradedWorkloads, findDrainObstacles } from './drain.ts'
 
 function pod(name: string, nodeName: string, { owner = 'ReplicaSet', ready = true, volumes = [{}] } = {}) {
   const ownerReferences = owner ? [{ kind: owner, name: 'web', uid: owner, controller: true }] : []
@@ -31,7 +31,7 @@ const objects = {
 const api = { list: async ({ kind }: { kind: keyof typeof objects }) => objects[kind] } as unknown as ClusterReader
 
 test('names what blocks a drain, and what it deletes', async () => {
-  expect(await findObstacles(api, ['a'], false)).toEqual({
+  expect(await findDrainObstacles(api, ['a'], false)).toEqual({
     blocking: [
       'PodDisruptionBudget n/closed never allows an eviction',
       'PodDisruptionBudget n/waits allows no eviction until more of its pods are ready',
@@ -42,14 +42,17 @@ test('names what blocks a drain, and what it deletes', async () => {
 })
 
 test('a resumed upgrade is not blocked by a pod that waits for its cordoned node', async () => {
-  expect((await findObstacles(api, ['a'], true)).blocking.join()).not.toContain('waits')
+  expect((await findDrainObstacles(api, ['a'], true)).blocking.join()).not.toContain('waits')
 })
 
 test('the next node waits for the replacement of a pod that was ready', () => {
   const before = [pod('one', 'a'), pod('two', 'b')]
   const starting = [pod('two', 'b'), pod('three', 'b', { ready: false })]
-  expect(findMissing('a', before, starting)).toEqual(['ReplicaSet web: 1 of 2 pods are ready'])
-  expect(findMissing('a', before, [pod('two', 'b'), pod('three', 'b')])).toEqual([])
-  expect(findMissing('a', before, [pod('two', 'b')]), 'scaled down meanwhile').toEqual([])
-  expect(findMissing('a', [pod('one', 'a', { ready: false }), pod('two', 'b')], starting), 'broken before').toEqual([])
+  expect(findDegradedWorkloads('a', before, starting)).toEqual(['ReplicaSet web: 1 of 2 pods are ready'])
+  expect(findDegradedWorkloads('a', before, [pod('two', 'b'), pod('three', 'b')])).toEqual([])
+  expect(findDegradedWorkloads('a', before, [pod('two', 'b')]), 'scaled down meanwhile').toEqual([])
+  expect(
+    findDegradedWorkloads('a', [pod('one', 'a', { ready: false }), pod('two', 'b')], starting),
+    'broken before',
+  ).toEqual([])
 })

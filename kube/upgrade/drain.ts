@@ -11,7 +11,7 @@ import {
 import type { ClusterReader } from '../api/reader.ts'
 import { podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { drainNode, isMovable } from '../kubeadm/only-nodes.ts'
+import { drainNode, isEvictable } from '../kubeadm/node-lifecycle.ts'
 import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
 
 export interface DrainObstacles {
@@ -26,7 +26,7 @@ const pods = { apiVersion: 'v1', kind: 'Pod' }
  * Finds what blocks draining these nodes. A PodDisruptionBudget that only lacks a ready pod is ignored if `isResumed`:
  * the pod may be waiting for a node that the killed run has cordoned.
  */
-export async function findObstacles(
+export async function findDrainObstacles(
   api: ClusterReader,
   nodes: readonly string[],
   isResumed: boolean,
@@ -36,7 +36,7 @@ export async function findObstacles(
     api.list<Pod>(pods),
     api.list<PodDisruptionBudget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }),
   ])
-  const evicted = all.filter(pod => nodes.includes(pod.spec.nodeName ?? '') && isMovable(pod))
+  const evicted = all.filter(pod => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod))
   const show = (kind: string, { metadata }: KubeObject): string => showRef({ ...metadata, kind })
   const blockingBudgets = budgets.flatMap(budget => {
     const { disruptionsAllowed = 0, desiredHealthy = 0, expectedPods = 0 } = budget.status ?? {}
@@ -78,13 +78,13 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
   await work()
   await cordon(null)
   await api.until(`the pods of ${host} to be replaced`, replaceTimeoutSeconds, async () => {
-    const missing = findMissing(host, before, await api.list<Pod>(pods))
+    const missing = findDegradedWorkloads(host, before, await api.list<Pod>(pods))
     return missing.length === 0 || missing.join('; ')
   })
 }
 
 /** The controllers of pods on the host that have fewer ready pods than before, and one that is not ready. */
-export function findMissing(host: string, before: readonly Pod[], now: readonly Pod[]): readonly string[] {
+export function findDegradedWorkloads(host: string, before: readonly Pod[], now: readonly Pod[]): readonly string[] {
   const owners = before.flatMap(pod => (pod.spec.nodeName === host && controllerOf(pod)) || [])
   return [...new Map(owners.map(owner => [owner.uid, owner])).values()].flatMap(({ uid, kind, name }) => {
     const own = (list: readonly Pod[]) =>

@@ -1,6 +1,6 @@
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
-import { aptGet, aptUpdate, failIfBad, repairDpkg } from '../../engine/resources/apt-get.ts'
+import { aptGet, aptUpdate, repairDpkg, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
 import { type AptPackage, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { dpkgProbe, type PackagesState } from '../../engine/resources/dpkg-probe.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -42,7 +42,7 @@ export async function installHeld(on: HostShell, names: readonly Program[], vers
   await repairDpkg(on)
   if ((await install()).code !== 0) {
     await aptUpdate(on, '/etc/apt/sources.list.d/kubernetes.sources')
-    failIfBad(on, await install(), command)
+    throwIfAptFailed(on, await install(), command)
   }
   await on.run(sh`apt-mark hold -- ${names}`, { what: `hold ${names.join(' ')}` })
 }

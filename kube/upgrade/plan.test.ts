@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { parseInstalled, pinnedPackages } from './packages.ts'
-import { type Findings, findUpgradeBlocker, planUpgrade } from './plan.ts'
+import { findUpgradeBlocker, type InstalledByHost, planUpgrade } from './plan.ts'
 
 const node = (kubeadm: string, kubelet = kubeadm, kubectl = kubelet) => present({ kubeadm, kubelet, kubectl })
-const found = (hosts: object): Findings => new Map(Object.entries(hosts))
+const found = (hosts: object): InstalledByHost => new Map(Object.entries(hosts))
 const refusal = (version: string, hosts: object) =>
   findUpgradeBlocker(planUpgrade(version, found(hosts)) ?? expect.unreachable(), found(hosts))
 

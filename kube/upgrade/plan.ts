@@ -31,13 +31,13 @@ export const installedVersion = (view: View, host: string, program: Program): st
   upgradeOf(view)?.outdated[host]?.[program] || undefined
 
 /** kubeadm's settings and addons are upgraded after the last control plane. */
-export const oldestControlPlane = (view: View): string | undefined =>
+export const oldestControlPlaneVersion = (view: View): string | undefined =>
   surveyOf(view)
     .members.flatMap(host => installedVersion(view, host, 'kubeadm') ?? [])
     .toSorted(compareVersions)[0]
 
 /** The patch of etcd that a member with this version of Kubernetes needs before the upgrade, if any. */
-export function interimEtcd(view: View, running: string | undefined): string | undefined {
+export function interimEtcdVersion(view: View, running: string | undefined): string | undefined {
   const version = upgradeOf(view)?.version
   if (!version || !running || minorOf(running) === minorOf(version)) return undefined
   return view.lab.hostsOf(surveyOf(view).etcd ? etcdGroup : controlPlaneGroup).length > 1
@@ -46,13 +46,13 @@ export function interimEtcd(view: View, running: string | undefined): string | u
 }
 
 /** Packages by host, control planes first. */
-export type Findings = ReadonlyMap<string, Answer<Installed>>
+export type InstalledByHost = ReadonlyMap<string, Answer<Installed>>
 
 const versionsIn = (installed: Installed): readonly string[] => programs.map(name => installed[name]).filter(Boolean)
 
 /** Undefined if every node has the version. */
-export function planUpgrade(version: string, findings: Findings): Upgrade | undefined {
-  const outdated = [...findings].flatMap(([host, answer]) =>
+export function planUpgrade(version: string, installedByHost: InstalledByHost): Upgrade | undefined {
+  const outdated = [...installedByHost].flatMap(([host, answer]) =>
     answer.is === 'present' && versionsIn(answer.state).some(found => found !== version)
       ? [[host, answer.state] as const]
       : [],
@@ -84,16 +84,16 @@ export function findVersionBlocker({ version, outdated }: Upgrade): Failure | un
 }
 
 /** Returns why the upgrade must not begin. */
-export function findUpgradeBlocker(upgrade: Upgrade, findings: Findings): Failure | undefined {
-  const [unreachable] = [...findings].flatMap(([host, answer]) =>
+export function findUpgradeBlocker(upgrade: Upgrade, installedByHost: InstalledByHost): Failure | undefined {
+  const [unreachable] = [...installedByHost].flatMap(([host, answer]) =>
     answer.is === 'unknown'
-      ? impossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
+      ? upgradeImpossible(`${host} does not answer: ${answer.why}`, `Repair ${host} or remove it from the inventory.`)
       : [],
   )
   return findVersionBlocker(upgrade) ?? unreachable
 }
 
-export const impossible = (cause: string, next: string): Failure => ({
+export const upgradeImpossible = (cause: string, next: string): Failure => ({
   code: 'upgrade-impossible',
   message: 'The upgrade cannot start',
   cause,

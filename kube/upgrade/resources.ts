@@ -4,11 +4,11 @@ import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { task } from '../../engine/resource/task.ts'
 import type { Node } from '../api/objects.ts'
-import { readiness } from '../api/readiness.ts'
+import { nodeReadiness } from '../api/readiness.ts'
 import { restartComponents } from '../control-plane/restart.ts'
-import { controlPlaneRole } from '../kubeadm/cluster-parts.ts'
 import type { Component } from '../kubeadm/config.ts'
-import { expectPresent, type NodesReader, type NodesWriter, nodes as nodesTarget, onNodes } from '../nodes/target.ts'
+import { controlPlaneRole } from '../kubeadm/init-status.ts'
+import { expectPresent, type NodesReader, type NodesWriter, nodesProbe, nodes as nodesTarget } from '../nodes/target.ts'
 import { componentVersionsOf } from '../versions.ts'
 import { whileDrained } from './drain.ts'
 import { checkMirrorPods } from './mirror-pods.ts'
@@ -103,7 +103,7 @@ export function nodeUpgrade(
   return {
     kind: 'node-upgrade',
     id: host,
-    probe: onNodes(nodes => readInstalled(nodes, host)),
+    probe: nodesProbe(nodes => readInstalled(nodes, host)),
     diff: current =>
       current.is === 'absent' ? [] : programs.slice(1).flatMap(name => diffVersion(name, current.state[name], version)),
     async apply(nodes) {
@@ -114,7 +114,7 @@ export function nodeUpgrade(
         await api.until(`${host} to be ready with the new kubelet`, readyLimitSeconds, async () => {
           const node = await api.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host })
           if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'it has not reported yet'
-          if (!readiness(node).ready) return readiness(node).why
+          if (!nodeReadiness(node).ready) return nodeReadiness(node).why
           return node.metadata.labels?.[controlPlaneRole] === undefined || checkMirrorPods(api, host)
         })
       }

@@ -12,22 +12,22 @@ import { isUrl } from '../../kube/manifest/read/download.ts'
 import { findBases, folderType } from '../../kube/manifest/read/files.ts'
 import { type ChartSource, readChart } from '../../kube/manifest/read/helm.ts'
 import {
-  failedReading,
-  joinReadings,
+  mergeParsed,
   type ParsedManifests,
-  type ReadObject,
+  type ParsedObject,
   showPath,
-} from '../../kube/manifest/read/reading.ts'
+  toParseFailure,
+} from '../../kube/manifest/read/parsed.ts'
 import type { Progress } from '../../kube/manifest/read/renderers.ts'
 import { readManifests, showSource } from '../../kube/manifest/read/sources.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
-import { writeDeployment, writePath } from './entry-text.ts'
-import { fitGateways, needsLabGateway } from './gateways.ts'
-import { bindVolumes, fitToPlatform } from './platform.ts'
-import { type Deployment, type Findings, findDeployments, listProject } from './project.ts'
-import { listSuppliedFiles, omitObjects, supplyObjects } from './supplied.ts'
+import { formatDeployment, formatPath } from './entry-text.ts'
+import { adaptGateways, needsLabGateway } from './gateways.ts'
+import { adaptToPlatform, bindVolumes } from './platform.ts'
+import { type Deployment, type Findings, findDeployments, listProjectFiles } from './project.ts'
+import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './supplied.ts'
 
 export interface App extends Findings {
   /** If the app has errors, these objects are incomplete and must be neither applied nor pruned. */
@@ -56,7 +56,7 @@ export async function readApps(
   const read = []
   for (const [name, entry] of Object.entries(apps))
     read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
-  const objectsOf = (documents: readonly ReadObject[]) => documents.map(({ object }) => object)
+  const objectsOf = (documents: readonly ParsedObject[]) => documents.map(({ object }) => object)
   const objects = read.flatMap(({ documents }) => objectsOf(documents))
   const needsGatewayApi = gatewayApi !== 'never' && needsLabGateway(objects)
   const assumesGatewayApi = needsGatewayApi && gatewayApi !== 'always'
@@ -67,7 +67,7 @@ export async function readApps(
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
   return read.map(({ name, entry, documents: written, builds, findings }) => {
-    const documents = needsGatewayApi ? fitGateways(written, objects, findings) : written
+    const documents = needsGatewayApi ? adaptGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
     const use = {
       documents,
@@ -79,7 +79,7 @@ export async function readApps(
       name,
       summary: `An app of ${file}.`,
       vars: {},
-      requires: [...new Set([...fitToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
+      requires: [...new Set([...adaptToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
       use: () => use,
     }
     const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
@@ -108,7 +108,7 @@ async function readApp(
   let entry = resolvePaths(written, base)
   try {
     const { folder, manifests, chart } = entry
-    if (folder !== undefined && !isFolder(folder)) throw noFolder(folder, findings)
+    if (folder !== undefined && !isFolder(folder)) throw missingFolderError(folder, findings)
     if (folder !== undefined && !manifests && !chart) entry = { ...entry, ...chooseDeployment(folder, base, findings) }
     const { objects: all, mistakes, notes } = await readObjects(name, entry, progress)
     const from = [entry.chart ?? [], entry.manifests ?? []]
@@ -117,11 +117,11 @@ async function readApp(
     findings.mistakes.push(...mistakes)
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
-    const objects = await supplyObjects(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
+    const objects = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
     const builds = await planBuilds({ name, entry, base }, objects, findings, progress)
     return { name, entry, findings, documents: objects, builds }
   } catch (error) {
-    findings.mistakes.push(...failedReading(error).mistakes)
+    findings.mistakes.push(...toParseFailure(error).mistakes)
     return { name, entry, findings, documents: [], builds: {} }
   }
 }
@@ -130,7 +130,7 @@ async function readApp(
 export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<ParsedManifests> {
   const { chart, manifests = [] } = entry
   const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
-  return joinReadings([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
+  return mergeParsed([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
 }
 
 const resolverIn = (base: string) => (path: string) => resolve(base, expandHome(path))
@@ -153,7 +153,7 @@ function resolvePaths(entry: AppEntry, base: string): AppEntry {
   }
 }
 
-const noFolder = (folder: string, { place }: Findings) =>
+const missingFolderError = (folder: string, { place }: Findings) =>
   usageError({
     code: 'app-invalid',
     message: `There is no folder ${showPath(folder)}`,
@@ -161,7 +161,7 @@ const noFolder = (folder: string, { place }: Findings) =>
     next: 'Paths are relative to the inventory, and a file goes under `manifests:`. To remove the app, delete its entry.',
   })
 
-export const noManifests = (folder: string) =>
+export const noManifestsError = (folder: string) =>
   usageError({
     code: 'app-invalid',
     message: 'The folder has no manifests, kustomization or chart',
@@ -173,14 +173,14 @@ export const noManifests = (folder: string) =>
 function chooseDeployment(folder: string, base: string, { place, notes }: Findings): Deployment {
   const { choices, skipped } = findDeployments(folder)
   const [first, second] = choices
-  if (!first) throw noManifests(folder)
+  if (!first) throw noManifestsError(folder)
   if (second)
     throw usageError({
       code: 'app-ambiguous',
       message: `${showPath(folder)} can be deployed in ${choices.length} ways`,
       place,
       cause: choices
-        .map(choice => `{ folder: ${writePath(folder, base)}, ${writeDeployment(choice, base)} }`)
+        .map(choice => `{ folder: ${formatPath(folder, base)}, ${formatDeployment(choice, base)} }`)
         .join('\n'),
       next: "Write one of these as the app's entry.",
     })
@@ -196,8 +196,8 @@ function listFiles({ folder, manifests = [], chart, valuesFiles = [] }: AppEntry
   ]
   const listSourceFiles = (path: string): readonly string[] => {
     if (!isFolder(path)) return [path]
-    if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProject)
-    return listProject(path).filter(file => /\.(ya?ml|json)$/.test(file) || isDockerfile(file))
+    if (folderType(path) !== 'plain') return [path, ...findBases(path)].flatMap(listProjectFiles)
+    return listProjectFiles(path).filter(file => /\.(ya?ml|json)$/.test(file) || isDockerfile(file))
   }
   return [...sources.flatMap(listSourceFiles), ...builds.flatMap(listInputs)]
 }

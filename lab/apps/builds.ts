@@ -8,12 +8,12 @@ import { didYouMean } from '../../engine/suggest.ts'
 import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/images/archive.ts'
 import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
 import { hasSource } from '../../kube/images/context-files.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { areBuildsUntrusted } from '../../kube/images/store.ts'
 import { mayListenOn } from '../../kube/manifest/lint/dockerfiles.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
-import { access } from '../../kube/manifest/read/files.ts'
-import { failedReading, fieldAt, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
+import { withFileErrors } from '../../kube/manifest/read/files.ts'
+import { fieldAt, type ParsedObject, showPath, toParseFailure } from '../../kube/manifest/read/parsed.ts'
 import { cacheFile, type Progress } from '../../kube/manifest/read/renderers.ts'
 import { containerFields, fieldsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { type Container, containersIn, imageUsesIn, keyFor, repositoryOf } from '../../kube/systems/images.ts'
@@ -26,7 +26,7 @@ import {
   matchDockerfiles,
   missingSources,
 } from './dockerfiles.ts'
-import { writeImage } from './entry-text.ts'
+import { formatImage } from './entry-text.ts'
 import type { Findings } from './project.ts'
 import { accountOf, byLikelihood, groupByKey, type Proposal, proposeBuilds } from './proposals.ts'
 
@@ -41,7 +41,7 @@ interface AppSource {
 /** Returns the builds and archives of an app, keyed by the image names in its manifests. */
 export async function planBuilds(
   app: AppSource,
-  documents: readonly ReadObject[],
+  documents: readonly ParsedObject[],
   findings: Findings,
   progress?: Progress,
 ): Promise<Readonly<Record<string, AppImage>>> {
@@ -83,7 +83,7 @@ export async function planBuilds(
       unsetArgs.push(...findUnsetArgs(key, build))
       findings.notes.push(describeBuild(key, build))
     } catch (error) {
-      findings.mistakes.push(...failedReading(error).mistakes)
+      findings.mistakes.push(...toParseFailure(error).mistakes)
     }
   }
   findings.warnings.push(...describeUnsetArgs(unsetArgs))
@@ -169,7 +169,7 @@ function describeUnsetArgs([first, ...others]: ReturnType<typeof findUnsetArgs>)
 /** Warns of containers that declare no `EXPOSE` port, unless a setting may change the program's port. */
 function findUnexposedPorts(
   build: ImageBuild,
-  documents: readonly ReadObject[],
+  documents: readonly ParsedObject[],
   isBuilt: (image: string) => boolean,
 ): readonly string[] {
   const instructions = readBuild(build, 'linux/amd64').stages.at(-1)?.instructions ?? []
@@ -206,7 +206,7 @@ function adviseBuildTool(source: string): string | undefined {
 
 /** An archive is read again only when it has changed. */
 async function findInArchive(key: string, { archive }: ArchiveEntry, progress?: Progress): Promise<ArchivedImage> {
-  const { dev, ino, size, ctimeMs } = access(archive, path => statSync(path))
+  const { dev, ino, size, ctimeMs } = withFileErrors(archive, path => statSync(path))
   const index = await cacheFile(`archives/${dev}-${ino}-${size}-${ctimeMs}.json`, async scratch => {
     progress?.(`Reading ${showPath(archive)}`)
     await writeFile(join(scratch, 'index'), JSON.stringify(await scanArchive(archive)))
@@ -260,7 +260,7 @@ function findDroppedOptions(
     const proposal = candidates.find(({ dockerfile }) => dockerfile === build.dockerfile)
     if (!proposal?.target && !proposal?.args) return []
     const dropped = [proposal.target ? `the target ${proposal.target}` : [], Object.keys(proposal.args ?? {})].flat()
-    const fix = writeImage(key, { ...proposal, context: build.folder }, base)
+    const fix = formatImage(key, { ...proposal, context: build.folder }, base)
     return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to keep it so`
   })
 }
@@ -282,9 +282,9 @@ function checkPulled(
     const hasOtherTags = uses.some(other => other.image !== image && repositoryOf(other.image) === repositoryOf(image))
     const name = hasOtherTags ? image : repositoryOf(image)
     const key = JSON.stringify(name)
-    const fix = `images: { ${proposal ? writeImage(name, proposal, base) : `${key}: FOLDER`} }`
+    const fix = `images: { ${proposal ? formatImage(name, proposal, base) : `${key}: FOLDER`} }`
     const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
-    if (completeName(image) === undefined)
+    if (normalizeImageName(image) === undefined)
       mistakes.push({
         code: 'app-invalid',
         message: `${JSON.stringify(image)} is not the name of an image, and nothing builds it`,

@@ -3,8 +3,8 @@ import { readFileSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { fieldAt } from '../../kube/manifest/read/reading.ts'
-import { listProject } from './project.ts'
+import { fieldAt } from '../../kube/manifest/read/parsed.ts'
+import { listProjectFiles } from './project.ts'
 
 export interface DeclaredBuild {
   readonly dockerfile: string
@@ -31,7 +31,7 @@ export function findDeclaredBuilds(root: string, files: readonly string[]): read
   ]
 }
 
-const listWorkflows = (root: string): readonly string[] => listProject(join(root, '.github/workflows'))
+const listWorkflows = (root: string): readonly string[] => listProjectFiles(join(root, '.github/workflows'))
 
 interface Command {
   readonly file: string

@@ -4,7 +4,7 @@ import { type ImageBuild, readBuild } from '../../kube/images/context.ts'
 import { hasSource, isPattern } from '../../kube/images/context-files.ts'
 import { type Container, repositoryOf } from '../../kube/systems/images.ts'
 import { type DeclaredBuild, findDeclaredBuilds } from './declared-builds.ts'
-import { isInside, listProject } from './project.ts'
+import { isInside, listProjectFiles } from './project.ts'
 
 export interface FoundDockerfile {
   readonly path: string
@@ -20,20 +20,20 @@ export type BuildOptions = Pick<ImageBuild, 'target' | 'args'>
 const dockerfileName = /^(?:(.+)\.)?(?:docker|container)file(?:[._-](.+))?$/i
 const notDockerfile = /\.(dockerignore|md|txt|bak|orig|swp|png|jpe?g|[jt]s|go|py|j2|tpl|template)$|~$|^\./i
 const variant = /^(dev|development|prod|production|local|test|ci|debug|staging|multistage|arm\w*)$/i
-const namelessFolder = /^(\.?docker|dockerfiles|build|src|main)$/i
+const genericFolder = /^(\.?docker|dockerfiles|build|src|main)$/i
 
 export const isDockerfile = (path: string): boolean =>
   dockerfileName.test(basename(path)) && !notDockerfile.test(basename(path))
 
 export function findDockerfiles(root: string): readonly FoundDockerfile[] {
-  const files = listProject(root)
+  const files = listProjectFiles(root)
   const declared = findDeclaredBuilds(root, files)
   return files.filter(isDockerfile).map(path => {
     const [, prefix, suffix = prefix] = dockerfileName.exec(basename(path)) ?? []
     const isVariant = variant.test(suffix ?? '')
     const folder = relative(root, dirname(path))
       .split('/')
-      .findLast(part => !namelessFolder.test(part))
+      .findLast(part => !genericFolder.test(part))
     const name = (!isVariant && suffix) || folder || basename(root)
     return { path, name, isVariant, declared: declared.filter(({ dockerfile }) => dockerfile === path) }
   })
@@ -81,7 +81,10 @@ const synonyms: Readonly<Record<string, string>> = {
 }
 
 /** How well a Dockerfile fits the image of a container; 0 if it does not. */
-export function score({ name, declared }: Pick<FoundDockerfile, 'name' | 'declared'>, container: Container): number {
+export function scoreMatch(
+  { name, declared }: Pick<FoundDockerfile, 'name' | 'declared'>,
+  container: Container,
+): number {
   const repository = repositoryOf(container.image)
   if (declared.some(({ image, isGuess }) => !isGuess && image === container.image)) return 70
   if (isWellKnown(container.image)) return 0
@@ -115,16 +118,16 @@ export function matchDockerfiles(
   dockerfiles: readonly FoundDockerfile[],
 ): ReadonlyMap<string, readonly FoundDockerfile[]> {
   const pairs = containers
-    .flatMap(container => dockerfiles.map(file => ({ image: container.image, file, fit: score(file, container) })))
+    .flatMap(container => dockerfiles.map(file => ({ image: container.image, file, fit: scoreMatch(file, container) })))
     .filter(({ fit }) => fit > 0)
     .sort((one, other) => other.fit - one.fit)
   const taken: typeof pairs = []
   const nameOf = (image: string) => basename(repositoryOf(image))
   for (const pair of pairs) {
     // Once `shop/api` has api/Dockerfile, `other/api-exporter` does not get it.
-    const isRival = ({ image, file }: typeof pair) =>
+    const competes = ({ image, file }: typeof pair) =>
       image === pair.image || (file === pair.file && nameOf(image) !== nameOf(pair.image))
-    if (!taken.some(better => better.fit > pair.fit && isRival(better))) taken.push(pair)
+    if (!taken.some(better => better.fit > pair.fit && competes(better))) taken.push(pair)
   }
   const matches = new Map<string, readonly FoundDockerfile[]>()
   for (const { image, file } of taken) matches.set(image, [...new Set([...(matches.get(image) ?? []), file])])

@@ -4,43 +4,43 @@ import { stringify } from 'yaml'
 import type { DataEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
 import type { Deployment } from './project.ts'
 
-export const writeScalar = (text: string): string =>
+export const formatScalar = (text: string): string =>
   /^[\w./+-]+$/.test(text) ? stringify(text).trim() : JSON.stringify(text)
 
-export const writePath = (path: string, base: string): string =>
-  writeScalar(relative(base, path).replace(/^(?!\.\.(\/|$))(?=.)/, './') || '.')
+export const formatPath = (path: string, base: string): string =>
+  formatScalar(relative(base, path).replace(/^(?!\.\.(\/|$))(?=.)/, './') || '.')
 
-export function writePaths(paths: readonly string[], base: string): string {
-  const list = paths.map(path => writePath(path, base)).join(', ')
+export function formatPaths(paths: readonly string[], base: string): string {
+  const list = paths.map(path => formatPath(path, base)).join(', ')
   return paths.length === 1 ? list : `[${list}]`
 }
 
-export const writeDeployment = (choice: Deployment, base: string): string =>
-  'chart' in choice ? `chart: ${writePath(choice.chart, base)}` : `manifests: ${writePaths(choice.manifests, base)}`
+export const formatDeployment = (choice: Deployment, base: string): string =>
+  'chart' in choice ? `chart: ${formatPath(choice.chart, base)}` : `manifests: ${formatPaths(choice.manifests, base)}`
 
 /** One item of `images:`. */
-export function writeImage(key: string, image: ImageEntry, base: string): string {
+export function formatImage(key: string, image: ImageEntry, base: string): string {
   const { context, target, args } = image
   const dockerfile = relative(context, resolve(context, image.dockerfile ?? 'Dockerfile'))
-  const values = Object.entries(args ?? {}).map(pair => pair.map(writeScalar).join(': '))
+  const values = Object.entries(args ?? {}).map(pair => pair.map(formatScalar).join(': '))
   const fields = [
-    dockerfile !== 'Dockerfile' && `dockerfile: ${writeScalar(dockerfile)}`,
-    target && `target: ${writeScalar(target)}`,
+    dockerfile !== 'Dockerfile' && `dockerfile: ${formatScalar(dockerfile)}`,
+    target && `target: ${formatScalar(target)}`,
     values.length > 0 && `args: { ${values.join(', ')} }`,
   ].filter(Boolean)
-  const path = writePath(context, base)
-  return `${writeScalar(key)}: ${fields.length === 0 ? path : `{ context: ${path}, ${fields.join(', ')} }`}`
+  const path = formatPath(context, base)
+  return `${formatScalar(key)}: ${fields.length === 0 ? path : `{ context: ${path}, ${fields.join(', ')} }`}`
 }
 
 /** The lines of one item of `secrets:` or `configMaps:`, which has either env files or files. */
-export function writeData(name: string, { envFile, files = [] }: DataEntry, base: string): readonly string[] {
-  const key = writeScalar(name)
-  if (envFile?.length === 1) return [`${key}: ${writePaths(envFile, base)}`]
-  if (envFile) return [`${key}: { envFile: ${writePaths(envFile, base)} }`]
-  if (Array.isArray(files)) return [`${key}: { files: ${writePaths(files, base)} }`]
-  const items = Object.entries(files).map(([item, path]) => `${writeScalar(item)}: ${writePath(path, base)}`)
-  return section(key, section('files', items))
+export function formatData(name: string, { envFile, files = [] }: DataEntry, base: string): readonly string[] {
+  const key = formatScalar(name)
+  if (envFile?.length === 1) return [`${key}: ${formatPaths(envFile, base)}`]
+  if (envFile) return [`${key}: { envFile: ${formatPaths(envFile, base)} }`]
+  if (Array.isArray(files)) return [`${key}: { files: ${formatPaths(files, base)} }`]
+  const items = Object.entries(files).map(([item, path]) => `${formatScalar(item)}: ${formatPath(path, base)}`)
+  return formatSection(key, formatSection('files', items))
 }
 
-export const section = (key: string, lines: readonly string[]): readonly string[] =>
+export const formatSection = (key: string, lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : [`${key}:`, ...lines.map(line => `  ${line}`)]

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { usageError } from '../../engine/errors.ts'
 import { readText } from '../../kube/manifest/read/files.ts'
-import { showPath } from '../../kube/manifest/read/reading.ts'
+import { showPath } from '../../kube/manifest/read/parsed.ts'
 
 const blank = /[ \t]*(?:#.*)?\n/
 const variable = /[ \t]*(?:export[ \t]+)?([-\p{L}\p{N}_.[\]]+)[ \t]*/u

@@ -5,11 +5,11 @@ import {
   isControllerRole,
   isGateway,
   isGatewayCrd,
-  labClass,
+  labGatewayClass,
   listenerPorts,
   parentsOf,
 } from '../../kube/manifest/gateway/routes.ts'
-import { fieldAt, isMapping, type ReadObject } from '../../kube/manifest/read/reading.ts'
+import { fieldAt, isMapping, type ParsedObject } from '../../kube/manifest/read/parsed.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import type { Findings } from './project.ts'
 
@@ -18,17 +18,17 @@ export const needsLabGateway = (all: readonly AnyObject[]): boolean =>
   all.some(gatewayKindOf) && !all.some(object => isGatewayCrd(object) || isControllerRole(object))
 
 /** Changes classes and ports in place. Returns the documents without their GatewayClasses, which nothing serves. */
-export function fitGateways(
-  documents: readonly ReadObject[],
+export function adaptGateways(
+  documents: readonly ParsedObject[],
   all: readonly AnyObject[],
   { notes }: Findings,
-): readonly ReadObject[] {
+): readonly ParsedObject[] {
   const namedPorts = all.flatMap(parentsOf).map(({ value }) => fieldAt(value, ['port']))
   const gateways = documents.map(({ object }) => object).filter(isGateway)
   for (const gateway of gateways) {
     const [name] = stringsAt(gateway, 'spec.gatewayClassName')
-    Object.assign(gateway.spec ?? {}, { gatewayClassName: labClass.name })
-    if (name && name !== labClass.name) notes.push(`the gateway class ${name} becomes ${labClass.name}`)
+    Object.assign(gateway.spec ?? {}, { gatewayClassName: labGatewayClass.name })
+    if (name && name !== labGatewayClass.name) notes.push(`the gateway class ${name} becomes ${labGatewayClass.name}`)
   }
 
   // Listeners that differ only by port must keep their ports.
@@ -45,7 +45,7 @@ export function fitGateways(
     Object.assign(listener, { port })
   }
 
-  const classes = documents.filter(({ object }) => gatewayKindOf(object) === labClass.kind)
+  const classes = documents.filter(({ object }) => gatewayKindOf(object) === labGatewayClass.kind)
   notes.push(
     ...classes.map(({ object }) => `leaves out GatewayClass ${object.metadata.name}, as no app has its controller`),
   )

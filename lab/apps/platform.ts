@@ -4,7 +4,7 @@ import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import { gatewayKindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
 import { capacityOf, satisfies } from '../../kube/manifest/lint/volumes.ts'
-import { fieldAt, visitLeaves } from '../../kube/manifest/read/reading.ts'
+import { fieldAt, visitLeaves } from '../../kube/manifest/read/parsed.ts'
 import { podSpecOf, valuesAt } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 import {
@@ -15,7 +15,7 @@ import {
 } from '../../systems/ingress/nginx.ts'
 import type { Findings } from './project.ts'
 
-export interface Surroundings {
+export interface PlatformContext {
   /** The objects of all apps: one may bring the class or the controller that another uses. */
   readonly objects: readonly AnyObject[]
   /** From `bindVolumes`. */
@@ -27,18 +27,22 @@ export interface Surroundings {
   readonly ingress: AppEntry['ingress']
 }
 
-type Objects = Pick<Surroundings, 'objects'>
+type Objects = Pick<PlatformContext, 'objects'>
 
 /** Changes class names and pull policies in place, and returns the systems that the objects need. */
-export function fitToPlatform(objects: readonly AnyObject[], lab: Surroundings, findings: Findings): readonly string[] {
+export function adaptToPlatform(
+  objects: readonly AnyObject[],
+  lab: PlatformContext,
+  findings: Findings,
+): readonly string[] {
   const needs = new Map<string, AnyObject>()
   const has = (name: string) => lab.objects.some(({ metadata }) => metadata.name === name)
   const [hasMetrics, hasMetalLb] = [has('v1beta1.metrics.k8s.io'), has('ipaddresspools.metallb.io')]
   for (const object of objects) {
     const need = (system: string) => needs.set(system, needs.get(system) ?? object)
     const { kind } = object
-    for (const claim of claimsOf(object)) if (fitClaim(claim, object, lab, findings)) need('volumes')
-    if (kind === 'Ingress' && fitIngress(object, lab, findings)) need('ingress')
+    for (const claim of claimsOf(object)) if (adaptClaim(claim, object, lab, findings)) need('volumes')
+    if (kind === 'Ingress' && adaptIngress(object, lab, findings)) need('ingress')
     if (lab.needsGatewayApi && gatewayKindOf(object)) need('ingress')
     if (kind === 'Service' && fieldAt(object, ['spec', 'type']) === 'LoadBalancer' && !hasMetalLb)
       need('load-balancers')
@@ -124,7 +128,7 @@ export function bindVolumes(apps: readonly (readonly AnyObject[])[]): ReadonlySe
 }
 
 /** Returns whether the system `volumes` serves the claim. */
-function fitClaim(claim: ClaimSpec, owner: AnyObject, lab: Surroundings, { notes, warnings }: Findings): boolean {
+function adaptClaim(claim: ClaimSpec, owner: AnyObject, lab: PlatformContext, { notes, warnings }: Findings): boolean {
   const name = claim.storageClassName ?? undefined
   if (lab.boundClaims.has(claim)) {
     // With a default class in the cluster, it would get a new, empty volume.
@@ -163,7 +167,7 @@ export const wantsNginx = (objects: readonly AnyObject[]): boolean =>
   )
 
 /** Returns whether the system `ingress` serves it. */
-function fitIngress(ingress: AnyObject, lab: Surroundings, { notes, warnings }: Findings): boolean {
+function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warnings }: Findings): boolean {
   if (hasOwnController(ingress, lab)) return false
   const annotations = ingress.metadata.annotations ?? {}
   const name = classOf(ingress)

@@ -14,7 +14,7 @@ import {
   readManifestFile,
   readText,
 } from '../../kube/manifest/read/files.ts'
-import { limits, showPath } from '../../kube/manifest/read/reading.ts'
+import { limits, showPath } from '../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 
@@ -39,7 +39,7 @@ export interface Findings {
 const skippedFolder = /^(\.(?!docker$)|(node_modules|vendor|venv|__pycache__)$)/
 
 /** Files below a folder, without those of hidden folders, of dependencies, and of folders that cannot be read. */
-export function listProject(root: string): readonly string[] {
+export function listProjectFiles(root: string): readonly string[] {
   const folders = [root]
   const files: string[] = []
   for (const folder of folders) {
@@ -73,8 +73,8 @@ export const isInside = (path: string, folder: string): boolean => !/^\.\.(\/|$)
 export type Deployment = { readonly manifests: readonly string[] } | { readonly chart: string }
 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
-const setAside = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
-const suffixSetAside = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
+const unusedFolder = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
+const unusedSuffix = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
 const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
 const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
@@ -89,8 +89,7 @@ export function findDeployments(
   { isNew = false } = {},
 ): { choices: readonly Deployment[]; skipped: readonly string[] } {
   const all = findSources(root)
-  const isOptional = (path: string) =>
-    isComponent(path) || (all.length > 1 && suffixSetAside.test(relative(root, path)))
+  const isOptional = (path: string) => isComponent(path) || (all.length > 1 && unusedSuffix.test(relative(root, path)))
   const sources = chooseSources(isNew ? all.filter(({ path }) => !isOptional(path)) : all, root)
   const define = (files: readonly string[]) => (isNew ? withWorkloads(definitionsIn(files)) : definitionsIn(files))
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
@@ -132,7 +131,7 @@ export function findDeployments(
 type Sources = ReturnType<typeof findSources>
 
 function chooseSources(all: Sources, root: string): Sources {
-  const inUse = all.filter(({ path }) => !setAside.test(relative(root, path)))
+  const inUse = all.filter(({ path }) => !unusedFolder.test(relative(root, path)))
   const usual = inUse.filter(({ path }) => usualFolder.test(relative(root, path)))
   if (usual.length === 0) return inUse.length > 0 ? inUse : all
   // If a folder runs the app, top-level manifests are experiments and exercises.

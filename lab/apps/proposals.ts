@@ -7,7 +7,7 @@ import { isFolder } from '../../kube/images/context.ts'
 import { readAssignments, readDockerfile, readFrom } from '../../kube/images/dockerfile.ts'
 import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.ts'
 import type { DeclaredBuild } from './declared-builds.ts'
-import { type BuildOptions, type FoundDockerfile, findContext, matchDockerfiles, score } from './dockerfiles.ts'
+import { type BuildOptions, type FoundDockerfile, findContext, matchDockerfiles, scoreMatch } from './dockerfiles.ts'
 
 /** With absolute paths. */
 export interface Proposal extends ImageEntry {
@@ -35,7 +35,7 @@ export function proposeBuilds(
       const services = file.declared.map(({ service }) => service)
       const names = images.length === 0 ? relative(root, dirname(file.path)).split('/') : services
       const isSameAccount = images.every(image => accountOf(image) === accountOf(use.image))
-      return isSameAccount && [...names, ...stages].some(name => isCalled(use, name))
+      return isSameAccount && [...names, ...stages].some(name => matchesName(use, name))
     })
     if (fitting.length > 0)
       matches.set(
@@ -64,7 +64,7 @@ export function proposeBuilds(
 export const accountOf = (image: string): string => dirname(repositoryOf(image))
 
 /** Whether the name of the image is this one, or ends with it. */
-const isCalled = ({ image }: Container, name = ''): boolean => score({ name, declared: [] }, { image }) >= 40
+const matchesName = ({ image }: Container, name = ''): boolean => scoreMatch({ name, declared: [] }, { image }) >= 40
 
 /** Prefers plain Dockerfiles, then shallow paths: a project may contain a copy of itself. */
 export const byLikelihood = (one: FoundDockerfile, other: FoundDockerfile): number =>
@@ -77,7 +77,7 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
   const { stages, args: known, folderArg } = readOutline(file.path)
   const part = basename(repositoryOf(use.image))
   const implied = isShared && folderArg && isFolder(join(root, part)) ? { [folderArg]: part } : {}
-  const fit = (build: DeclaredBuild) => score({ name: '', declared: [build] }, use)
+  const fit = (build: DeclaredBuild) => scoreMatch({ name: '', declared: [build] }, use)
   // A stage for development expects its sources to be mounted.
   const usable = file.declared.filter(
     build => !forDevelopment.test(`${basename(build.file)} ${build.target}`) && (!isShared || fit(build) > 0),
@@ -85,7 +85,7 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
   const best = usable.filter(build => usable.every(other => fit(other) <= fit(build)))
   function optionsOf(declared?: DeclaredBuild): BuildOptions {
     const stage =
-      declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => isCalled(use, name)) : undefined)
+      declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => matchesName(use, name)) : undefined)
     const args = Object.entries({ ...implied, ...declared?.args }).filter(
       ([name, value]) => known.has(name) && known.get(name) !== value,
     )

@@ -13,8 +13,8 @@ import type { AnyObject } from '../../kube/api/objects.ts'
 import { isFolder } from '../../kube/images/context.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { suppliedAnnotation } from '../../kube/manifest/ownership.ts'
-import { access } from '../../kube/manifest/read/files.ts'
-import { failedReading, type ReadObject, showPath } from '../../kube/manifest/read/reading.ts'
+import { withFileErrors } from '../../kube/manifest/read/files.ts'
+import { type ParsedObject, showPath, toParseFailure } from '../../kube/manifest/read/parsed.ts'
 import { hasInvalidName } from '../../kube/manifest/read/schema.ts'
 import { listReferences } from '../../kube/manifest/references.ts'
 import { findExample, readEnvFile } from './env-file.ts'
@@ -22,12 +22,12 @@ import type { Findings } from './project.ts'
 
 /** Returns the objects that `omit` does not name. */
 export function omitObjects(
-  documents: readonly ReadObject[],
+  documents: readonly ParsedObject[],
   { omit = [] }: AppEntry,
   findings: Findings,
-): readonly ReadObject[] {
-  const namesOf = ({ object: { kind, metadata } }: ReadObject) => [kind, `${kind}/${metadata.name}`]
-  const omitted = new Set<ReadObject>()
+): readonly ParsedObject[] {
+  const namesOf = ({ object: { kind, metadata } }: ParsedObject) => [kind, `${kind}/${metadata.name}`]
+  const omitted = new Set<ParsedObject>()
   for (const pattern of omit) {
     const matching = documents.filter(document =>
       namesOf(document).some(name => name.toLowerCase() === pattern.toLowerCase()),
@@ -54,24 +54,24 @@ const maxBytes = 2 ** 20
  * Adds the entry's Secrets and ConfigMaps to each namespace whose objects refer to them. One that the manifests define
  * keeps its other keys. An unreadable source is an error, so the cluster's object is neither emptied nor pruned.
  */
-export async function supplyObjects(
-  documents: readonly ReadObject[],
+export async function addSecretsAndConfigMaps(
+  documents: readonly ParsedObject[],
   entry: AppEntry,
   resolve: Resolve,
   findings: Findings,
-): Promise<readonly ReadObject[]> {
+): Promise<readonly ParsedObject[]> {
   const all = [...documents]
-  const namespaceOf = ({ object }: ReadObject) => object.metadata.namespace || entry.namespace || 'default'
+  const namespaceOf = ({ object }: ParsedObject) => object.metadata.namespace || entry.namespace || 'default'
   for (const field of ['secrets', 'configMaps'] as const)
     for (const [name, source] of Object.entries(entry[field] ?? {})) {
       const [kind, place] = [kinds[field], `${findings.place}.${field}.${name}`]
       const blank = { apiVersion: 'v1', kind, metadata: { name } }
       const data = await readData(blank, source, resolve, { ...findings, place }).catch(error => {
-        findings.mistakes.push(...failedReading(error).mistakes)
+        findings.mistakes.push(...toParseFailure(error).mistakes)
       })
       if (!data) continue
       if (kind === 'Secret') maskInLogs(data, JSON.stringify([documents, place, resolve('.')]))
-      const hasSameName = ({ object }: ReadObject) => kindOf(object) === kind && object.metadata.name === name
+      const hasSameName = ({ object }: ParsedObject) => kindOf(object) === kind && object.metadata.name === name
       const users = documents.filter(({ object }) =>
         listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name),
       )
@@ -93,10 +93,10 @@ export async function supplyObjects(
 }
 
 function withData(
-  { object, generated, ...document }: ReadObject,
+  { object, generated, ...document }: ParsedObject,
   data: ReadonlyMap<string, Buffer>,
   { type, envFile }: DataEntry,
-): ReadObject {
+): ParsedObject {
   let filled = type ? { ...object, type } : object
   if (object.kind === 'Secret' || envFile)
     filled = withField(filled, ['metadata', 'annotations', suppliedAnnotation], 'true')
@@ -131,7 +131,7 @@ const splitAgePath = (path: string): readonly (string | undefined)[] => /^(.+\.a
 function listKeys({ files = [] }: DataEntry, resolve: Resolve): readonly (readonly [key: string, path: string])[] {
   if (!Array.isArray(files)) return Object.entries(files).map(([key, path]) => [key, resolve(path)])
   const expand = (folder: string) =>
-    access(folder, path => readdirSync(path))
+    withFileErrors(folder, path => readdirSync(path))
       .map(name => join(folder, name))
       .filter(path => !isFolder(path))
   return files
@@ -187,7 +187,9 @@ async function readData(
     if (file && kind !== 'Secret') throw invalid('A ConfigMap would show the encrypted value', 'Move it to `secrets`.')
     data.set(
       key,
-      file && name ? Buffer.from((await ageSecrets(file))(name).reveal()) : access(path, each => readFileSync(each)),
+      file && name
+        ? Buffer.from((await ageSecrets(file))(name).reveal())
+        : withFileErrors(path, each => readFileSync(each)),
     )
   }
   if (data.size === 0)

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { apps } from '../../engine/inventory/apps.ts'
 import { type Files, manifest, writeProject } from '../apps/testing/project.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const guide = readFileSync(new URL('../../docs/guides/apps.md', import.meta.url), 'utf8')
 const example: Files = Object.fromEntries(
@@ -21,7 +21,7 @@ async function check(folder: string, args: readonly string[] = [], playbook = 'u
   const homes = Object.fromEntries(
     ['STATE', 'CONFIG', 'CACHE'].map(name => [`XDG_${name}_HOME`, join(folder, '..', name)]),
   )
-  const { exit, stdout, stderr } = await inProcess(
+  const { exit, stdout, stderr } = await runInProcess(
     playbook,
     ['-i', join(folder, 'lab.yaml'), '--check', '-v', ...args],
     homes,

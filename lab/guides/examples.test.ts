@@ -10,7 +10,7 @@ import { readOptions } from '../../engine/play/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { loadLab } from '../program/load-lab.ts'
-import { importDefinition, inProcess } from '../testing/in-process.ts'
+import { importDefinition, runInProcess } from '../testing/in-process.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const read = (path: string) => readFileSync(join(project, path), 'utf8')
@@ -104,13 +104,13 @@ test.each(roles)('$page: the role $file can be planned', async ({ page, file }) 
   const hosts = { web1: { groups: ['web'], ...size }, lb: size }
   const lab = { lab: 'examples', provider: 'local', hosts, groups: { web: {} } }
   const { args, env } = writeProject(page, { ...lab, roles: [{ role: `./${file}`, on: 'web' }] })
-  const { exit, stdout, stderr } = await inProcess('up', args, env)
+  const { exit, stdout, stderr } = await runInProcess('up', args, env)
   expect(exit, stdout + stderr).toBeOneOf(planned)
 })
 
 test.each(playbooks)('$page: the playbook $file can be planned', async ({ page, file }) => {
   const { folder, andamio, args, env } = writeProject(page, { ...defaultLab, groups })
   await import(join(folder, file))
-  const { exit, stdout, stderr } = await inProcess('example', args, env, (await import(andamio)).steps)
+  const { exit, stdout, stderr } = await runInProcess('example', args, env, (await import(andamio)).steps)
   expect(exit, stdout + stderr).toBeOneOf(planned)
 })

@@ -8,9 +8,9 @@ import { play } from '../../engine/play/play.ts'
 import { AddressesOf } from '../../engine/play/role.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
-import { labValidator } from '../inventory/lab-needs.ts'
+import { labValidator } from '../inventory/lab-validation.ts'
 import * as roles from '../inventory/roles.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const guide = readFileSync(new URL('../../docs/reference/inventory.md', import.meta.url), 'utf8')
 const declared: RoleVars = {
@@ -57,7 +57,7 @@ it('shows an inventory whose whole plan --check knows before any host exists', a
   // This machine may already have a lab with the guide's name.
   await writeFile(inventory, example.replace(/^lab: .*/m, `lab: guide-${process.pid}`))
   const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-  const { exit, stdout } = await inProcess('up', ['--check', '--json', '--inventory', inventory], env)
+  const { exit, stdout } = await runInProcess('up', ['--check', '--json', '--inventory', inventory], env)
   expect(exit).toBe(2)
   expect(stdout).toContain('"id":"/srv/share"')
 })

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { loadInventory } from '../../engine/inventory/load.ts'
-import { formatGiB, inBytes } from '../../engine/state/layout.ts'
-import { neededFor } from '../../providers/local/preflight.ts'
+import { formatGiB, sizeToBytes } from '../../engine/state/layout.ts'
+import { requiredCapacity } from '../../providers/local/preflight.ts'
 import * as roles from '../inventory/roles.ts'
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
@@ -14,8 +14,8 @@ const lab = await loadInventory('local', {
   builtinFolder: fileURLToPath(new URL('../../inventory', import.meta.url)),
   roleVars: Object.fromEntries(Object.values(roles).map(({ name, vars }) => [name, vars])),
 })
-const given = lab.hosts.map(({ size }) => inBytes(String(size.memory)))
-const { memory, disk } = neededFor(given)
+const given = lab.hosts.map(({ size }) => sizeToBytes(String(size.memory)))
+const { memory, disk } = requiredCapacity(given)
 
 it('all documents name the memory and disk that the built-in inventory needs', () => {
   const [needed, most] = [[memory, disk].map(formatGiB), formatGiB(given.reduce((sum, bytes) => sum + bytes, 0))]
@@ -26,8 +26,8 @@ it('all documents name the memory and disk that the built-in inventory needs', (
   expect(guide).toMatch(new RegExp(`^\\| memory of the five hosts \\| ${needed[0]} \\| .* \\| ${most}, `, 'm'))
   expect(guide).toMatch(new RegExp(`^\\| their disks \\| ${needed[1]} \\| `, 'm'))
   expect(guide).toContain('55 % of the memory')
-  expect(neededFor([100]).memory).toBeCloseTo(55)
-  expect(formatGiB(neededFor([0]).disk)).toBe(formatGiB(2.5e9))
+  expect(requiredCapacity([100]).memory).toBeCloseTo(55)
+  expect(formatGiB(requiredCapacity([0]).disk)).toBe(formatGiB(2.5e9))
 })
 
 it('the README requires at least as much', () => {

@@ -6,8 +6,8 @@ import { hostLineOf } from '../../engine/report/host-lines.ts'
 import { styleOf } from '../../engine/report/layout.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { eventsOf } from '../testing/events-of.ts'
-import { inProcess } from '../testing/in-process.ts'
-import { ownInventory } from '../testing/own-inventory.ts'
+import { runInProcess } from '../testing/in-process.ts'
+import { writeUniqueInventory } from '../testing/own-inventory.ts'
 
 const guide = readFileSync(new URL('../../docs/reference/output.md', import.meta.url), 'utf8')
 const [, words = '', plays = ''] = guide.split(/^## .*$/m)
@@ -50,7 +50,11 @@ it('explains each word that can begin a line of a resource, and each column of t
 it('explains each play of `up`, in order', async () => {
   const home = writeFolder()
   const env = { XDG_STATE_HOME: join(home, 'state'), XDG_CACHE_HOME: join(home, 'cache') }
-  const { stdout } = await inProcess('up', ['--check', '--json', '--inventory', (await ownInventory()).file], env)
+  const { stdout } = await runInProcess(
+    'up',
+    ['--check', '--json', '--inventory', (await writeUniqueInventory()).file],
+    env,
+  )
   const events = eventsOf(stdout)
   const played = events.flatMap(event => (event.type === 'play.start' ? [event.play] : []))
   // This title appears only for a lab with a file manager.

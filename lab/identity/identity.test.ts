@@ -5,9 +5,9 @@ import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { readUnfinishedRun } from '../../engine/play/unfinished-run.ts'
-import { recordName } from '../../engine/state/layout.ts'
+import { identityFileName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
+import { FakeDocker } from '../../providers/docker/testing/fake-docker.ts'
 import { readTree, stepOf, TestMachine } from '../testing/machine.ts'
 import { readLabRecord } from './record.ts'
 
@@ -28,7 +28,7 @@ test.each(
   const lab = machine.lab(provider)
   const { folder } = await machine.up(lab)
   const files = readTree(folder)
-  damage(join(folder, recordName))
+  damage(join(folder, identityFileName))
   for (const other of providers.filter(other => other !== provider))
     expect((await machine.down(machine.lab(other))).exit).toBe(0)
   expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder })
@@ -41,7 +41,7 @@ test('another Docker daemon has another lab, and another address of the same dae
   const lab = machine.lab('docker')
   const { folder } = await machine.up(lab)
   const first = machine.docker
-  machine.docker = Object.assign(new DockerStandIn(), { place: 'tcp://127.0.0.1:2376' })
+  machine.docker = Object.assign(new FakeDocker(), { place: 'tcp://127.0.0.1:2376' })
   expect((await machine.down(lab)).warnings).toEqual([expect.stringContaining('(docker at tcp://127.0.0.1:2375)')])
   machine.docker = Object.assign(first, { place: 'tcp://127.0.0.1:2377' })
   expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder, warnings: [] })

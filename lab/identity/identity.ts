@@ -4,14 +4,14 @@ import { basename, join, resolve } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { shownPath } from '../../engine/inventory/text-file.ts'
+import { displayPath } from '../../engine/inventory/text-file.ts'
 import { refuseUnreadable, stateFolder } from '../../engine/play/folders.ts'
 import { lockLab } from '../../engine/play/lab-lock.ts'
-import { ask, isYes } from '../../engine/play/prompt.ts'
+import { isYes, promptUser } from '../../engine/play/prompt.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { labLayout, recordName } from '../../engine/state/layout.ts'
+import { identityFileName, labLayout } from '../../engine/state/layout.ts'
 import {
   describeLab,
   findFreeKey,
@@ -48,7 +48,7 @@ export async function identifyLab(search: Search): Promise<Identity> {
   await refuseUnreadable(stateFolder(name))
   if (mode === 'exact') await separateUnrecordedLab(search)
   for (const stored of listLabsNamed(name)) {
-    if (readLabs(stored.key)[0]?.provider !== stored.provider) await separate(stored, emit)
+    if (readLabs(stored.key)[0]?.provider !== stored.provider) await moveToOwnFolder(stored, emit)
   }
   const sameNameLabs = listLabsNamed(name)
   const candidates = sameNameLabs.filter(one => one.provider === provider && (one.region ?? region) === region)
@@ -60,8 +60,8 @@ export async function identifyLab(search: Search): Promise<Identity> {
   }
   if (found === undefined) return { name, provider, region, key: findFreeKey(name, provider), isNew: true }
   refuseSudo(stateFolder(found.key))
-  if (!candidates.includes(found)) return separate({ name, provider, region, key: found.key }, emit)
-  const record = join(stateFolder(found.key), recordName)
+  if (!candidates.includes(found)) return moveToOwnFolder({ name, provider, region, key: found.key }, emit)
+  const record = join(stateFolder(found.key), identityFileName)
   if (existsSync(record) && !readLabRecord(stateFolder(found.key)))
     emit({ type: 'notice', level: 'warning', text: `${record} is damaged. The next up writes it again.` })
   return { ...found, region }
@@ -86,10 +86,10 @@ async function findByPlace(
 ): Promise<StoredLab | undefined> {
   for (const lab of candidates) {
     const provider = await providerAt(stateFolder(lab.key))
-    if (!provider.isHere || lab.place === (await provider.place?.())) return lab
+    if (!provider.hasResources || lab.place === (await provider.place?.())) return lab
   }
   for (const lab of new Set([...candidates, ...sameNameLabs])) {
-    if (await (await providerAt(stateFolder(lab.key))).isHere?.()) return lab
+    if (await (await providerAt(stateFolder(lab.key))).hasResources?.()) return lab
   }
   return undefined
 }
@@ -102,10 +102,10 @@ async function separateUnrecordedLab({ lab: { name, provider }, dockerAt, emit }
   if (owner?.provider !== provider || guests.length > 0) return
   const { findUnrecordedLab } = await import('./shared-folder.ts')
   const hidden = await findUnrecordedLab(folder, await dockerAt(folder))
-  if (hidden) await separate({ ...owner, provider: hidden }, emit)
+  if (hidden) await moveToOwnFolder({ ...owner, provider: hidden }, emit)
 }
 
-async function separate(guest: StoredLab, emit: Emit): Promise<StoredLab> {
+async function moveToOwnFolder(guest: StoredLab, emit: Emit): Promise<StoredLab> {
   const { moveOut } = await import('./shared-folder.ts')
   const lock = await lockLab(stateFolder(guest.key), 'migration')
   try {
@@ -151,7 +151,7 @@ const pathOf = ({ file }: LabHosts): string =>
 /** Warns if the user may have meant another lab or inventory, and says how to select it. */
 export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly string[] {
   const path = pathOf(lab)
-  const show = (file: string): string => shownPath(file, process.cwd())
+  const show = (file: string): string => displayPath(file, process.cwd())
   const { inventory } = identity
   if (!identity.isNew) {
     if (inventory === undefined || inventory === path) return []
@@ -182,6 +182,6 @@ export async function confirmLab(
   signal: AbortSignal,
 ): Promise<void> {
   const question = `Continue with the lab ${describeLab(identity)} as ${lab.file} describes it? (yes/no) `
-  if (isYes(await ask([...warnings, question].join('\n'), signal))) return
+  if (isYes(await promptUser([...warnings, question].join('\n'), signal))) return
   throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', next: warnings.join('\n') })
 }

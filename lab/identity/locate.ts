@@ -1,7 +1,7 @@
 // Identifies the lab of a run, and updates that lab's record.
-import { type Asked, commandFor, flagsOf } from '../../engine/inventory/command-for.ts'
+import { commandFor, flagsOf, type LabSelection } from '../../engine/inventory/command-for.ts'
 import { hosts } from '../../engine/play/hosts.ts'
-import type { LabSearch, LocatedLab } from '../../engine/play/playbook.ts'
+import type { LocateContext, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Build } from '../../engine/play/unfinished-run.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
@@ -13,7 +13,7 @@ export type Recover = (
   identity: Identity,
 ) => Promise<string | undefined>
 
-export interface Purpose {
+export interface LocateOptions {
   readonly buildsLab?: boolean
   readonly removesLab?: boolean
   /** `--yes` */
@@ -26,18 +26,25 @@ export interface Purpose {
 export const createsHosts = (steps: readonly Step[]): boolean =>
   steps.some(({ plays }) => plays?.includes(hosts().title))
 
-interface Call {
+interface PlaybookInvocation {
   readonly playbook: string
   readonly buildsLab?: boolean
   /** Another playbook, which finishes this one. */
   readonly completedBy?: string
   readonly steps: readonly Step[]
   readonly command: string
-  readonly asked: Asked
+  readonly asked: LabSelection
   readonly skipsRoles: boolean
 }
 
-export function buildOf({ playbook, steps, command, asked, skipsRoles, ...traits }: Call): Build | undefined {
+export function buildOf({
+  playbook,
+  steps,
+  command,
+  asked,
+  skipsRoles,
+  ...traits
+}: PlaybookInvocation): Build | undefined {
   const { buildsLab, completedBy = playbook } = traits
   if (!buildsLab) return undefined
   const advice = commandFor(
@@ -48,7 +55,7 @@ export function buildOf({ playbook, steps, command, asked, skipsRoles, ...traits
   return { advice, command, isWhole: createsHosts(steps) && !skipsRoles }
 }
 
-export async function locateLab(search: LabSearch, purpose: Purpose): Promise<LocatedLab> {
+export async function locateLab(search: LocateContext, purpose: LocateOptions): Promise<LocatedLab> {
   const { lab, emit, signal, locks, needsLab, providerAt } = search
   const { buildsLab, removesLab, yes, ignored = [], recover } = purpose
   const identity = await identifyLab({

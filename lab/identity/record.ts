@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import * as z from 'zod'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { foldersIn, labLayout, recordName } from '../../engine/state/layout.ts'
+import { foldersIn, identityFileName, labLayout } from '../../engine/state/layout.ts'
 
 const recordShape = z.object({
   provider: z.string(),
@@ -25,7 +25,7 @@ export interface StoredLab extends LabRecord {
 /** Undefined if the record is missing or damaged. */
 export function readLabRecord(folder: string): LabRecord | undefined {
   try {
-    return recordShape.safeParse(JSON.parse(readFileSync(join(folder, recordName), 'utf8'))).data
+    return recordShape.safeParse(JSON.parse(readFileSync(join(folder, identityFileName), 'utf8'))).data
   } catch (error) {
     if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
@@ -34,7 +34,8 @@ export function readLabRecord(folder: string): LabRecord | undefined {
 
 export function writeLabRecord(folder: string, record: LabRecord): void {
   const format = (fields?: LabRecord) => `${JSON.stringify(recordShape.safeParse(fields).data, undefined, 2)}\n`
-  if (format(record) !== format(readLabRecord(folder))) writeFileAtomically(join(folder, recordName), format(record))
+  if (format(record) !== format(readLabRecord(folder)))
+    writeFileAtomically(join(folder, identityFileName), format(record))
 }
 
 /**

@@ -2,11 +2,11 @@
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
-import { openAuthority } from '../../engine/pki/authority.ts'
+import { openCa } from '../../engine/pki/authority.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { recordName } from '../../engine/state/layout.ts'
+import { identityFileName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { TestMachine } from '../testing/machine.ts'
 import { listKeys } from './record.ts'
@@ -65,7 +65,7 @@ test('a running local host that leaves a folder keeps its disk', async () => {
 test('down of a local lab leaves the Docker lab that shared its folder', async () => {
   await machine.up(machine.lab('docker'))
   writeFileAtomically(at('hosts/nfs/disk.img'), '')
-  rmSync(at(recordName))
+  rmSync(at(identityFileName))
   expect((await machine.down(machine.lab('local'))).exit).toBe(0)
   expect(await machine.up(machine.lab('docker'))).toMatchObject({ exit: 0, changes: [] })
 })
@@ -76,8 +76,8 @@ test.each([
 ])('after a last up with the registry at %s, the local down leaves the CA to %j', async (address, keys) => {
   await machine.run('up', machine.lab('local'), [hosts()])
   writeFileSync(at('network.json'), JSON.stringify({ subnet: '198.51.100.0/24', addresses: {} }))
-  await (await openAuthority(stateFolder('test'), 'test')).server('registry', [address])
-  rmSync(at(recordName))
+  await (await openCa(stateFolder('test'), 'test')).server('registry', [address])
+  rmSync(at(identityFileName))
   await machine.down(machine.lab('local'))
   expect(labsWith('pki/ca.key')).toEqual(keys)
 })

@@ -24,7 +24,7 @@ import {
  * is detected only if it ran `up` last: the registry's certificate then has an address outside the owner's subnet.
  */
 export async function findUnrecordedLab(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
-  if (await docker.isHere?.().catch(() => false)) return 'docker'
+  if (await docker.hasResources?.().catch(() => false)) return 'docker'
   const subnet = readRecord(labLayout(folder).network)?.subnet
   const addresses = readAddresses(join(folder, 'pki/registry.crt'))
   if (subnet === undefined || addresses.length === 0) return undefined

@@ -3,7 +3,7 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
-import { balancerOf } from '../../roles/load-balancer/role.ts'
+import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from './lab-systems.ts'
 
 /** A TCP port that clients and browsers use. */
@@ -30,7 +30,7 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
     ),
   )
   const [worker = pickControlPlane(run)] = run.lab.groups.get('workers') ?? []
-  const balancer = balancerOf(run.view(sharedTarget)) ?? worker
+  const balancer = loadBalancerHostOf(run.view(sharedTarget)) ?? worker
   const hostPorts = systemsIn(run).flatMap(({ system, use: { opens = {} } }) =>
     Object.entries(opens).map(([purpose, port]) => ({
       target: port === 80 || port === 443 ? balancer : worker,

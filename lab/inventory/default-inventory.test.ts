@@ -9,9 +9,9 @@ import type { Run } from '../../engine/play/run.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { useStateHome } from '../../engine/testing/scratch.ts'
 import { commandsByName } from '../program/commands.mjs'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { stepOf } from '../testing/machine.ts'
-import { adaptToMachine, chooseInventory, type Machine } from './default-inventory.ts'
+import { applyDefaultInventory, chooseInventory, type Machine } from './default-inventory.ts'
 
 let announced: string[]
 useStateHome()
@@ -85,7 +85,7 @@ test('a suggested command names `local` if the user did: a plain one may mean an
       command = commandFor(run.lab, 'up')
     }
     // With `anyLab`, a default lab that runs on this machine does not end the run.
-    await inProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], anyLab: true, perform }])
+    await runInProcess('status', args, env, () => [{ title: 'Suggest', roles: [], groups: [], anyLab: true, perform }])
     return command
   }
   expect(await suggested('-i', 'local')).toBe('npx zx playbooks/up.mjs --inventory local')
@@ -103,7 +103,7 @@ test.each([
   onTestFinished(() => process.chdir(cwd))
   process.chdir(join(project, folder))
   const run = (...args: string[]) =>
-    inProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
+    runInProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
   expect((await run()).stdout).toContain(warning)
   expect((await run('-i', 'local')).stdout).not.toContain('is not used')
 })
@@ -126,6 +126,6 @@ test.each([
   process.stderr.isTTY = answer !== undefined
   typeAnswers(answer ?? 'yes')
   const read = { values: { yes }, args: [] }
-  const { inventory } = await adaptToMachine(optionsOf('status', read, { summary: '' }), read, process.stderr)
+  const { inventory } = await applyDefaultInventory(optionsOf('status', read, { summary: '' }), read, process.stderr)
   expect(inventory).toBe(isUsed ? 'andamio.yaml' : 'local')
 })

@@ -3,8 +3,8 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
-import { textOfFile } from '../../engine/inventory/text-file.ts'
-import { agrees } from '../../engine/play/confirm.ts'
+import { decodeTextFile } from '../../engine/inventory/text-file.ts'
+import { promptYesNo } from '../../engine/play/confirm.ts'
 import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
@@ -13,7 +13,7 @@ import { RunStopped } from '../../engine/play/stop.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
-import { visibleParts } from '../../providers/local/lab-of-another.ts'
+import { findNetworkObjects } from '../../providers/local/discovery.ts'
 import { unsupportedMachine, whyUnsupported } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
 
@@ -36,13 +36,13 @@ export const projectInventory = 'andamio.yaml'
 const localLab = 'lab'
 const dockerInventories = ['docker', 'small']
 /** Below this, the lab of docker.yaml has too little memory for its builds. */
-const comfortableMemory = 5 * 2 ** 30
+const recommendedMemory = 5 * 2 ** 30
 
 /** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. Deleted with the state folder. */
 const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 
 /** Fills in the inventory if neither the command line nor a plan names one. Warns on native Windows. */
-export async function adaptToMachine(
+export async function applyDefaultInventory(
   options: Options,
   read: Read,
   stderr: Output,
@@ -62,14 +62,14 @@ export async function adaptToMachine(
 
 /** A project inventory without `apps` must opt in, because scripts for earlier releases expect the default lab. */
 async function usesProjectInventory({ yes }: Options): Promise<boolean> {
-  const text = await readFile(projectInventory).then(textOfFile, () => '')
+  const text = await readFile(projectInventory).then(decodeTextFile, () => '')
   if (/^(apps|default):/m.test(text)) return true
   // `down --yes` must not choose another lab than it does in a script.
   if (!/^roles:/m.test(text) || yes || !process.stdin.isTTY || !process.stderr.isTTY) return false
   const question =
     `${projectInventory} has roles. With the line \`default: true\` in it, commands use it without asking.\n` +
     'Use it now, in place of the default lab? (yes/no) '
-  return agrees(question, new AbortController().signal).catch(error => {
+  return promptYesNo(question, new AbortController().signal).catch(error => {
     if (!(error instanceof RunStopped)) throw error
     process.stderr.write('\n')
     const next = 'Run again and answer, or give --inventory.'
@@ -84,7 +84,7 @@ function findProjectInventory(folder: string = process.cwd()): string | undefine
   return dirname(folder) === folder ? undefined : findProjectInventory(dirname(folder))
 }
 
-export const warnOfIgnored = (ignored: string, used: string, lab: string): string =>
+export const describeIgnoredInventory = (ignored: string, used: string, lab: string): string =>
   `${ignored} is not used, because ${ignored === projectInventory ? 'it has no apps and no `default: true`' : 'it is in another folder'}: ` +
   `this command is for the lab ${lab}. Choose with --inventory ${ignored} or --inventory ${used}`
 
@@ -137,7 +137,7 @@ async function findDockerInventory(machine: Machine): Promise<{ inventory: strin
   const labs = listLabsWithHosts()
   if (labs.length > 0) return { obstacle: `You have a lab already (${labs.join(', ')}): give its --inventory.` }
   try {
-    return { inventory: (await machine.dockerMemory()) < comfortableMemory ? 'small' : 'docker' }
+    return { inventory: (await machine.dockerMemory()) < recommendedMemory ? 'small' : 'docker' }
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const { message, cause, next = '' } = error.failure
@@ -169,6 +169,6 @@ const thisMachine = (): Machine => ({
   whyNotLocal: whyUnsupported(),
   isRoot: isRoot(),
   hasLocalLab: async () =>
-    existsSync(labLayout(stateFolder(localLab)).uplink) || (await visibleParts(localLab)).namespace,
-  dockerMemory: async () => (await (await import('../../providers/docker/provider.ts')).usableEngine()).memory,
+    existsSync(labLayout(stateFolder(localLab)).uplink) || (await findNetworkObjects(localLab)).namespace,
+  dockerMemory: async () => (await (await import('../../providers/docker/provider.ts')).requireUsableEngine()).memory,
 })

@@ -3,11 +3,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
-import type { SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf } from '../../engine/inventory/provider-fields.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
-import { ec2Needs } from '../../providers/ec2/needs.ts'
+import { validateEc2Inventory } from '../../providers/ec2/validate.ts'
 import { validatePorts } from './lab-ports.ts'
-import { networkNeeds } from './network-needs.ts'
+import { validateNetworks } from './network-validation.ts'
 import * as roles from './roles.ts'
 
 const roleVars = Object.fromEntries(Object.values(roles).map(role => [role.name, role.vars]))
@@ -16,9 +16,9 @@ const parse = (text: string) =>
   parseInventory('ec2.yaml', text, {
     roleVars,
     needs: (lab, refuse) => {
-      ec2Needs(lab, refuse)
+      validateEc2Inventory(lab, refuse)
       validatePorts(lab, refuse)
-      networkNeeds(lab, refuse)
+      validateNetworks(lab, refuse)
     },
   })
 
@@ -129,7 +129,7 @@ test('the guide names the required vCPU quota, and the highest cost of CPU credi
       readFile(new URL(`../../${path}`, import.meta.url), 'utf8'),
     ),
   )
-  const types = parse(own ?? '').hosts.map(({ size }) => (size as SizeOf<'ec2'>).type)
+  const types = parse(own ?? '').hosts.map(({ size }) => (size as HostFieldsOf<'ec2'>).type)
   // Every type below t3.xlarge has two vCPUs.
   expect(types.filter(type => !/^t3\.(micro|small|medium|large)$/.test(type))).toEqual([])
   const processors = types.length * 2

@@ -4,14 +4,14 @@ import { loadInventory } from '../../engine/inventory/load.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { catchProblems, describeProblem } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
-import { inventoryNeeds } from './lab-needs.ts'
+import { inventoryValidator } from './lab-validation.ts'
 import * as roles from './roles.ts'
 
 const fixture = (path: string) => fileURLToPath(new URL(`fixtures/${path}`, import.meta.url))
 const roleVars = Object.fromEntries(Object.values(roles).map(role => [role.name, role.vars]))
 
 it('reports a duplicate address from ssh_config at the host, not at the common settings', async () => {
-  const options = { cwd: process.cwd(), builtinFolder: '', roleVars, needs: inventoryNeeds([]) }
+  const options = { cwd: process.cwd(), builtinFolder: '', roleVars, needs: inventoryValidator([]) }
   await expect(loadInventory(fixture('shared-by-ssh-config/lab.yaml'), options)).rejects.toMatchObject({
     failure: {
       message: 'hosts.a-root: is at the address of a, too: 127.0.0.21',
@@ -24,7 +24,7 @@ const build = [play('Build', { on: 'all', roles: [roles.kubernetes, roles.nfsSer
 
 function problemsOf(hosts: string, steps = build): readonly string[] {
   const text = `lab: own\nprovider: static\nstatic: { sshConfig: none }\nhosts:\n  ${hosts}\ngroups: { cluster: {} }\n`
-  const problems = catchProblems(() => parseInventory('lab.yaml', text, { roleVars, needs: inventoryNeeds(steps) }))
+  const problems = catchProblems(() => parseInventory('lab.yaml', text, { roleVars, needs: inventoryValidator(steps) }))
   return problems.map(describeProblem)
 }
 

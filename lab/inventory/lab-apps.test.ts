@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { limits } from '../../kube/manifest/read/reading.ts'
+import { limits } from '../../kube/manifest/read/parsed.ts'
 import { configMap } from '../../kube/manifest/read/testing/folder.ts'
 import { deployment, gateway, textOf } from '../../kube/manifest/testing/objects.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 /** `up --check` with one app for each of these folders. Returns all that it prints, in one line. */
 async function check(files: Readonly<Record<string, string | Buffer>>, folders: readonly string[], entry: object = {}) {
@@ -27,7 +27,7 @@ async function check(files: Readonly<Record<string, string | Buffer>>, folders: 
   writeFileSync(join(folder, 'lab.yaml'), stringify(inventory))
   const plan = join(folder, 'plan.json')
   const homes = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-  const { exit, stdout, stderr } = await inProcess(
+  const { exit, stdout, stderr } = await runInProcess(
     'up',
     ['-i', join(folder, 'lab.yaml'), '--check', '--diff', '--out', plan],
     homes,

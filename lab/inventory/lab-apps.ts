@@ -1,5 +1,5 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { RefuseHost } from '../../engine/inventory/parse.ts'
+import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -14,7 +14,7 @@ import type { Catalog } from '../../kube/manifest/catalog.ts'
 import type { BuildOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { lint } from '../../kube/manifest/lint/lint.ts'
-import { failedReading, type Note } from '../../kube/manifest/read/reading.ts'
+import { type Note, toParseFailure } from '../../kube/manifest/read/parsed.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { keyFor, systemImages } from '../../kube/systems/images.ts'
@@ -22,11 +22,11 @@ import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/syste
 import { platformOf } from '../../roles/images/role.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import type { App } from '../apps/app.ts'
-import { refuseFiles, reportFindings } from './lab-findings.ts'
+import { reportFindings, throwFileErrors } from './lab-findings.ts'
 import { type AppImageUse, describeOrigins, listImageUses } from './lab-images.ts'
-import { planNodes } from './lab-requests.ts'
 import { systems } from './lab-systems.ts'
-import { expectedServiceSubnet } from './network-needs.ts'
+import { expectedServiceSubnet } from './network-validation.ts'
+import { planNodes } from './resource-requests.ts'
 import * as roles from './roles.ts'
 import { ingress } from './systems.ts'
 
@@ -39,7 +39,7 @@ export const isReservedName = (name: string): boolean =>
 const appName = /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/
 
 /** Checks of `apps` beyond its schema. */
-export function validateApps({ apps = {} }: LabHosts, refuse: RefuseHost): void {
+export function validateApps({ apps = {} }: LabHosts, refuse: ReportInventoryProblem): void {
   for (const [name, entry] of Object.entries(apps)) {
     const path = ['apps', name]
     if (!appName.test(name))
@@ -114,7 +114,8 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
       ),
     ),
   )
-  if (all.length > 0) refuseFiles(all, findings, [...[...unbuilt.values()].map(({ advice }) => advice), ...warnings])
+  if (all.length > 0)
+    throwFileErrors(all, findings, [...[...unbuilt.values()].map(({ advice }) => advice), ...warnings])
   const declared = catalog?.objects ?? []
   const ofApps = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
   const images = listImageUses(ofApps, buildsOf(apps), lab)
@@ -157,7 +158,7 @@ function checkSystems({ lab, known, app }: Files): {
       if (app ? system.name === app : !systems.includes(system)) systemImages(used, platformOf(view), system.name)
       return []
     } catch (error) {
-      return failedReading(toFileSystemError(error) ?? error).mistakes
+      return toParseFailure(toFileSystemError(error) ?? error).mistakes
     }
   })
   const catalog = labObjects(view)

@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { serve } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { defineStep } from '../../engine/play/step.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { nearestImage } from '../../kube/images/base-images.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { Catalog } from '../../kube/manifest/catalog.ts'
 import {
   deployment,
@@ -26,13 +26,13 @@ import {
 } from '../../kube/manifest/testing/objects.ts'
 import { labPlays } from '../../playbooks/lib/lab-plays.mjs'
 import type { Steps } from '../program/steps.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { listImageUses } from './lab-images.ts'
 import { findUnavailableImages } from './lab-registries.ts'
 
 const ownRegistry = 'registry.example.org'
-const authority = await makeAuthority('registry', 2)
-const pair = await makeServer(authority, [ownRegistry], 2)
+const authority = await createCaCertificate('registry', 2)
+const pair = await createServerCertificate(authority, [ownRegistry], 2)
 
 /** No request leaves this machine: `ownRegistry` is loopback, and other names fail as in Node without a network. */
 let lookedUp: string[] = []
@@ -77,7 +77,7 @@ async function up(
     ANDAMIO_NO_REGISTRY_CHECK: '',
     no_proxy: '*',
   }
-  const { exit, stdout, stderr } = await inProcess(
+  const { exit, stdout, stderr } = await runInProcess(
     playbook,
     ['-i', join(home, 'lab.yaml'), '--json', ...args],
     env,
@@ -303,7 +303,7 @@ describe('images', () => {
     ['busybox:1.37', 'debian:13'],
     ['ana/node:20', undefined],
   ])('the nearest image to %s is %s', (image, nearest) => {
-    expect(nearestImage(completeName(image) ?? '')).toBe(nearest)
+    expect(nearestImage(normalizeImageName(image) ?? '')).toBe(nearest)
   })
 })
 

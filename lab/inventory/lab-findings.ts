@@ -9,10 +9,10 @@ import { cluster } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { type Finding, mergeRepeats, placeOf } from '../../kube/manifest/lint/finding.ts'
 import { readText } from '../../kube/manifest/read/files.ts'
-import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
 import type { AppImageUse } from './lab-images.ts'
-import { findUnavailableImages, selectOutside } from './lab-registries.ts'
-import { findShortage } from './lab-requests.ts'
+import { findUnavailableImages, selectExternalImages } from './lab-registries.ts'
+import { findResourceShortage } from './resource-requests.ts'
 
 const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
   findings
@@ -27,7 +27,7 @@ const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
 const listValid = (findings: readonly Finding[]): readonly Finding[] => findings.filter(({ isInvalid }) => !isInvalid)
 
 /** Downgrades an error to a warning if the cluster might resolve it but could not be queried. */
-function unconfirmed(finding: Finding): Finding {
+function downgradeUnconfirmed(finding: Finding): Finding {
   if (!finding.isResolved || !isError(finding)) return finding
   const next = `${finding.next}\nThis will fail unless the cluster has it already; the plan could not ask.`
   return { ...finding, severity: 'warning', next }
@@ -48,28 +48,28 @@ const toNotices = (findings: readonly Finding[]): readonly UnsentNotice[] =>
     .map(finding => toNotice(placeOf(finding), finding.message, finding.next, isError(finding)))
 
 /** Throws one error with all mistakes and invalid objects. The other findings are attached, since no run starts. */
-export function refuseFiles(
+export function throwFileErrors(
   mistakes: readonly Failure[],
   findings: readonly Finding[],
   warnings: readonly UnsentNotice[],
 ): void {
   const all = [...mistakes, ...listInvalid(findings)]
   try {
-    refuseMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
+    assertNoMistakes([...new Map(all.map(mistake => [`${mistake.place} ${mistake.message}`, mistake])).values()])
   } catch (error) {
-    const unread = readFlawedFiles(mistakes)
+    const unread = readInvalidManifests(mistakes)
     const mayBeUnread = ({ missing }: Finding) => unread.some(words => missing?.every(word => words.has(word)))
     // An entry supplies the object, from a file that cannot be read.
     const isSupplied = ({ missing: [kind, name] = [] }: Finding) =>
       mistakes.some(({ place }) => place?.toLowerCase().endsWith(`.${kind}s.${name}`.toLowerCase()))
     const known = listValid(findings).filter(finding => !mayBeUnread(finding) && !isSupplied(finding))
-    if (error instanceof AndamioError) error.warnings = [...warnings, ...toNotices(known.map(unconfirmed))]
+    if (error instanceof AndamioError) error.warnings = [...warnings, ...toNotices(known.map(downgradeUnconfirmed))]
     throw error
   }
 }
 
 /** Returns the words in each invalid manifest file, which may define an object that seems to be missing. */
-function readFlawedFiles(mistakes: readonly Failure[]): readonly ReadonlySet<string>[] {
+function readInvalidManifests(mistakes: readonly Failure[]): readonly ReadonlySet<string>[] {
   const files = mistakes.flatMap(({ code, place = '' }) => (code.startsWith('manifest-') ? place.split(/:\d/, 1) : []))
   return [...new Set(files)].flatMap(file => {
     try {
@@ -126,21 +126,22 @@ export function reportFindings(
 
   const first = step('Check the manifests against the inventory', async run => {
     isNew = !hasHosts(run)
-    const certain = findShortage(run.lab, objects)
-    const shortage = isNew ? !certain && run.lab.apps && findShortage(run.lab, objects, false) : certain
+    const certain = findResourceShortage(run.lab, objects)
+    const shortage = isNew ? !certain && run.lab.apps && findResourceShortage(run.lab, objects, false) : certain
     if (shortage) run.emit(toNotice(run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? ''))
     const known = isNew
       ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
       : findings.filter(({ isResolved }) => !isResolved)
     report(run, known, isNew ? unbuilt : undefined)
-    if (isNew) refuseMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
+    if (isNew) assertNoMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
     refuseFatal(run, known)
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {
     const open = findings.filter(({ isResolved }) => isResolved)
     if (isNew) return
-    const known = open.length + selectOutside(run, images).length > 0 ? await confirm(run, open, images) : []
+    const known =
+      open.length + selectExternalImages(run, images).length > 0 ? await confirmWithCluster(run, open, images) : []
     report(run, known, unbuilt)
     refuseFatal(run, known)
   })
@@ -149,7 +150,7 @@ export function reportFindings(
 }
 
 /** The findings that the cluster does not resolve, and the images that it lacks and cannot pull. */
-async function confirm(
+async function confirmWithCluster(
   run: Run,
   findings: readonly Finding[],
   images: readonly AppImageUse[],
@@ -157,12 +158,12 @@ async function confirm(
   const session = await run.api(cluster).catch(() => undefined)
   if (session?.is === 'absent') return [...(await findUnavailableImages(run, images)), ...findings]
   // The next step reports a cluster that does not answer.
-  if (session?.is !== 'present') return findings.map(unconfirmed)
+  if (session?.is !== 'present') return findings.map(downgradeUnconfirmed)
   const { reader } = session.state
   const lookUp = async (finding: Finding) => ((await finding.isResolved?.(reader)) ? [] : [finding])
   const results = await Promise.all([
     findUnavailableImages(run, images, reader).catch(() => []),
-    ...findings.map(finding => lookUp(finding).catch(() => [unconfirmed(finding)])),
+    ...findings.map(finding => lookUp(finding).catch(() => [downgradeUnconfirmed(finding)])),
   ])
   return results.flat()
 }

@@ -1,14 +1,14 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { madeImage } from '../../kube/images/base-images.ts'
+import { findMirrorBaseImage } from '../../kube/images/base-images.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
 import { type BuildOf, imageOf, readDockerfileOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
 import { selectNodes, startsPods } from '../../kube/manifest/lint/placement.ts'
 import { containerFields, valuesAt } from '../../kube/manifest/references.ts'
 import { images as clusterImages } from '../../kube/versions.ts'
-import { planNodes } from './lab-requests.ts'
+import { planNodes } from './resource-requests.ts'
 
 /** A container image or a Dockerfile's base image that the app does not build. */
 export interface AppImageUse extends Pick<Finding, 'declared' | 'path' | 'place'> {
@@ -40,12 +40,12 @@ export function listImageUses(
           place: dockerfile.placeOf(line),
           written,
           reference,
-          isMirrored: hasMirror && madeImage(reference) !== undefined,
+          isMirrored: hasMirror && findMirrorBaseImage(reference) !== undefined,
           dockerfile: dockerfile.build.dockerfile,
           isNeeded: true,
         }))
       const [written] = valuesAt(container.value, 'image').map(String)
-      const reference = written && completeName(written)
+      const reference = written && normalizeImageName(written)
       if (build || !written || !reference) return []
       const isMirrored = hasMirror && Object.values<string>(clusterImages).includes(reference)
       const isNeeded = startsPods(declared.object) && selectNodes(declared.object, nodes).length > 0

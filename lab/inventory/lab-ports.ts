@@ -1,11 +1,11 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { RefuseHost } from '../../engine/inventory/parse.ts'
-import { givenVars, inventoryView } from '../../engine/play/role.ts'
+import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
+import { inventoryVarsOf, inventoryView } from '../../engine/play/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { type AnySystem, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
-import type { From, OpenPort } from '../../providers/ec2/lab.ts'
+import type { OpenPort, TrafficSource } from '../../providers/ec2/lab.ts'
 import { loadBalancer } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
@@ -16,7 +16,7 @@ const controlPlane = { group: controlPlaneGroup }
 
 const open = (
   to: string,
-  from: From,
+  from: TrafficSource,
   protocol: 'tcp' | 'udp',
   ports: number | [number, number],
   what: string,
@@ -76,7 +76,7 @@ export function systemsInInventory(lab: LabHosts, known: readonly AnySystem[] = 
 /** Ports of the load balancer and the name server, if the storage host runs them. */
 function ingressPorts(lab: LabHosts): readonly OpenPort[] {
   const [storage = ''] = lab.groups.get('storage') ?? []
-  const has = ({ name }: { readonly name: string }) => givenVars(lab, storage, name).installed === true
+  const has = ({ name }: { readonly name: string }) => inventoryVarsOf(lab, storage, name).installed === true
   const balanced = [
     open('storage', 'clients', 'tcp', 80, 'load balancer, HTTP'),
     open('storage', 'clients', 'tcp', 443, 'load balancer, HTTPS'),
@@ -94,7 +94,7 @@ function mountdPort({ hosts, groups }: LabHosts): number {
 }
 
 /** Refuses a port that cannot be opened. */
-export function validatePorts(lab: LabHosts, refuse: RefuseHost): void {
+export function validatePorts(lab: LabHosts, refuse: ReportInventoryProblem): void {
   const port = mountdPort(lab)
   const [storage] = lab.groups.get('storage') ?? []
   if (Number.isInteger(port) && port >= 1 && port <= 65535) return

@@ -15,13 +15,13 @@ import type { AnyObject } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { nearestImage } from '../../kube/images/base-images.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { hasPulled } from '../../kube/images/dockerfile-build.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
 import { imageOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
-import { fieldAt } from '../../kube/manifest/read/reading.ts'
+import { fieldAt } from '../../kube/manifest/read/parsed.ts'
 import { containerFields, podSpecOf, valuesAt } from '../../kube/manifest/references.ts'
 import { RegistryError } from '../../kube/registry/client.ts'
 import { inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
@@ -37,7 +37,7 @@ import { findPlatform } from './platform.ts'
 const limitSeconds = 5
 
 /** Registry names that may resolve to another server on this machine than on a node. */
-const isLabName = (registry: string): boolean =>
+const isInternalRegistry = (registry: string): boolean =>
   isIP(registry.replace(/:\d+$/, '')) !== 0 ||
   /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
 
@@ -47,10 +47,12 @@ type Availability =
   | { readonly is: 'unreachable' | 'unknown'; readonly why: string }
 
 /** Selects the images to look up in registries. With `source: upstream`, upstream-checks.ts covers base images. */
-export function selectOutside({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
+export function selectExternalImages({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
   if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
   return uses
-    .filter(({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isLabName(registryOf(reference)))
+    .filter(
+      ({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isInternalRegistry(registryOf(reference)),
+    )
     .filter(({ dockerfile }) => !dockerfile || lab.source === 'mirror')
 }
 
@@ -60,11 +62,11 @@ export async function findUnavailableImages(
   uses: readonly AppImageUse[],
   reader?: ClusterReader,
 ): Promise<readonly Finding[]> {
-  const outside = selectOutside(run, uses)
+  const outside = selectExternalImages(run, uses)
   if (outside.length === 0) return []
   if (run.lab.source === 'upstream') await findPlatform(run)
   const access = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
-  const lacking = await selectLacking(run, outside, reader)
+  const lacking = await selectMissing(run, outside, reader)
   const queried = isAirGapped(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
   const results = await queryRegistries(run, queried, access)
   const checked = queried.map(use => ({
@@ -88,7 +90,7 @@ function isAirGapped({ source, vars }: LabHosts): boolean {
 }
 
 /** Leaves out the images that a node has pulled, and the bases of those that are built already. */
-async function selectLacking(
+async function selectMissing(
   run: Run,
   uses: readonly AppImageUse[],
   reader: ClusterReader | undefined,
@@ -99,7 +101,7 @@ async function selectLacking(
   const present = [
     ...pods.flatMap(listPulled),
     ...nodes.flatMap(({ status }) => valuesAt(status, 'images.names')).map(String),
-  ].map(completeName)
+  ].map(normalizeImageName)
   const view = run.view(sharedTarget)
   const cache = new ImageCache(join(cacheFolder(), 'images', run.lab.source))
   const lacking: AppImageUse[] = []

@@ -5,7 +5,7 @@ import { beforeEach, expect, it } from 'vitest'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { defineSystem, systemsOf } from '../../kube/systems/system.ts'
 import { viewOf } from '../../roles/testing/role-fixture.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const always = (name: string, requires: readonly string[] = []) =>
   defineSystem({ name, summary: '', vars: {}, requires, use: () => ({}) })
@@ -50,7 +50,7 @@ vars: { ${vars} }
   await writeFile(join(folder, 'lab.yaml'), inventory)
   const homes = { XDG_STATE_HOME: join(folder, 'state'), XDG_CONFIG_HOME: join(folder, 'config') }
   const args = ['--inventory', join(folder, 'lab.yaml'), '--check', '--verbose']
-  const { exit, stdout, stderr } = await inProcess('up', args, homes)
+  const { exit, stdout, stderr } = await runInProcess('up', args, homes)
   return { exit, output: stdout + stderr }
 }
 

@@ -12,9 +12,9 @@ import { expandHome } from '../../engine/state/home.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import {
   type AnySystem,
+  assertKnownFields,
   type CheckedLab,
   defineSystem,
-  refuseUnknownFields,
   type SystemCheck,
   systemsOf,
   type UsedSystem,
@@ -47,7 +47,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
     const system: AnySystem | undefined = typeof make === 'function' ? await make({ defineSystem, resources }) : make
     if (typeof system?.name !== 'string' || typeof system.use !== 'function')
       throw invalid(`${program} exports no system with a name and a function use`)
-    refuseUnknownFields(system)
+    assertKnownFields(system)
     if (systems.some(({ name }) => name === system.name)) throw invalid(`There is a system ${system.name} already`)
     return { ...system, vars: system.vars ?? {}, folder: pathToFileURL(`${folder}/`) }
   })
@@ -86,7 +86,7 @@ export function chosenSystems(run: Run, name: string | undefined): readonly Used
 }
 
 /** Calls `work` with the context of a system's checks, and always cleans up what the checks started. */
-export async function withLab<T>(
+export async function withCheckContext<T>(
   run: Run,
   keep: boolean,
   work: (labFor: (system: AnySystem) => CheckedLab) => Promise<T>,
@@ -107,5 +107,5 @@ export async function withLab<T>(
 }
 
 /** Adds the ids that checks leave out: `kv-1`, `kv-2`. */
-export const numbered = ({ name }: AnySystem, list: readonly SystemCheck[]): readonly Check[] =>
+export const withDefaultIds = ({ name }: AnySystem, list: readonly SystemCheck[]): readonly Check[] =>
   list.map((check, index) => ({ ...check, id: check.id ?? `${name}-${index + 1}` }))

@@ -4,11 +4,11 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import { type ProviderName, providerFields, providerNames } from '../../engine/inventory/provider-fields.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
 import { play } from '../../engine/play/play.ts'
-import { inventoryNeeds } from './lab-needs.ts'
+import { inventoryValidator } from './lab-validation.ts'
 import * as roles from './roles.ts'
 
 const roleVars = Object.fromEntries(Object.values(roles).map(role => [role.name, role.vars]))
-const needs = inventoryNeeds([play('Build', { on: 'all', roles: [roles.kubernetes, roles.controlPlane] })])
+const needs = inventoryValidator([play('Build', { on: 'all', roles: [roles.kubernetes, roles.controlPlane] })])
 
 const settings: Readonly<Record<ProviderName, object>> = {
   local: {},

@@ -6,7 +6,7 @@ import { Encrypter, generateIdentity, identityToRecipient } from 'age-encryption
 import { describe, expect, it } from 'vitest'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { argvOfPlan, optionsOfPlan, readPlan } from '../program/plan.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const folder = useSharedFolder()
 const inventory = join(folder, 'lab.yaml')
@@ -36,7 +36,7 @@ async function check(lines: readonly string[], flags: readonly string[] = [], { 
   writeFileSync(inventory, ['lab: own-vars', 'provider: local', hosts, ...lines, ...groups].join('\n'))
   const env = { XDG_STATE_HOME: folder, XDG_CACHE_HOME: folder, XDG_CONFIG_HOME: folder, ANDAMIO_AGE_KEY: ageKey }
   const args = [...(playbook === 'drift' ? [] : ['--check']), '--json', '-i', inventory, ...flags]
-  const { exit, stdout, stderr } = await inProcess(playbook, args, env)
+  const { exit, stdout, stderr } = await runInProcess(playbook, args, env)
   const paths = [...new Set(stdout.match(/(?<="id":")\/(web|db)\/[^"]+/g))]
   return { exit, paths, stdout, output: stdout + stderr }
 }

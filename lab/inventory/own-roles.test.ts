@@ -8,7 +8,7 @@ import type { Event } from '../../engine/report/events.ts'
 import { file } from '../../engine/resources/file.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const folder = useSharedFolder()
 
@@ -38,7 +38,7 @@ async function check(playbook: string, lines: readonly string[], ...flags: strin
   const inventory = join(folder, 'lab.yaml')
   writeFileSync(inventory, ['lab: own-roles', 'provider: local', ...lines].join('\n'))
   const env = { XDG_STATE_HOME: folder, XDG_CACHE_HOME: folder, XDG_CONFIG_HOME: folder }
-  const { exit, stdout, stderr } = await inProcess(playbook, ['--check', '--json', '-i', inventory, ...flags], env)
+  const { exit, stdout, stderr } = await runInProcess(playbook, ['--check', '--json', '-i', inventory, ...flags], env)
   const events = stdout
     .trim()
     .split('\n')
@@ -105,7 +105,7 @@ async function playOn(on: string) {
     resources: () => [file({ path: '/own', content: '' })],
   })
   const steps = () => [play('Own', { on, roles: [role] })]
-  return (await inProcess('up', ['--check', '--json', '-i', inventory], env, steps)).stdout
+  return (await runInProcess('up', ['--check', '--json', '-i', inventory], env, steps)).stdout
 }
 
 it("a playbook plays on a host by its name, and warns if one of the lab's groups hides it", async () => {

@@ -32,7 +32,7 @@ export async function findPlatform(run: Run): Promise<void> {
       next: 'Use 64-bit x86 or ARM hosts with a 64-bit operating system.',
     })
   const given = run.varsOf(sharedTarget, 'images').platform ?? run.varsOf(sharedTarget, 'manifests').platform
-  if (found.length > 1 && given === undefined && !(await runsMixed(run, platforms)))
+  if (found.length > 1 && given === undefined && !(await hasMixedCluster(run, platforms)))
     throw usageError({
       code: 'architectures-mixed',
       message: 'The nodes have different CPU architectures, and images are built for one',
@@ -73,7 +73,7 @@ async function architectureOf(run: Run, host: string): Promise<string | undefine
 }
 
 /** Whether a cluster may already run on hosts of both architectures: it is not refused. */
-async function runsMixed(run: Run, platforms: ReadonlyMap<string, string>): Promise<boolean> {
+async function hasMixedCluster(run: Run, platforms: ReadonlyMap<string, string>): Promise<boolean> {
   const existing = [...platforms].filter(([host]) => run.found.get(host)?.is !== 'absent')
   const [controlPlane] = run.lab.groups.get(controlPlaneGroup) ?? []
   if (controlPlane === undefined || new Set(existing.map(([, platform]) => platform)).size < 2) return false

@@ -45,14 +45,14 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
       return hosts.map(host => [host.name, { path, flavour: flavourOf(lab, host) }] as const)
     }),
   )
-  const boots = {
+  const bootFiles = {
     // The Linux version may depend on the build.
     kernel: async () => join(await folderOf(cacheFolder, kernel), 'linux'),
     images: new Map(images.flat()),
   }
-  return make(context, boots, {
+  return make(context, bootFiles, {
     // The whole lab depends on the API server, and etcd loses its leadership if it is late.
-    urgent: ['control-plane', 'etcd'],
+    highPriorityGroups: ['control-plane', 'etcd'],
     ports: publishedPorts,
     async listBuildPackages() {
       if (lab.mirror) return []

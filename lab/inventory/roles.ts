@@ -1,6 +1,6 @@
 import { labKey } from '../../engine/inventory/lab.ts'
 import { defineRole } from '../../engine/play/role.ts'
-import { clientAccess, noClientFile } from '../../roles/clients/role.ts'
+import { clientAccess, clientFileAbsent } from '../../roles/clients/role.ts'
 import system from '../../systems/file-manager/system.ts'
 import { credentials, variantOf } from '../../systems/file-manager/variants.ts'
 
@@ -32,6 +32,6 @@ export const fileManager = defineRole({
   summary: 'Writes the credentials of the file manager, if the lab has one, for clients on this machine.',
   vars: system.vars,
   resources: ({ variant }, view) => [
-    variantOf(variant) ? clientAccess(view, system.name, credentials) : noClientFile(labKey(view.lab), system.name),
+    variantOf(variant) ? clientAccess(view, system.name, credentials) : clientFileAbsent(labKey(view.lab), system.name),
   ],
 })

@@ -1,7 +1,7 @@
 /** Decrypts the secrets that variables of an inventory name, as `{ secret: FILE.age#NAME }`. */
 import { allVarsOf, type LabHosts } from '../../engine/inventory/lab.ts'
 import {
-  type GivenVars,
+  type InventoryVars,
   replaceSecrets,
   type SecretName,
   secretsIn,
@@ -9,7 +9,7 @@ import {
 } from '../../engine/inventory/variables.ts'
 import { ageSecrets } from '../../engine/play/age-secrets.ts'
 import { Secret } from '../../engine/shell/secret.ts'
-import { besideInventory } from '../../providers/static/static.ts'
+import { resolveInventoryPath } from '../../providers/static/static.ts'
 
 /**
  * Returns the lab with a `Secret` in place of each name. Throws `secret-unreadable` only for the roles that are
@@ -20,7 +20,7 @@ export async function decryptVars(lab: LabHosts, options: VarsOptions, played: r
   const values = secretRoles.flatMap(role => allVarsOf(lab, role, entryRoles)).flatMap(vars => Object.values(vars))
   const files = new Map<string, (name: string) => Secret>()
   for (const { file } of values.flatMap(secretsIn))
-    if (!files.has(file)) files.set(file, await ageSecrets(besideInventory(file, lab.file)).catch(throwOnUse))
+    if (!files.has(file)) files.set(file, await ageSecrets(resolveInventoryPath(file, lab.file)).catch(throwOnUse))
   if (files.size === 0) return lab
 
   const read = ({ file, name }: SecretName, role: string): Secret | undefined => {
@@ -32,7 +32,7 @@ export async function decryptVars(lab: LabHosts, options: VarsOptions, played: r
       return Object.assign(new Secret(''), { reveal: throwOnUse(error) })
     }
   }
-  const ofRole = (vars: GivenVars[string], role: string): GivenVars[string] =>
+  const ofRole = (vars: InventoryVars[string], role: string): InventoryVars[string] =>
     secretRoles.includes(role) ? mapValues(vars, value => replaceSecrets(value, secret => read(secret, role))) : vars
   const roles = lab.roles?.map((entry, index) => ({
     ...entry,

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { defineStep } from '../../engine/play/step.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 test.each([
   ['static', 'address: 127.0.0.1', false],
@@ -15,7 +15,7 @@ test.each([
     title: 'Look',
     perform: async run => void seen.push(run.view('web').lab.fact(setsClocksFact).value),
   })
-  const { stdout } = await inProcess(
+  const { stdout } = await runInProcess(
     'up',
     ['--inventory', join(folder, 'lab.yaml'), '--check'],
     { XDG_STATE_HOME: folder },

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { buildOf } from '../identity/locate.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import type { Traits } from './about.ts'
 import { describeCommand } from './commands.mjs'
 import type { Steps } from './steps.ts'
@@ -29,7 +29,7 @@ test.each<[string, boolean, Traits]>([
       },
     },
   ]
-  await inProcess(name, ['-i', join(folder, 'lab.yaml')], { XDG_STATE_HOME: folder }, steps)
+  await runInProcess(name, ['-i', join(folder, 'lab.yaml')], { XDG_STATE_HOME: folder }, steps)
   expect(traits).toMatchObject(expected)
 })
 

@@ -9,7 +9,7 @@ import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { thisMachine } from '../steps/credentials.ts'
 import { eventsOf } from '../testing/events-of.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 type Any = Resource<never, undefined>
 
@@ -34,7 +34,7 @@ async function drift(args: readonly string[], resources: readonly Any[] = [], en
   const role = defineRole({ name: 'files', summary: '', vars: {}, resources: () => [file, ...resources] })
   const steps = () => [play('Write files', { on: thisMachine, roles: [role] })]
   const all = { XDG_STATE_HOME: path('state'), HOME: folder, ...env }
-  const { exit, stdout, stderr } = await inProcess('drift', ['--inventory', path('lab.yaml'), ...args], all, steps)
+  const { exit, stdout, stderr } = await runInProcess('drift', ['--inventory', path('lab.yaml'), ...args], all, steps)
   return { exit, stdout: stdout.replaceAll(folder, '').replace(/\d+\.\d s/, 'N s'), stderr }
 }
 

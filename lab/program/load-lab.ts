@@ -10,15 +10,15 @@ import type { AnyRole } from '../../engine/play/role.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
-import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
 import { versions } from '../../kube/versions.ts'
 import { createsHosts } from '../identity/locate.ts'
 import { checkFiles, loadApps } from '../inventory/lab-apps.ts'
-import { inventoryNeeds, supportWarnings } from '../inventory/lab-needs.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
+import { inventoryValidator, supportWarnings } from '../inventory/lab-validation.ts'
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
@@ -29,7 +29,7 @@ import { upPhases } from './phases.ts'
 import type { Steps } from './steps.ts'
 import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
 import * as vocabulary from './vocabulary.ts'
-import { findApp, type Round } from './watch.ts'
+import { findApp, type WatchRound } from './watch.ts'
 
 /** Groups that the lab's roles use. */
 const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
@@ -57,18 +57,18 @@ export interface LoadedLab {
   readonly warnings: readonly string[]
 }
 
-interface Call {
+interface PlaybookInvocation {
   readonly name: string
   readonly about: About
   readonly options: Options
   /** The file of `--plan`, which names the inventory. */
   readonly planFile: string | undefined
   readonly stderr: Output
-  readonly round: Round | undefined
+  readonly round: WatchRound | undefined
 }
 
 export async function loadLab(
-  { name, about, options, planFile, stderr, round }: Call,
+  { name, about, options, planFile, stderr, round }: PlaybookInvocation,
   steps: Steps,
 ): Promise<LoadedLab> {
   const skipped = splitNames(options.skip)
@@ -82,7 +82,7 @@ export async function loadLab(
     roles: strictWords(name, 'role', vocabulary.roles),
   }
   const list = await stepsOf(name, () => steps(strictWords(name, 'step', api), options))
-  const traits = { buildsLab: createsHosts(list) && mayAct(about, options), ...command?.traits }
+  const traits = { buildsLab: createsHosts(list) && mayChangeLab(about, options), ...command?.traits }
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
   const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
@@ -102,7 +102,7 @@ export async function loadLab(
       playTargets: [...list.flatMap(step => step.groups), etcdGroup],
       anyGroup: list.every(step => step.groups.length === 0),
       providers,
-      needs: inventoryNeeds(list, known),
+      needs: inventoryValidator(list, known),
       ...(options.limit === undefined ? {} : { limit: options.limit }),
     })
   }
@@ -127,7 +127,7 @@ export async function loadLab(
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
   async function readAsWritten(): Promise<readonly AnySystem[]> {
     const written = await loadApps(first, { ...traits, steps: list }, declared, stderr, 'never')
-    if (!about.readOnly) refuseMistakes(written.flatMap(({ mistakes }) => mistakes))
+    if (!about.readOnly) assertNoMistakes(written.flatMap(({ mistakes }) => mistakes))
     return [...declared, ...written.map(({ system }) => system)]
   }
   const warnings = [...new Set(inventoryWarnings), ...supportWarnings(lab)]
@@ -147,7 +147,7 @@ export async function loadLab(
 }
 
 /** Whether this run may change the lab, and so takes its lock. */
-export const mayAct = ({ readOnly, actsWith }: About, { extra }: Options): boolean =>
+export const mayChangeLab = ({ readOnly, actsWith }: About, { extra }: Options): boolean =>
   !readOnly || (actsWith !== undefined && extra[actsWith] === true)
 
 /** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */

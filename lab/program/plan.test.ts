@@ -9,7 +9,7 @@ import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { thisMachine } from '../steps/credentials.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { differences, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
 
@@ -33,7 +33,7 @@ const files = (...names: readonly string[]) =>
   )
 
 const run = (args: readonly string[], instead: Steps) =>
-  inProcess('up', args, { XDG_STATE_HOME: path('state'), HOME: folder }, instead)
+  runInProcess('up', args, { XDG_STATE_HOME: path('state'), HOME: folder }, instead)
 const check = (instead: Steps, ...more: readonly string[]) =>
   run(['--inventory', path('lab.yaml'), '--check', '--out', path('plan.json'), ...more], instead)
 const applyPlan = (instead: Steps, ...more: readonly string[]) => run(['--plan', path('plan.json'), ...more], instead)

@@ -4,12 +4,12 @@ import { readFile } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import * as z from 'zod'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
-import { type Asked, commandFor, flagsOf } from '../../engine/inventory/command-for.ts'
+import { commandFor, flagsOf, type LabSelection } from '../../engine/inventory/command-for.ts'
 import { labsFolder } from '../../engine/play/folders.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Json, Reporter } from '../../engine/report/events.ts'
 import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
-import { counted, shortened } from '../../engine/report/text.ts'
+import { counted, truncateList } from '../../engine/report/text.ts'
 import { isCondition, type Ref } from '../../engine/resource/resource.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
 
@@ -39,7 +39,7 @@ const shape = z.strictObject({
 type PlanFile = z.infer<typeof shape>
 
 /** Options of the run, saved in its plan: it may be applied from another folder. */
-export function askedFor(options: Options): Json {
+export function optionsToSave(options: Options): Json {
   const { inventory, limit, only, skip, var: variables, source, takeOver, pruneData } = options
   const isPath = /[/\\]|\.ya?ml$/.test(inventory)
   return {
@@ -72,7 +72,7 @@ export function planKey(): Uint8Array {
 /** Throws `plan-unreadable` (exit 64) for a file that is not a plan of this playbook. */
 export async function readPlan(file: string, playbook: string): Promise<PlanFile> {
   // An unreadable plan does not name its lab: a command without an inventory would check the default lab.
-  const unusable = (cause: string, asked: Asked = { inventory: 'ITS_INVENTORY' }) =>
+  const unusable = (cause: string, asked: LabSelection = { inventory: 'ITS_INVENTORY' }) =>
     usageError({
       code: 'plan-unreadable',
       message: `${file} is not a plan of ${playbook}`,
@@ -110,7 +110,7 @@ export function argvOfPlan(argv: readonly string[], { asked }: PlanFile): readon
 }
 
 /** Command that makes this plan again, with the same options. */
-const replanCommand = (playbook: string, file: string, asked: Asked): string =>
+const replanCommand = (playbook: string, file: string, asked: LabSelection): string =>
   commandFor({ asked }, playbook, '--check', '--out', file)
 
 export interface PlanRuns {
@@ -136,33 +136,37 @@ export async function performPlan(
   if (found.failure) throw new AndamioError(found.failure, exit)
   if (exit !== exitCode.done && exit !== exitCode.changesFound && exit !== exitCode.unknownsFound) return exit
   const mismatches = differences(plan, found.plan)
-  if (mismatches.length > 0) throw outdated(file, plan, mismatches)
+  if (mismatches.length > 0) throw planOutdatedError(file, plan, mismatches)
   const changedResources = new Set(plan.changes.map(change => keyOf(change.host, change)))
   print(`${file} of ${plan.madeAt}: ${counted(changedResources.size, 'change')}, still up to date.\n`)
-  return apply(permitsOf(file, plan))
+  return apply(createPlanGuard(file, plan))
 }
 
 const keyOf = (host: string, { kind, id }: Ref): string => JSON.stringify([host, kind, id])
 
 /** Also permits resources whose state was unknown when the plan was made. */
-function permitsOf(file: string, plan: PlanFile): (host: string, resource: Ref) => void {
+function createPlanGuard(file: string, plan: PlanFile): (host: string, resource: Ref) => void {
   const named = new Set([...plan.changes, ...plan.unknown].map(each => keyOf(each.host, each)))
   return (host, resource) => {
     if (!named.has(keyOf(host, resource)))
-      throw outdated(file, plan, [`+ ${host} ${resource.kind} ${resource.id}: would change now`])
+      throw planOutdatedError(file, plan, [`+ ${host} ${resource.kind} ${resource.id}: would change now`])
   }
 }
 
 const maxShown = 10
 
-function outdated(file: string, { playbook, madeAt, asked }: PlanFile, mismatches: readonly string[]): AndamioError {
+function planOutdatedError(
+  file: string,
+  { playbook, madeAt, asked }: PlanFile,
+  mismatches: readonly string[],
+): AndamioError {
   return new AndamioError({
     code: 'plan-outdated',
     message: `The plan ${file} is out of date`,
     place: `${file}, of ${madeAt}`,
     cause: [
       'what the plan has and would no longer change (-), and what would change now (+):',
-      ...shortened(mismatches, maxShown),
+      ...truncateList(mismatches, maxShown),
     ].join('\n'),
     next: `Make a new plan: ${replanCommand(playbook, file, asked)}`,
   })
@@ -171,7 +175,7 @@ function outdated(file: string, { playbook, madeAt, asked }: PlanFile, mismatche
 type Compared = Pick<Plan, 'lab' | 'hosts' | 'changes' | 'unknown'>
 
 /** One attribute of a resource with its change: compared as a whole, and printed with the resource's other changes. */
-interface Part {
+interface AttributeChange {
   readonly of: string
   readonly how: string
 }
@@ -181,7 +185,7 @@ interface Part {
  * `- cp file /etc/hosts: +mode 0644, +content (known after create)`.
  */
 export function differences(before: Compared, after: Compared): readonly string[] {
-  const [old, fresh] = [partsOf(withSecretsOf(before, after)), partsOf(after)]
+  const [old, fresh] = [listAttributeChanges(withCurrentSecretDigests(before, after)), listAttributeChanges(after)]
   return [...listMissing(old, fresh).map(line => `- ${line}`), ...listMissing(fresh, old).map(line => `+ ${line}`)]
 }
 
@@ -189,7 +193,7 @@ export function differences(before: Compared, after: Compared): readonly string[
  * The plan with its digests of secrets replaced by current ones if the two cannot be compared: the plan was made on
  * another machine, under another key, or by a release that wrote plain hashes.
  */
-function withSecretsOf<T extends Compared>(plan: T, now: Compared): T {
+function withCurrentSecretDigests<T extends Compared>(plan: T, now: Compared): T {
   const found = new Map(now.changes.map(change => [placeOf(change), change]))
   const comparable = (value: Json, current: Json) => {
     const key = typeof current === 'string' ? keyOfDigest(current) : undefined
@@ -206,13 +210,16 @@ function withSecretsOf<T extends Compared>(plan: T, now: Compared): T {
 
 const placeOf = ({ host, kind, id, attribute }: PlannedChange): string => JSON.stringify([host, kind, id, attribute])
 
-function listMissing(from: ReadonlyMap<string, Part>, to: ReadonlyMap<string, Part>): readonly string[] {
+function listMissing(
+  from: ReadonlyMap<string, AttributeChange>,
+  to: ReadonlyMap<string, AttributeChange>,
+): readonly string[] {
   const byResource = new Map<string, string[]>()
   for (const [key, { of, how }] of from) if (!to.has(key)) byResource.set(of, [...(byResource.get(of) ?? []), how])
   return [...byResource].map(([of, all]) => `${of}: ${all.join(', ')}`)
 }
 
-function partsOf({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string, Part> {
+function listAttributeChanges({ lab, hosts, changes, unknown }: Compared): ReadonlyMap<string, AttributeChange> {
   const parts = [
     { of: `lab ${lab}`, how: hosts.join(', ') },
     ...changes

@@ -5,7 +5,7 @@ import type { Read } from '../../engine/play/read-arguments.mjs'
 import { toFileSystemError } from '../../engine/play/stop.ts'
 import type { About } from './about.ts'
 import { commandsByName } from './commands.mjs'
-import type { ProgramSurroundings } from './run-playbook.ts'
+import type { ProgramEnvironment } from './run-playbook.ts'
 import type { Steps } from './steps.ts'
 
 /**
@@ -17,22 +17,22 @@ export async function statusOf(
   about: About,
   read: Read,
   steps: Steps,
-  surroundings: ProgramSurroundings,
+  environment: ProgramEnvironment,
 ): Promise<ExitCode> {
   // Also if the arguments themselves are invalid.
-  const isJson = programIn(surroundings.argv).args.includes('--json')
-  const report = (work: () => Promise<ExitCode>) => reportErrors(work, surroundings, isJson)
+  const isJson = programIn(environment.argv).args.includes('--json')
+  const report = (work: () => Promise<ExitCode>) => reportErrors(work, environment, isJson)
   return report(async () => {
-    const { adaptToMachine } = await import('../inventory/default-inventory.ts')
+    const { applyDefaultInventory } = await import('../inventory/default-inventory.ts')
     const { traits } = commandsByName.get(name) ?? {}
-    const options = await adaptToMachine(optionsOf(name, read, about), read, surroundings.stderr, traits)
+    const options = await applyDefaultInventory(optionsOf(name, read, about), read, environment.stderr, traits)
     if (about.editLoop) checkEditLoop(options)
     const { runPlaybook } = await import('./run-playbook.ts')
-    if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, surroundings)
+    if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, environment)
     const { repeatOnChanges } = await import('./watch.ts')
     return repeatOnChanges(
-      round => report(() => runPlaybook(name, about, options, steps, surroundings, round)),
-      text => surroundings.stderr.write(`\n${text}\n`),
+      round => report(() => runPlaybook(name, about, options, steps, environment, round)),
+      text => environment.stderr.write(`\n${text}\n`),
     )
   })
 }
@@ -54,7 +54,7 @@ function checkEditLoop(options: Options): void {
 /** Returns the status of `work`, or prints its error and returns the status of that. With `isJson`, also as events. */
 export async function reportErrors<Status>(
   work: () => Promise<Status>,
-  { stdout, stderr, env }: ProgramSurroundings = process,
+  { stdout, stderr, env }: ProgramEnvironment = process,
   isJson = false,
 ): Promise<Status | ExitCode> {
   try {
@@ -64,7 +64,7 @@ export async function reportErrors<Status>(
     if (!(error instanceof AndamioError)) throw error
     const [{ failureText }, { warningsText }, { jsonReporter, startupFailureJson }] = await Promise.all([
       import('../../engine/report/failures.ts'),
-      import('../../engine/report/closing.ts'),
+      import('../../engine/report/run-summary.ts'),
       import('../../engine/report/json.ts'),
     ])
     if (isJson) {

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ask } from '../../engine/play/prompt.ts'
+import { promptUser } from '../../engine/play/prompt.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { createTerminal } from '../../engine/report/terminal.ts'
 
@@ -10,7 +10,7 @@ it('paints nothing over an open question, and keeps the lines of other hosts for
   const screen = new PassThrough({ encoding: 'utf8' })
   const terminal = createTerminal(screen, () => ['a live line'])
   terminal.print(['before'])
-  const answer = ask('Continue? (yes/no) ', new AbortController().signal)
+  const answer = promptUser('Continue? (yes/no) ', new AbortController().signal)
   terminal.print(['meanwhile'])
   vi.advanceTimersByTime(5000)
   expect(screen.read()).toBe('before\n')
@@ -25,6 +25,9 @@ it("wraps a question at the terminal's width", async () => {
   const { isTTY, columns } = process.stderr
   onTestFinished(() => void Object.assign(process.stderr, { isTTY, columns }))
   Object.assign(process.stderr, { isTTY: true, columns: 30 })
-  await ask('  nfs: its disk, with the volume of claim shop/db\nContinue? (yes/no) ', new AbortController().signal)
+  await promptUser(
+    '  nfs: its disk, with the volume of claim shop/db\nContinue? (yes/no) ',
+    new AbortController().signal,
+  )
   expect(questions).toEqual(['  nfs: its disk, with the\n    volume of claim shop/db\nContinue? (yes/no) '])
 })

@@ -8,7 +8,7 @@ import { beforeAll, expect, it, vi } from 'vitest'
 import { quote } from '../../engine/shell/quote.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
 
@@ -66,7 +66,7 @@ async function inThisProcess(playbook: string, question: string, type: string) {
     return true
   })
   try {
-    const ended = await inProcess(playbook, inventoryOf(playbook), env())
+    const ended = await runInProcess(playbook, inventoryOf(playbook), env())
     return { code: ended.exit, output: output + ended.stdout + ended.stderr }
   } finally {
     stdin.mockRestore()

@@ -10,7 +10,7 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { optionsOf } from '../../engine/play/options.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { commandOf, connector } from './run-playbook.ts'
+import { commandOf, createConnector } from './run-playbook.ts'
 
 suiteNeeds('linux', 'ssh-keygen')
 
@@ -93,9 +93,9 @@ it('an interrupt ends the attempts to reach a host', async () => {
   const interrupt = new AbortController()
   const lab = {} as LabHosts
   const emit = (): void => interrupt.abort(new Error('interrupted'))
-  const connect = connector(
+  const connect = createConnector(
     { lab, stateFolder: folder, cacheFolder: folder, emit },
-    { options, retrySeconds: 30, logged: bare => bare, signal: interrupt.signal },
+    { options, retrySeconds: 30, withExecLog: bare => bare, signal: interrupt.signal },
   )
   const endpoint = sshEndpoint({
     port: await findFreePort(),
@@ -109,9 +109,9 @@ it('does not wait for a host without which the run can go on', async () => {
   const folder = writeFolder()
   const options = optionsOf('up', { values: {}, args: [] }, { summary: '', examples: [] })
   let waits = 0
-  const connect = connector(
+  const connect = createConnector(
     { lab: {} as LabHosts, stateFolder: folder, cacheFolder: folder, emit: () => void waits++ },
-    { options, retrySeconds: 30, optional: ['one'], logged: bare => bare, signal: new AbortController().signal },
+    { options, retrySeconds: 30, optional: ['one'], withExecLog: bare => bare, signal: new AbortController().signal },
   )
   const endpoint = sshEndpoint({ port: await findFreePort(), identityFiles: [makeKey(folder, 'key').file] })
   await expect(connect('one', { is: 'running', endpoint, address: '127.0.0.1' })).rejects.toMatchObject({ exit: 69 })

@@ -5,13 +5,13 @@ import { join } from 'node:path'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { type ExitCode, usageError } from '../../engine/errors.ts'
 import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
-import { type Asked, commandFor } from '../../engine/inventory/command-for.ts'
+import { commandFor, type LabSelection } from '../../engine/inventory/command-for.ts'
 import { stateFolder } from '../../engine/play/folders.ts'
 import { askPassphrase } from '../../engine/play/operator-secrets.ts'
 import type { Options } from '../../engine/play/options.ts'
 import { type PlaybookContext, perform } from '../../engine/play/playbook.ts'
 import { backupsFact } from '../../engine/play/run.ts'
-import type { OnAnswers, RunOptions, RunParts } from '../../engine/play/run-parts.ts'
+import type { OnAnswers, RunDependencies, RunOptions } from '../../engine/play/run-parts.ts'
 import { sudoPassword } from '../../engine/play/sudo-passwords.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Output } from '../../engine/report/failures.ts'
@@ -37,17 +37,17 @@ import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
 import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
-import { backupsOf } from '../commands/backup/offer.ts'
+import { backupsOf } from '../commands/backup/loss-prompt.ts'
 import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
-import { warnOfIgnored } from '../inventory/default-inventory.ts'
+import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import type { About } from './about.ts'
-import { type LoadedLab, loadLab, mayAct } from './load-lab.ts'
-import { argvOfPlan, askedFor, optionsOfPlan, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
+import { type LoadedLab, loadLab, mayChangeLab } from './load-lab.ts'
+import { argvOfPlan, optionsOfPlan, optionsToSave, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
-import type { Round } from './watch.ts'
+import type { WatchRound } from './watch.ts'
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
 const labFacts = [
@@ -67,7 +67,7 @@ const labFacts = [
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
-export interface ProgramSurroundings extends ReporterEnvironment {
+export interface ProgramEnvironment extends ReporterEnvironment {
   readonly argv: readonly string[]
 }
 
@@ -76,8 +76,8 @@ export async function runPlaybook(
   about: About,
   given: Options,
   steps: Steps,
-  surroundings: ProgramSurroundings,
-  round?: Round,
+  environment: ProgramEnvironment,
+  round?: WatchRound,
 ): Promise<ExitCode> {
   const plan = given.plan === undefined ? undefined : await readPlan(given.plan, name)
   const options = {
@@ -87,17 +87,19 @@ export async function runPlaybook(
     ...(about.editLoop && given.extra.strict ? { strict: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
-  const { stdout, stderr } = surroundings
+  const { stdout, stderr } = environment
   const loaded = await loadLab({ name, about, options, planFile: given.plan, stderr, round }, steps)
   const { lab, traits } = loaded
-  const mayChange = mayAct(about, options)
+  const mayChange = mayChangeLab(about, options)
   const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
   // A partly applied plan is out of date, so the resume command runs its playbook without --plan.
-  const command = commandOf(name, plan ? argvOfPlan(surroundings.argv, plan) : surroundings.argv)
+  const command = commandOf(name, plan ? argvOfPlan(environment.argv, plan) : environment.argv)
 
-  const reporters = await openReporters(about, options, asked, surroundings)
-  const logged = await execLog(options.execLog)
-  const ignored = options.ignoredInventory ? [warnOfIgnored(options.ignoredInventory, options.inventory, lab.name)] : []
+  const reporters = await openReporters(about, options, asked, environment)
+  const withExecLog = await execLog(options.execLog)
+  const ignored = options.ignoredInventory
+    ? [describeIgnoredInventory(options.ignoredInventory, options.inventory, lab.name)]
+    : []
   if (about.quiet) for (const text of ignored) stderr.write(`${text}\n`)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !mayChange || options.check || options.json
@@ -133,10 +135,11 @@ export async function runPlaybook(
         leaseOn,
         facts: [...labFacts, ...credentialFacts(loaded.systems)],
         known: initialFacts(loaded, options),
-        outdated: round?.outdated,
+        filesChanged: round?.filesChanged,
         provider: context => providerFor(context, loaded.systems),
-        connect: (context, signal) => connector(context, { options, retrySeconds, optional, logged, signal, round }),
-        ...recorder(surroundings.env.ANDAMIO_RECORD_ANSWERS),
+        connect: (context, signal) =>
+          createConnector(context, { options, retrySeconds, optional, withExecLog, signal, round }),
+        ...createAnswerRecorder(environment.env.ANDAMIO_RECORD_ANSWERS),
       },
     )
   if (given.plan === undefined || plan === undefined) return run(options, {})
@@ -150,19 +153,19 @@ export async function runPlaybook(
 async function openReporters(
   about: About,
   options: Options,
-  asked: Asked,
-  surroundings: ReporterEnvironment,
+  asked: LabSelection,
+  environment: ReporterEnvironment,
 ): Promise<PlaybookContext['reporters']> {
-  if (about.quiet) return [failureReporter(surroundings)]
+  if (about.quiet) return [failureReporter(environment)]
   const { limit, only, skip, out } = options
   const fix = commandFor({ asked: { ...asked, limit, only, skip, var: options.var } }, 'up')
   const reports = {
     ...options,
     ...(about.tells === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
     findings: about.tells === 'findings',
-    ...(out ? { planFile: { file: out, asked: askedFor(options) } } : {}),
+    ...(out ? { planFile: { file: out, asked: optionsToSave(options) } } : {}),
   }
-  return reportersFor(reports, surroundings)
+  return reportersFor(reports, environment)
 }
 
 const initialFacts = (
@@ -210,14 +213,14 @@ const brokenPipeMessage = (command: string): string =>
   `To resume: ${command}\n`
 
 /** Opened before anything is done, and also if no command is run on a host. */
-async function execLog(file: string | undefined): Promise<Wrap> {
+async function execLog(file: string | undefined): Promise<ConnectionWrapper> {
   if (file === undefined) return connection => connection
   const { openExecLog } = await import('../../engine/connection/exec-log.ts')
   return openExecLog(file)
 }
 
 /** For test/hosts/pristine.e2e.ts: every probe's answer goes to a file, one JSON line each. */
-function recorder(file: string | undefined): { onAnswers?: OnAnswers } {
+function createAnswerRecorder(file: string | undefined): { onAnswers?: OnAnswers } {
   if (!file) return {}
   return {
     onAnswers(target, answers) {
@@ -247,29 +250,29 @@ export function watchStdoutClosed(stdout: Output, onEpipe: () => void): AbortSig
 }
 
 /** Wraps a connection. */
-export type Wrap = (connection: Connection) => Connection
+export type ConnectionWrapper = (connection: Connection) => Connection
 
-export interface ConnectorParts {
+export interface ConnectorOptions {
   readonly options: Options
   /** Seconds to retry a host that refuses or does not answer. */
   readonly retrySeconds: number
   /** Hosts without which the run can go on: they get one attempt, until they have answered. */
   readonly optional?: readonly string[]
   /** Logs every command. */
-  readonly logged: Wrap
+  readonly withExecLog: ConnectionWrapper
   readonly signal: AbortSignal
   /** Under `--watch`. */
-  readonly round?: Round | undefined
+  readonly round?: WatchRound | undefined
 }
 
 /**
  * Opens SSH connections and reports every retry. Hosts share their keys, so a passphrase is asked for once. In check
  * mode each connection refuses commands that change something.
  */
-export function connector({ emit }: ProviderContext, parts: ConnectorParts): RunParts['connect'] {
-  const { options, logged, signal, round } = parts
+export function createConnector({ emit }: ProviderContext, parts: ConnectorOptions): RunDependencies['connect'] {
+  const { options, withExecLog, signal, round } = parts
   const loading = lazily(async () => {
-    const [{ connectSsh }, { reconnecting, ReadOnlyConnection }, { KeyRing }] = await Promise.all([
+    const [{ connectSsh }, { connectWithReconnect, ReadOnlyConnection }, { KeyRing }] = await Promise.all([
       import('../../engine/connection/ssh.ts'),
       import('../../engine/connection/reconnect.ts'),
       import('../../engine/connection/ssh-keys.ts'),
@@ -277,9 +280,9 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
     const gated = (connection: Connection) => (options.check ? new ReadOnlyConnection(connection) : connection)
     return {
       connectSsh,
-      reconnecting,
+      reconnecting: connectWithReconnect,
       keys: new KeyRing(file => askPassphrase(file, signal)),
-      wrap: (connection: Connection) => gated(logged(connection)),
+      wrap: (connection: Connection) => gated(withExecLog(connection)),
     }
   })
   return async (host, { endpoint }): Promise<Connection> => {
@@ -298,7 +301,7 @@ export function connector({ emit }: ProviderContext, parts: ConnectorParts): Run
           emit({ type: 'wait', host, what: 'its sshd', detail, limitSeconds: retrySeconds, seconds: 0 }),
       })
     const connection = await reconnecting(
-      round ? () => round.reuse(JSON.stringify([host, endpoint]), connect) : connect,
+      round ? () => round.reuseConnection(JSON.stringify([host, endpoint]), connect) : connect,
     )
     retrySeconds = parts.retrySeconds
     return wrap(connection)

@@ -2,7 +2,7 @@
 import { usageError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { Options } from '../../engine/play/options.ts'
-import { calledFrom } from '../../engine/play/playbook-error.ts'
+import { callerLocation } from '../../engine/play/playbook-error.ts'
 import type { Step } from '../../engine/play/step.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 
@@ -14,7 +14,7 @@ export function strictWords<T extends object>(playbook: string, what: string, wo
       throw usageError({
         code: 'playbook-word-unknown',
         message: `There is no ${what} ${name}`,
-        place: calledFrom() ?? placeOf(playbook),
+        place: callerLocation() ?? placeOf(playbook),
         next: didYouMean(name, Object.keys(target), 'there are'),
       })
     },

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { exitCode } from '../../engine/errors.ts'
-import { listProject } from '../apps/project.ts'
+import { listProjectFiles } from '../apps/project.ts'
 import { writeProject } from '../apps/testing/project.ts'
 import { repeatOnChanges } from './watch.ts'
 
@@ -13,14 +13,14 @@ test('an edit ends a waiting run, and watching goes on after a run that cannot r
   const said: string[] = []
   let rounds = 0
   const exit = await repeatOnChanges(
-    async ({ outdated, watch }) => {
+    async ({ filesChanged, watch }) => {
       rounds++
       if (rounds === 2) return exitCode.usage
       if (rounds === 1) {
-        watch(() => listProject(folder))
+        watch(() => listProjectFiles(folder))
         writeFileSync(join(folder, 'new'), '')
-        await once(outdated, 'abort')
-        said.push(outdated.reason)
+        await once(filesChanged, 'abort')
+        said.push(filesChanged.reason)
       }
       return exitCode.interrupted
     },
@@ -56,10 +56,10 @@ test('only a round that succeeds leaves its connection and its pruning to the ne
     }
   }
   await repeatOnChanges(
-    async ({ watch, reuse, isPruned }) => {
+    async ({ watch, reuseConnection, isPruned }) => {
       const { objects = '', exit = exitCode.usage } = rounds.shift() ?? {}
       watch(() => [join(folder, `round-${edits}`)])
-      const connection = await reuse('cp', connect)
+      const connection = await reuseConnection('cp', connect)
       log.push(isPruned(objects) ? 'skips' : 'prunes')
       await connection.close()
       return exit

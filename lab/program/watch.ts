@@ -3,17 +3,17 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
 import { didYouMean } from '../../engine/suggest.ts'
-import { showPath } from '../../kube/manifest/read/reading.ts'
+import { showPath } from '../../kube/manifest/read/parsed.ts'
 import type { App } from '../apps/app.ts'
 
 /** One run of `up --watch`. */
-export interface Round {
+export interface WatchRound {
   /** Aborted, with a text for the user, when a file changes: the run may be waiting for pods that the edit repairs. */
-  readonly outdated: AbortSignal
+  readonly filesChanged: AbortSignal
   /** Sets the files to watch. Until it is called, the previous round's list applies. */
   watch(listFiles: () => readonly string[]): void
   /** Returns the connection to this endpoint that the previous round left open, or a new one. */
-  reuse(place: string, connect: () => Promise<Connection>): Promise<Connection>
+  reuseConnection(place: string, connect: () => Promise<Connection>): Promise<Connection>
   /** Whether the previous round succeeded with the same objects, so nothing is left to prune. */
   isPruned(objects: string): boolean
 }
@@ -54,7 +54,7 @@ class ConnectionPool {
  * because events are lost on shared folders of virtual machines and limited in number on Linux.
  */
 export async function repeatOnChanges(
-  run: (round: Round) => Promise<ExitCode>,
+  run: (round: WatchRound) => Promise<ExitCode>,
   print: (text: string) => void,
 ): Promise<ExitCode> {
   let listFiles: (() => readonly string[]) | undefined
@@ -78,9 +78,9 @@ export async function repeatOnChanges(
       }
       let objects: string | undefined
       const exit = await run({
-        outdated: outdated.signal,
+        filesChanged: outdated.signal,
         watch,
-        reuse: (place, connect) => pool.take(place, connect),
+        reuseConnection: (place, connect) => pool.take(place, connect),
         isPruned(current) {
           objects = current
           return current === pruned

@@ -14,12 +14,12 @@ export type Plays = (words: Words) => readonly (Step | readonly Step[])[]
 
 export type CommandName = keyof typeof commands
 
-type OwnWords<Name extends CommandName> = (typeof commands)[Name] extends { load(): Promise<infer Module> }
+type CommandExports<Name extends CommandName> = (typeof commands)[Name] extends { load(): Promise<infer Module> }
   ? Module
   : unknown
 
 export interface CommandPlaybook<Name extends CommandName> extends Omit<About, 'summary'> {
   /** Follows the summary in its `--help`. */
   readonly details?: string
-  readonly steps: (words: Words & OwnWords<Name>, options: Options) => readonly Step[] | Promise<readonly Step[]>
+  readonly steps: (words: Words & CommandExports<Name>, options: Options) => readonly Step[] | Promise<readonly Step[]>
 }

@@ -8,7 +8,7 @@ import { waitForResponse } from '../../engine/connection/http-response.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { listAttachments, listOpenPaths } from '../../kube/manifest/gateway/routes.ts'
+import { listAttachments, listUnconditionalPaths } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { nginxClass } from '../../systems/ingress/nginx.ts'
 
@@ -50,7 +50,7 @@ function listRules(object: AnyObject, all: readonly AnyObject[]): readonly Rule[
   if (kindOf(object) !== 'Ingress')
     return listAttachments(object, all).map(attachment => ({
       ...attachment,
-      paths: listOpenPaths(object),
+      paths: listUnconditionalPaths(object),
       staysOnHttp: !stringsAt(object, 'spec.rules.filters.type').includes('RequestRedirect'),
     }))
   const [className] = stringsAt(object, 'spec.ingressClassName')

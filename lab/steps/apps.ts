@@ -1,7 +1,7 @@
 import { usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { loopback, unprivileged } from '../../engine/play/ports.ts'
+import { loopback, toUnprivilegedPort } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { pickControlPlane } from '../../kube/api/cluster.ts'
@@ -152,7 +152,9 @@ async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<r
     const via = clientPorts(run, []).find(({ port }) => port === (scheme === 'https' ? 443 : 80))
     if (!via) continue
     const isDirect = await run.ports.isDirect(via.target, via.port)
-    const [address, port] = isDirect ? [run.ports.addressOf(via.target), ''] : [loopback, `:${unprivileged(via.port)}`]
+    const [address, port] = isDirect
+      ? [run.ports.addressOf(via.target), '']
+      : [loopback, `:${toUnprivilegedPort(via.port)}`]
     const url = `${scheme}://${host ?? address}${port}${path === '/' ? '' : path}`
     const remark = `${isDirect ? '' : afterForward(run)}${host ? `, with \`${address} ${host}\` in /etc/hosts` : ''}`
     const command = `curl ${scheme === 'https' ? '--insecure ' : ''}--resolve ${host}${port}:${address} ${url}`

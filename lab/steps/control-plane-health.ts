@@ -11,7 +11,7 @@ import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { restartAnnotation } from '../../kube/control-plane/restart.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { components, nodePaths } from '../../kube/kubeadm/config.ts'
-import { podTroubles } from '../../kube/nodes/pods-ready.ts'
+import { diagnosePods } from '../../kube/nodes/pods-ready.ts'
 import { expectPresent, filesScript, parseFiles, readerOf } from '../../kube/nodes/target.ts'
 
 const title = 'Check the control plane'
@@ -87,8 +87,8 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
       ({ id }) => !mirrorPods.some(({ metadata }) => metadata.annotations?.[restartAnnotation] === id),
     )
     if (stale) return `the kubelet has not reported the new ${stale.name}`
-    const troubles = await podTroubles(api, mirrorPods)
-    if (troubles.length > 0) return troubles.join('; ')
+    const problems = await diagnosePods(api, mirrorPods)
+    if (problems.length > 0) return problems.join('; ')
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
       run.remind(

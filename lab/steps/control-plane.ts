@@ -4,20 +4,28 @@ import type { RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
-import { hasOnly } from '../../kube/control-plane/encryption.ts'
+import { usesOnlyKey } from '../../kube/control-plane/encryption.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { initialMembersOf, type Survey, surveyOf } from '../../kube/control-plane/survey.ts'
 import { nodes } from '../../kube/nodes/target.ts'
-import { noApiProxy } from '../../roles/api-proxy/role.ts'
+import { apiProxyAbsent } from '../../roles/api-proxy/role.ts'
 import { containerd } from '../../roles/containerd/role.ts'
-import { controlPlaneJoin, controlPlaneLeave, desiredKey, secretsEncryption } from '../../roles/control-plane/role.ts'
+import {
+  controlPlaneJoin,
+  controlPlaneLeave,
+  desiredEncryptionKey,
+  secretsEncryption,
+} from '../../roles/control-plane/role.ts'
 import { etcd, etcdJoin } from '../../roles/etcd/role.ts'
 import { etcdSnapshots } from '../../roles/etcd-snapshots/role.ts'
 import { kubernetes } from '../../roles/kubernetes/role.ts'
 import { nfsClient } from '../../roles/nfs-client/role.ts'
 
 /** Performs a step only if the survey has found work for it, which saves other runs a round trip. */
-export const ifFound = (hasWork: (survey: Survey, view: RoleView, run: Run) => boolean, step: Step): Step => ({
+export const ifSurveyFindsWork = (
+  hasWork: (survey: Survey, view: RoleView, run: Run) => boolean,
+  step: Step,
+): Step => ({
   ...step,
   plays: [],
   rolesOn: undefined,
@@ -51,7 +59,7 @@ export const overlapIfNewAndSingle = overlapIf(run => !isHighlyAvailable(run.vie
 
 /** Runs before settings change, because leader election may be turned off only when one control plane is left. */
 export const removeControlPlanes = (): Step =>
-  ifFound(
+  ifSurveyFindsWork(
     (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.isPartial,
     inOrder(play('Remove members of the control plane', { on: nodes, roles: [controlPlaneLeave] }), remindOfKeys()),
   )
@@ -87,15 +95,15 @@ const onEtcdHosts = (title: string, roles: PlayOptions['roles']): Step => ({
 
 /** Before a restore there is no survey, and the inventory alone says where etcd runs. */
 export const prepareEtcdHosts = ({ isRestore = false } = {}): Step =>
-  ifFound(
+  ifSurveyFindsWork(
     (survey, { lab }) => (isRestore ? hasExternalEtcd(lab) : survey.etcd !== undefined),
     onEtcdHosts('Prepare the hosts of etcd', [containerd, kubernetes, nfsClient, etcdSnapshots]),
   )
 
 export const startExternalEtcd = (): Step =>
   inOrder(
-    ifFound(survey => survey.etcd !== undefined, onEtcdHosts('Start etcd', [etcd])),
-    ifFound(
+    ifSurveyFindsWork(survey => survey.etcd !== undefined, onEtcdHosts('Start etcd', [etcd])),
+    ifSurveyFindsWork(
       (survey, { lab }) =>
         survey.etcd !== undefined && initialMembersOf(survey.etcd).length < lab.hostsOf(etcdGroup).length,
       onEtcdHosts('Join the members of etcd', [etcdJoin]),
@@ -103,27 +111,27 @@ export const startExternalEtcd = (): Step =>
   )
 
 export const joinControlPlanes = (): Step =>
-  ifFound(
+  ifSurveyFindsWork(
     (survey, { lab }) => initialMembersOf(survey).length < lab.hostsOf(controlPlaneGroup).length,
     play('Join the control planes', { on: controlPlaneGroup, roles: [controlPlaneJoin] }),
   )
 
 export const encryptSecrets = (): Step =>
-  ifFound(
+  ifSurveyFindsWork(
     ({ isNew, keys, managesSettings }, view, { lab }) => {
-      const key = desiredKey(view)
+      const key = desiredEncryptionKey(view)
       const isWhole = lab.selected.length === lab.hosts.length
-      return isWhole && managesSettings && !isNew && key !== undefined && !hasOnly(key, keys)
+      return isWhole && managesSettings && !isNew && key !== undefined && !usesOnlyKey(key, keys)
     },
     play('Encrypt the Secrets', { on: nodes, roles: [secretsEncryption] }),
   )
 
 /** Runs once all clients use the remaining control plane. That host comes last: the survey detects the proxy there. */
 export const removeApiProxy = (): Step =>
-  ifFound(
+  ifSurveyFindsWork(
     ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.isPartial,
     inOrder(
-      play('Remove the API proxy from the workers', { on: 'workers', roles: [noApiProxy] }),
-      play('Remove the API proxy from the control plane', { on: controlPlaneGroup, roles: [noApiProxy] }),
+      play('Remove the API proxy from the workers', { on: 'workers', roles: [apiProxyAbsent] }),
+      play('Remove the API proxy from the control plane', { on: controlPlaneGroup, roles: [apiProxyAbsent] }),
     ),
   )

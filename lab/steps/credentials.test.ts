@@ -3,7 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const text = `lab: entered
 provider: local
@@ -28,7 +28,7 @@ const down = (...args: readonly string[]) => run('down', ...args)
 async function run(playbook: string, ...args: readonly string[]): Promise<{ exit: number; output: string }> {
   const homes = { XDG_STATE_HOME: 'state', XDG_CACHE_HOME: 'cache', XDG_CONFIG_HOME: 'config' }
   const env = Object.fromEntries(Object.entries(homes).map(([name, home]) => [name, join(folder, home)]))
-  const { exit, stdout, stderr } = await inProcess(playbook, ['--inventory', join(folder, 'lab.yaml'), ...args], env)
+  const { exit, stdout, stderr } = await runInProcess(playbook, ['--inventory', join(folder, 'lab.yaml'), ...args], env)
   return { exit, output: stdout + stderr }
 }
 

@@ -11,8 +11,8 @@ import {
   ingressAddressesFact,
 } from '../../kube/systems/credentials.ts'
 import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
-import { noAccess, nodesFact } from '../../roles/clients/role.ts'
-import { balancerOf } from '../../roles/load-balancer/role.ts'
+import { clientAccessAbsent, nodesFact } from '../../roles/clients/role.ts'
+import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { mergedContexts } from './kubeconfig.ts'
 
@@ -68,7 +68,7 @@ export function noClients(): Step {
     async perform(run: Run): Promise<void> {
       const known = run.view(sharedTarget).lab.fact(systemsFact).value ?? []
       const files = known.flatMap(system =>
-        noAccess(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
+        clientAccessAbsent(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
       if (run.isPartial) return
       await playResources(run, title, sharedTarget, [
@@ -109,7 +109,7 @@ function addressesOfNodes(run: Run): readonly string[] | undefined {
 
 /** Addresses at which this machine reaches the load balancer, or else the workers. Undefined until they all run. */
 function ingressAddresses(run: Run): readonly string[] | undefined {
-  const balancer = balancerOf(run.view(sharedTarget))
+  const balancer = loadBalancerHostOf(run.view(sharedTarget))
   const hosts = balancer === undefined ? (run.lab.groups.get('workers') ?? []) : [balancer]
   const found = hosts.map(host => run.found.get(host))
   const addresses = found.flatMap(host => (host?.is === 'running' ? [host.endpoint.address] : []))

@@ -16,19 +16,19 @@ export interface DrillRecord {
   readonly faults: readonly Fault[]
 }
 
-type Place = Pick<Run, 'stateFolder' | 'lab'>
+type LabContext = Pick<Run, 'stateFolder' | 'lab'>
 
-const fileOf = ({ stateFolder }: Place): string => join(stateFolder, 'drill.json')
+const fileOf = ({ stateFolder }: LabContext): string => join(stateFolder, 'drill.json')
 
-export const writeRecord = (run: Place, record: DrillRecord): Promise<void> =>
+export const writeDrillRecord = (run: LabContext, record: DrillRecord): Promise<void> =>
   writePrivateFile(fileOf(run), `${JSON.stringify(record)}\n`)
 
-export const removeRecord = (run: Place): Promise<void> => rm(fileOf(run), { force: true })
+export const removeDrillRecord = (run: LabContext): Promise<void> => rm(fileOf(run), { force: true })
 
-export const isDrillActive = (run: Place): boolean => existsSync(fileOf(run))
+export const isDrillActive = (run: LabContext): boolean => existsSync(fileOf(run))
 
 /** Undefined if no drill is active. Throws `drill-unreadable`. */
-export async function readRecord(run: Place): Promise<DrillRecord | undefined> {
+export async function readDrillRecord(run: LabContext): Promise<DrillRecord | undefined> {
   if (!isDrillActive(run)) return undefined
   const text = await readFile(fileOf(run), 'utf8')
   try {
@@ -45,17 +45,17 @@ export async function readRecord(run: Place): Promise<DrillRecord | undefined> {
   })
 }
 
-export const howToEnd = ({ lab }: Place): string =>
+export const endDrillHint = ({ lab }: LabContext): string =>
   `After your repair: ${commandFor(lab, 'drill', 'judge')}\nTo give up: ${commandFor(lab, 'drill', 'undo')}`
 
 /** Throws `drill-active`. */
-export function refuseDuringDrill(run: Place, cause: string): void {
+export function refuseDuringDrill(run: LabContext, cause: string): void {
   if (!isDrillActive(run)) return
   throw new AndamioError({
     code: 'drill-active',
     message: `A drill is active on the lab ${run.lab.name}; nothing was changed`,
     cause,
-    next: howToEnd(run),
+    next: endDrillHint(run),
   })
 }
 
@@ -64,6 +64,6 @@ export const remindOfDrill = (): Step =>
   defineStep({
     title: 'Look for an active drill',
     async perform(run: Run): Promise<void> {
-      if (isDrillActive(run)) run.remind(`A drill is active on this lab.\n${howToEnd(run)}`)
+      if (isDrillActive(run)) run.remind(`A drill is active on this lab.\n${endDrillHint(run)}`)
     },
   })

@@ -12,12 +12,12 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { PersistentVolume } from '../../kube/api/objects.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
-import { labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { showVolume } from '../../kube/nodes/data.ts'
 import { manifests } from '../../roles/manifests/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
-import { isOnHost, listVolumes, tryRead } from './host-data.ts'
+import { isOnHost, listVolumes, tryReadOn } from './host-data.ts'
 
 /** Name of the fact that a restore publishes: whether it fills the export. */
 export const fillsExportFact = defineFact<boolean>('restore fills the export')
@@ -44,18 +44,18 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
   const { storagePath } = run.view(cluster.name).varsOf(manifests)
   const folders = storagePath === nfsServer.vars.path ? [path] : [path, storagePath]
   const isServed = (volume: PersistentVolume): boolean =>
-    isOnHost(run, volume, host) && folders.some(folder => isWithin(folderOf(volume), folder))
+    isOnHost(run, volume, host) && folders.some(folder => isWithin(nfsPathOf(volume), folder))
   const stranded = ((await listVolumes(run)) ?? []).filter(
-    volume => volume.spec.nfs && !isServed(volume) && followsExport(run, volume),
+    volume => volume.spec.nfs && !isServed(volume) && usesLabExport(run, volume),
   )
   if (stranded.length === 0 || (await hasFiles(run, host, path))) return
 
   const left: string[] = []
   await withRetiredHosts(run, async () => {
     for (const old of run.found.keys())
-      for (const volume of stranded.filter(volume => mayHold(run, old, volume)))
-        if ((await hasFiles(run, old, folderOf(volume))) !== false)
-          left.push(`${showVolume(volume)} has its files in ${old}:${folderOf(volume)}`)
+      for (const volume of stranded.filter(volume => mayStoreVolume(run, old, volume)))
+        if ((await hasFiles(run, old, nfsPathOf(volume))) !== false)
+          left.push(`${showVolume(volume)} has its files in ${old}:${nfsPathOf(volume)}`)
   })
   if (left.length === 0) return
   const touch = commandFor(run.lab, 'exec', host, '--', sh`mkdir -p ${path} && touch ${`${path}/.keep`}`)
@@ -74,25 +74,25 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
 }
 
 /** Some providers do not know the address of a stopped host. */
-function mayHold(run: Run, host: string, volume: PersistentVolume): boolean {
+function mayStoreVolume(run: Run, host: string, volume: PersistentVolume): boolean {
   const found = run.found.get(host)
   if (isOnHost(run, volume, host)) return found?.is !== 'absent'
   const hasNoAddress = found?.is === 'unknown' || (found?.is === 'stopped' && found.address === undefined)
   return hasNoAddress && ![...run.found.keys()].some(other => isOnHost(run, volume, other))
 }
 
-export const folderOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
+export const nfsPathOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
 
 /** Volumes of the provisioner and of systems with shared storage. An app may name any other server. */
-export const followsExport = (run: Run, volume: PersistentVolume): boolean =>
+export const usesLabExport = (run: Run, volume: PersistentVolume): boolean =>
   volume.metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs' ||
   systemsIn(run)
     .flatMap(({ use: { storage, manifests = [] } }) => (storage && 'shared' in storage ? manifests : []))
-    .some(folder => ownerOf(run.lab.name, folder) === labelOf(volume))
+    .some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(volume))
 
 /** Undefined if the host does not answer. */
 export async function hasFiles(run: Run, host: string, path: string): Promise<boolean | undefined> {
-  const first = await tryRead(run, host, sh`[ ! -d ${path} ] || find -H ${path} ! -type d -print -quit`)
+  const first = await tryReadOn(run, host, sh`[ ! -d ${path} ] || find -H ${path} ! -type d -print -quit`)
   return first === undefined ? undefined : first !== ''
 }
 
@@ -104,14 +104,14 @@ export const hadCluster = (run: Run): boolean =>
   (run.lab.groups.get('storage') ?? []).some(host => existsSync(exportMarker(run, host)))
 
 /** Skips static hosts: they have no state folder, and their provider never reports them missing. */
-export function recordExport(run: Run): void {
+export function writeExportMarkers(run: Run): void {
   for (const marker of (run.lab.groups.get('storage') ?? []).map(host => exportMarker(run, host)))
     if (!run.options.check && existsSync(dirname(marker)) && !existsSync(marker))
       writeFileSync(marker, '', { mode: 0o600 })
 }
 
 /** Called once the user has confirmed the removal of these hosts, so that `up` works after an interrupted `down`. */
-export function forgetExports(run: Run, hosts: readonly string[]): void {
+export function removeExportMarkers(run: Run, hosts: readonly string[]): void {
   if (!run.options.check) for (const host of hosts) rmSync(exportMarker(run, host), { force: true })
 }
 

@@ -47,7 +47,7 @@ export function isOnHost(run: Run, volume: PersistentVolume, host: string): bool
 }
 
 /** Output of a read-only script; undefined if the host does not exist or does not answer. */
-export async function tryRead(run: Run, host: string, script: string): Promise<string | undefined> {
+export async function tryReadOn(run: Run, host: string, script: string): Promise<string | undefined> {
   const answer = await run
     .reach()
     .readOn(host, script)
@@ -77,7 +77,7 @@ export async function findDataFolders(
   const candidates = volumes.filter(volume => isOnHost(run, volume, host) || locateVolume(volume).hosts.length === 0)
   const paths = candidates.flatMap(volume => locateVolume(volume).path ?? [])
   const folders = nodeFolders(run, host).map(({ path }) => path)
-  const rows = (await tryRead(run, host, sizesScript([...paths, ...folders])))?.matchAll(/^(\d+)\t(.+)$/gm) ?? []
+  const rows = (await tryReadOn(run, host, sizesScript([...paths, ...folders])))?.matchAll(/^(\d+)\t(.+)$/gm) ?? []
   const sizes = new Map([...rows].map(([, megabytes, path = '']) => [path, `${megabytes} MB`]))
   const named = candidates.flatMap(volume => {
     const { path } = locateVolume(volume)

@@ -5,12 +5,12 @@ import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { needs } from '../../engine/testing/needs.ts'
-import { onlyPrograms } from '../../kube/images/testing/only-programs.ts'
+import { useFakePrograms } from '../../kube/images/testing/fake-programs.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { machineChecks } from '../commands/doctor/machine.ts'
 import { imageBuilder, imageBuilderAfterImport } from './image-builder.ts'
 
-const program = onlyPrograms()
+const program = useFakePrograms()
 beforeEach(() => {
   // Cached images need no builder.
   vi.stubEnv('XDG_CACHE_HOME', '/nowhere')

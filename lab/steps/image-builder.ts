@@ -1,15 +1,15 @@
 import { AndamioError } from '../../engine/errors.ts'
-import { describeBlocker, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
+import { describeBlocker, sharedTarget, throwIfBlocked } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
-import { refuseOtherPlatform } from '../../kube/images/archive.ts'
+import { assertImagePlatform } from '../../kube/images/archive.ts'
 import { requireBuildTools } from '../../kube/images/build.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
-import { installHere } from '../../providers/local/preflight.ts'
+import { installLocalPackages } from '../../providers/local/preflight.ts'
 import { builderFact, builderGroup, buildInLab } from '../../roles/images/builder.ts'
 import { buildsInLab, imagesForLab, platformOf } from '../../roles/images/role.ts'
 import { findPlatform } from '../inventory/platform.ts'
@@ -52,7 +52,7 @@ async function requireBuilder(run: Run): Promise<void> {
     return
   }
   // Problems with the hosts are reported first: without hosts nothing is built.
-  await refuseBlockers(run)
+  await throwIfBlocked(run)
   if (!canInstall(run, blocker)) throw new AndamioError(blocker)
   await installBuilder(run.emit)
   await requireBuildTools(images, buildEnvironmentOf(run))
@@ -62,11 +62,11 @@ function refuseForeignArchives(run: Run): void {
   if (!run.lab.apps) return
   const view = run.view(sharedTarget)
   for (const image of systemsOf(view).flatMap(({ use }) => Object.values(use.builds ?? {})))
-    if ('archive' in image) refuseOtherPlatform(image, platformOf(view))
+    if ('archive' in image) assertImagePlatform(image, platformOf(view))
 }
 
 /** Needs root. */
-export const installBuilder = (emit: Emit): Promise<void> => installHere([builder], emit)
+export const installBuilder = (emit: Emit): Promise<void> => installLocalPackages([builder], emit)
 
 /** Checks that the lab's images can be built here, and returns the builder. Throws what prevents it. */
 export async function checkImageBuilder(run: Run): Promise<string> {

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { isDue, parseCertificate } from '../../engine/pki/renewal.ts'
+import { isDueForRenewal, parseCertificate } from '../../engine/pki/renewal.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
 import { loopback } from '../../engine/play/ports.ts'
@@ -7,10 +7,10 @@ import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import { type AnyResource, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { adminConf, apiPort } from '../../kube/api/cluster.ts'
+import { apiPort, fetchAdminConf } from '../../kube/api/cluster.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { readCertificate, readServer, serverOf, writeKubeconfig } from '../../kube/kubeconfig.ts'
-import { MergedContext, needEditable } from '../../kube/kubeconfig-merge.ts'
+import { assertEditable, MergedContext } from '../../kube/kubeconfig-merge.ts'
 import { withApiAt } from './login.ts'
 import { adviseOnCluster } from './manual-cluster.ts'
 
@@ -44,7 +44,7 @@ export const updateKubeconfig = (): Step =>
 /** The day on which the file's certificate expires, if it is due for renewal. */
 async function expiryOf(path: string): Promise<string | null> {
   const certificate = await readCertificate(path)
-  return certificate && isDue(certificate) ? new Date(certificate.validTo).toISOString().slice(0, 10) : null
+  return certificate && isDueForRenewal(certificate) ? new Date(certificate.validTo).toISOString().slice(0, 10) : null
 }
 
 type State = {
@@ -58,7 +58,7 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
   kind: 'kubeconfig',
   id: path,
   probe: onOperator(async () => {
-    const current = await adminConf(run.reach())
+    const current = await fetchAdminConf(run.reach())
     if (current.is !== 'present') return current
     const before = (await readServer(path, run.lab.name)) ?? null
     // If manual changes are kept, admin.conf is not renewed either.
@@ -100,7 +100,7 @@ export function mergedContexts(run: Run, source?: AnyResource): readonly Resourc
   const hasContext = (file: string): boolean => {
     try {
       if (context.stateIn(file) === 'absent') return false
-      needEditable(file)
+      assertEditable(file)
       return true
     } catch (error) {
       const { message, cause } = failureOf(error)

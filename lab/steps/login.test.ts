@@ -17,7 +17,7 @@ import type { Event, Unstamped } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { kubeconfig, login } from './login.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
@@ -76,9 +76,12 @@ async function within(args: readonly string[], { typed = '', more = {} } = {}) {
   const [keys, file] = [await open(input), await open(output, 'w')]
   try {
     const stdio = [keys.fd, file.fd, file.fd]
-    const { exit, stderr } = await inProcess('ssh', args, { ...env, ...more }, (_, { args: { host = '' }, rest }) => [
-      login(host, rest, stdio),
-    ])
+    const { exit, stderr } = await runInProcess(
+      'ssh',
+      args,
+      { ...env, ...more },
+      (_, { args: { host = '' }, rest }) => [login(host, rest, stdio)],
+    )
     return { exit, stderr, ssh: readFileSync(output, 'utf8') }
   } finally {
     await keys.close()

@@ -1,11 +1,11 @@
 import { usageError } from '../../engine/errors.ts'
-import { evaluateRoles } from '../../engine/play/ask-roles.ts'
-import { agrees } from '../../engine/play/confirm.ts'
+import { promptYesNo } from '../../engine/play/confirm.ts'
+import { evaluateRoles } from '../../engine/play/role-evaluation.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { ask } from '../../engine/resource/ask.ts'
+import { probeResources } from '../../engine/resource/probe-runner.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
-import { droppedEncryption } from '../../kube/control-plane/static-pods.ts'
+import { findDroppedEncryption } from '../../kube/control-plane/static-pods.ts'
 import type { Difference } from '../../kube/kubeadm/compare.ts'
 import { controlPlane } from '../../roles/control-plane/role.ts'
 import { kubelet } from '../../roles/kubelet/role.ts'
@@ -14,7 +14,7 @@ import { kubelet } from '../../roles/kubelet/role.ts'
  * Earlier releases left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
  * of such a lab, this shows what would be overwritten and asks. Without a yes the run goes on, and keeps the files.
  */
-export async function agreesToRepair(run: Run, blocker: Failure | undefined): Promise<boolean> {
+export async function confirmOverwrite(run: Run, blocker: Failure | undefined): Promise<boolean> {
   if (blocker) return keepManualChanges(run, `${blocker.message}.`, blocker.next ?? '')
   const hosts = run.lab.groups.get('cluster') ?? []
   const found = await Promise.all(hosts.map(async host => ({ host, changes: await findDifferences(run, host) })))
@@ -24,7 +24,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
     ),
   )
   if (lines.length === 0) return true
-  const [encryption] = found.flatMap(({ host, changes }) => droppedEncryption(host, changes) ?? [])
+  const [encryption] = found.flatMap(({ host, changes }) => findDroppedEncryption(host, changes) ?? [])
   if (encryption) return keepManualChanges(run, `${encryption.message}.`, encryption.next ?? '')
   const list = `These settings differ from the inventory. An earlier release left them alone:\n${lines.join('\n')}`
   const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
@@ -34,7 +34,7 @@ export async function agreesToRepair(run: Run, blocker: Failure | undefined): Pr
   const isAgreed =
     run.options.check ||
     run.options.yes ||
-    (process.stdin.isTTY && (await agrees(`${list}\nOverwrite them? (yes/no) `, run.signal)))
+    (process.stdin.isTTY && (await promptYesNo(`${list}\nOverwrite them? (yes/no) `, run.signal)))
   if (!isAgreed) return keepManualChanges(run, list, next)
   await run.consent(
     found
@@ -63,7 +63,7 @@ async function findDifferences(run: Run, host: string): Promise<readonly Differe
   const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
   const wanted = await evaluateRoles(run, host, roles)
   const resources = wanted.map(({ resource }) => resource).filter(({ kind }) => settingsKinds.includes(kind))
-  const answers = await ask(resources, { session: api => run.api(api) })
+  const answers = await probeResources(resources, { session: api => run.api(api) })
   const unreadable = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')
   if (unreadable && !run.options.check)
     return [{ attribute: 'kubelet', before: 'cannot be read', after: "the inventory's" }]

@@ -14,7 +14,7 @@ import { writeArchive } from '../../mirror/archive/export.ts'
 import { hostImages } from '../../mirror/host-image.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { buildOptions } from '../../mirror/testing/fixtures.ts'
-import { mirror, mirrorStepsOf, timeToBuild } from './mirror.ts'
+import { describeBuildTime, mirror, mirrorStepsOf } from './mirror.ts'
 
 /** Returns a local lab with these fields of its hosts. */
 const labWith = (sizes: Readonly<Record<string, object>>, differing: Partial<LabHosts> = {}): LabHosts => ({
@@ -56,22 +56,22 @@ test('gives hosts of the cluster and its storage an image with packages, unless 
 test('estimates the time to build, and suggests something faster', () => {
   const lab = labWith({ cp: {} })
   const all = mirrorStepsOf(lab)
-  const message = timeToBuild(lab, all, 2)
+  const message = describeBuildTime(lab, all, 2)
   expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes 1\d to [34]\d min with 2 CPUs, /)
   expect(message).toMatch(
     /Quicker: .*up.* --source upstream builds only kernel and host-image \(\d to \d\d min\) and takes/,
   )
-  const minutes = (processors: number) => Number(/takes (\d+) to/.exec(timeToBuild(lab, all, processors))?.[1])
+  const minutes = (processors: number) => Number(/takes (\d+) to/.exec(describeBuildTime(lab, all, processors))?.[1])
   expect(Math.abs(minutes(1) - minutes(4) * 4)).toBeLessThanOrEqual(2)
   expect(message).toContain('Ctrl-C keeps the finished parts')
 
   const programs = all.filter(({ name }) => name === 'go-kubernetes')
-  expect(timeToBuild(lab, programs, 2)).toMatch(/Quicker: .* builds nothing and takes/)
-  expect(timeToBuild(lab, programs, 2, false)).not.toContain('Quicker')
+  expect(describeBuildTime(lab, programs, 2)).toMatch(/Quicker: .* builds nothing and takes/)
+  expect(describeBuildTime(lab, programs, 2, false)).not.toContain('Quicker')
   const packages = all.filter(({ name }) => name === 'apt')
-  expect(timeToBuild(lab, packages, 2)).not.toContain('Quicker')
+  expect(describeBuildTime(lab, packages, 2)).not.toContain('Quicker')
   const upstream = labWith({ cp: {} }, { source: 'upstream' })
-  expect(timeToBuild(upstream, mirrorStepsOf(upstream), 2)).not.toContain('Quicker')
+  expect(describeBuildTime(upstream, mirrorStepsOf(upstream), 2)).not.toContain('Quicker')
 })
 
 describe('an inventory that names a mirror archive', () => {

@@ -4,7 +4,7 @@ import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts, MirrorArchive } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
+import { sharedTarget, throwIfBlocked } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
 import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -22,7 +22,7 @@ import { labRegistry } from '../../kube/registry/identity.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
 import { apt } from '../../mirror/apt.ts'
-import { importPublished, isUrl, mayProvide, placeOf } from '../../mirror/archive/published.ts'
+import { describeArchiveLocation, importPublished, isUrl, mayContainMissing } from '../../mirror/archive/published.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
@@ -30,9 +30,9 @@ import { gatewayCrds } from '../../mirror/gateway-api.ts'
 import { crictlProgram, kubernetesPrograms } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
-import { findKeptParts, keepParts, restoreParts } from '../../mirror/kept.ts'
 import { kernel } from '../../mirror/kernel.ts'
-import { patchSteps } from '../../mirror/other-kubernetes.ts'
+import { extraStepsForVersion } from '../../mirror/kubernetes-versions.ts'
+import { findRestorableSteps, linkStepsIntoLab, restoreStepsToCache } from '../../mirror/lab-links.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
@@ -55,16 +55,16 @@ export function mirror(): Step {
 }
 
 async function provideMirror(run: Run, title: string): Promise<void> {
-  const steps = await withSpares(run, mirrorStepsFor(run))
+  const steps = await withOptionalSteps(run, mirrorStepsFor(run))
   if (steps.length === 0) return
-  const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
+  const kept = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
   const others = steps.filter(step => !kept.includes(step))
   const archive = await findArchiveToImport(run)
   if (archive) await announceImport(run, archive)
   else await announceBuild(run, others)
   const resource = mirrorResource(run, steps, archive, kept)
   await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
-  if (!run.options.check) await keepParts(cacheFolder(), run.stateFolder, steps)
+  if (!run.options.check) await linkStepsIntoLab(cacheFolder(), run.stateFolder, steps)
 }
 
 /** In check mode the mirror may not have the CRDs yet; they then stay unknown. */
@@ -76,19 +76,23 @@ async function provideGatewayCrds(run: Run): Promise<void> {
 }
 
 /** HAProxy packages, which the lab needs only if it grows. Without them, hosts download from Debian. */
-export const spareStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
+export const optionalStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
   lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
 /** Adds the spare parts to the first build, which needs the internet anyway, so the mirror later works offline. */
-async function withSpares({ lab, stateFolder }: Run, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
+async function withOptionalSteps(
+  { lab, stateFolder }: Run,
+  steps: readonly MirrorStep[],
+): Promise<readonly MirrorStep[]> {
   const isFirst =
     steps.includes(apt) &&
-    (await stepsToBuild(cacheFolder(), [apt])).length > (await findKeptParts(cacheFolder(), stateFolder, [apt])).length
-  return isFirst ? [...steps, ...spareStepsOf(lab)] : steps
+    (await stepsToBuild(cacheFolder(), [apt])).length >
+      (await findRestorableSteps(cacheFolder(), stateFolder, [apt])).length
+  return isFirst ? [...steps, ...optionalStepsOf(lab)] : steps
 }
 
 /** The volume provisioner's image, which every app with a PersistentVolumeClaim needs. */
-export const spareImage = (): ImageContext => imageContext('volumes', 'linux/amd64')
+export const provisionerImage = (): ImageContext => imageContext('volumes', 'linux/amd64')
 
 /**
  * Builds what a first app may need while Go's build cache still has the Kubernetes packages. Go evicts them after five
@@ -98,7 +102,7 @@ async function prepareForApps(run: Run): Promise<void> {
   const { emit, signal } = run
   try {
     await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, [gatewayCrds])
-    await withBuiltImage(spareImage(), async () => undefined, buildEnvironmentOf(run))
+    await withBuiltImage(provisionerImage(), async () => undefined, buildEnvironmentOf(run))
   } catch (error) {
     if (!(error instanceof AndamioError) || signal.aborted) throw error
     emit({ type: 'notice', level: 'info', text: `Left until an app needs it: ${error.message}` })
@@ -110,16 +114,16 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
   const missing = await stepsToBuild(cacheFolder(), steps)
   if (missing.length === 0) return
   if (!run.options.check) {
-    await refuseBlockers(run)
+    await throwIfBlocked(run)
     await checkMachine()
   }
-  const text = timeToBuild(run.lab, missing, availableParallelism(), !hasHosts(run))
+  const text = describeBuildTime(run.lab, missing, availableParallelism(), !hasHosts(run))
   if (run.options.traits?.buildsLab) run.emit({ type: 'notice', level: 'info', text })
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
   if (!run.options.check) {
-    await refuseBlockers(run)
+    await throwIfBlocked(run)
     requirePlatform()
   }
   if (run.options.traits?.buildsLab)
@@ -127,7 +131,7 @@ async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
 }
 
 export const describeImport = (archive: MirrorArchive): string =>
-  `imported from ${placeOf(archive)}, and only what that lacks is built`
+  `imported from ${describeArchiveLocation(archive)}, and only what that lacks is built`
 
 /** The inventory's mirror archive, if it may have something that this run would otherwise build. Reads only. */
 export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
@@ -136,7 +140,7 @@ export async function findArchiveToImport(run: Run): Promise<MirrorArchive | und
   const path = () => resolve(dirname(file), expandHome(named.archive))
   const archive = { archive: isUrl(named.archive) ? named.archive : path(), sha256: named.sha256.toLowerCase() }
   const missing = { steps: await stepsToBuild(cacheFolder(), mirrorStepsFor(run)), images: missingImages(run) }
-  return (await mayProvide(archive, missing, cacheFolder())) ? archive : undefined
+  return (await mayContainMissing(archive, missing, cacheFolder())) ? archive : undefined
 }
 
 /** An archive has only images that were built on the mirror's base images. */
@@ -157,7 +161,7 @@ export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get
 const minSecondsSaved = 180
 
 /** Reports how long building the missing parts takes here, and for a new lab what is quicker. */
-export function timeToBuild(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
+export function describeBuildTime(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
@@ -176,7 +180,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   const { provider, source, file, hosts } = lab
   const packagesAndImages = [
     ...forAnyHost,
-    ...patchSteps(desiredVersion(inventoryView(lab, sharedTarget))),
+    ...extraStepsForVersion(desiredVersion(inventoryView(lab, sharedTarget))),
     ...(lab.manualCluster ? [crictlProgram] : []),
   ]
   if (provider === 'local') {
@@ -261,7 +265,7 @@ function mirrorResource(
         after: originOf(name),
       })),
     async apply() {
-      await restoreParts(cacheFolder(), run.stateFolder, kept)
+      await restoreStepsToCache(cacheFolder(), run.stateFolder, kept)
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
         await importPublished(archive, destination, options).catch(continueWithoutArchive)

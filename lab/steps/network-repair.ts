@@ -3,7 +3,7 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { playList } from '../../engine/play/play-roles.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { defineStep, hostLeftOut, type Step, withPlay } from '../../engine/play/step.ts'
+import { defineStep, findExcludedApiHost, type Step, withPlay } from '../../engine/play/step.ts'
 import { stopIfFailed } from '../../engine/play/stop.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { present, type Resource, unknown } from '../../engine/resource/resource.ts'
@@ -13,7 +13,7 @@ import type { Node } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { webhooksResumed } from '../../kube/backup/webhooks.ts'
-import { checkNetwork, listAgents, type NetworkState, type NodeFault } from '../../kube/checks/network.ts'
+import { checkNetwork, listNetworkPods, type NetworkState, type NodeFault } from '../../kube/checks/network.ts'
 import { addons, kubeProxyObjects } from '../../roles/addons/role.ts'
 import { flannel } from '../../roles/flannel/role.ts'
 import { commandOf } from './control-plane-health.ts'
@@ -34,7 +34,9 @@ export async function readNetwork(run: Run, reader: ClusterReader): Promise<Netw
 
 /** Also false after a non-fatal failure, such as a closed firewall, which has already been reported. */
 export const canTestNetwork = (run: Run): boolean =>
-  !run.options.onlyRoles && !hostLeftOut(run, cluster) && ![...run.counts.values()].some(({ failed }) => failed > 0)
+  !run.options.onlyRoles &&
+  !findExcludedApiHost(run, cluster) &&
+  ![...run.counts.values()].some(({ failed }) => failed > 0)
 
 /** Whether the run has changed a host or the cluster so far, or would have in check mode. */
 export const hasChangedLab = (run: Run): boolean =>
@@ -127,7 +129,7 @@ const nodesOf = (faults: readonly NodeFault[]): ReadonlyMap<string, NodeFault> =
 /** Kills containers, which the kubelet restarts. A deleted pod might not be recreated if a webhook is broken. */
 async function restartAgents(run: Run, on: ClusterWriter, node: string, hasStaleBridge: boolean): Promise<void> {
   const podRange = hasStaleBridge ? await awaitPodRange(on, node) : undefined
-  const containers = (await listAgents(on))
+  const containers = (await listNetworkPods(on))
     .flat()
     .flatMap(({ spec, status }) => (spec.nodeName === node && status.containerStatuses) || [])
     .flatMap(({ state, containerID }) => (state?.running && containerID?.replace('containerd://', '')) || [])

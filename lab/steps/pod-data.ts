@@ -6,10 +6,10 @@ import type { HostLoss } from '../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type Pod, refOf, showRef } from '../../kube/api/objects.ts'
 import { listWorkloads } from '../../kube/api/reader.ts'
-import { isMovable } from '../../kube/kubeadm/only-nodes.ts'
+import { isEvictable } from '../../kube/kubeadm/node-lifecycle.ts'
 import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import { findTerminatingClaimLosses, podDataLosses } from '../../kube/manifest/losses.ts'
-import { labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { controllerOf } from '../../kube/nodes/data.ts'
 import { expectPresent } from '../../kube/nodes/target.ts'
 
@@ -21,7 +21,7 @@ export async function findPodData(
 ): Promise<readonly HostLoss[]> {
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
   return (await listWorkloads(reader))
-    .filter(workload => folders?.some(folder => ownerOf(run.lab.name, folder) === labelOf(workload)) ?? true)
+    .filter(workload => folders?.some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(workload)) ?? true)
     .flatMap(workload => podDataLosses(workload))
     .map(loss => ({ ...loss, detail: 'if its pod is replaced', consent, risk: 'possible' }))
 }
@@ -65,7 +65,7 @@ async function findEvictionLosses(run: Run, nodes: readonly string[]): Promise<r
   const api = await run.api(cluster)
   if (api.is === 'absent') return []
   const { reader } = expectPresent(api, 'The cluster')
-  const isEvicted = (pod: Pod): boolean => nodes.includes(pod.spec.nodeName ?? '') && isMovable(pod)
+  const isEvicted = (pod: Pod): boolean => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod)
   const [pods, workloads] = await Promise.all([
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
     listWorkloads(reader),

@@ -3,7 +3,7 @@
 import { AndamioError, type Problem } from '../../engine/errors.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../engine/play/step.ts'
-import { shortened } from '../../engine/report/text.ts'
+import { truncateList } from '../../engine/report/text.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { showRef } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
@@ -17,7 +17,7 @@ export type FailedRequest = Problem & { readonly part: string }
 
 export const dnsPart = 'the cluster DNS'
 
-export async function requestNetwork(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
+export async function testNetwork(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   const { faults, dns } = await readNetwork(run, reader)
   const next = commandOf(run, 'up')
   return [
@@ -27,7 +27,7 @@ export async function requestNetwork(run: Run, reader: ClusterReader): Promise<r
 }
 
 /** andamio never deletes a webhook: it may guard something. */
-export async function requestAdmission(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
+export async function testAdmissionWebhooks(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   // A single dropped connection is not an outage.
   const webhook = await findFailingWebhook(reader).catch(() => findFailingWebhook(reader))
   if (!webhook) return []
@@ -43,7 +43,7 @@ export async function requestAdmission(run: Run, reader: ClusterReader): Promise
 }
 
 /** Sends each system's test request through every node. Retries once, because a pod may be terminating. */
-export async function requestSystems(run: Run): Promise<readonly FailedRequest[]> {
+export async function testSystems(run: Run): Promise<readonly FailedRequest[]> {
   const failures = systemsIn(run).map(async ({ system: { name, request } }) => {
     if (!request) return []
     const nodes = run.hostsIn('cluster')
@@ -51,7 +51,7 @@ export async function requestSystems(run: Run): Promise<readonly FailedRequest[]
     const failed = results.find(result => result.status === 'rejected')
     if (!failed) return []
     const through = nodes.filter((_, index) => results[index]?.status === 'rejected')
-    const message = `${name} serves no request through ${shortened(through, 4).join(', ')}: ${failed.reason.message}`
+    const message = `${name} serves no request through ${truncateList(through, 4).join(', ')}: ${failed.reason.message}`
     return [{ part: name, message, next: commandOf(run, 'verify', name) }]
   })
   return (await Promise.all(failures)).flat()
@@ -61,11 +61,11 @@ export async function requestSystems(run: Run): Promise<readonly FailedRequest[]
 async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   const isKnown = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
   const [network, admission] = await Promise.all([
-    isKnown ? [] : requestNetwork(run, reader),
-    run.isPartial ? [] : requestAdmission(run, reader),
+    isKnown ? [] : testNetwork(run, reader),
+    run.isPartial ? [] : testAdmissionWebhooks(run, reader),
   ])
   // On a broken network, a system's request would only time out.
-  return [...network, ...admission, ...(run.isPartial || network.length > 0 ? [] : await requestSystems(run))]
+  return [...network, ...admission, ...(run.isPartial || network.length > 0 ? [] : await testSystems(run))]
 }
 
 const title = 'Send requests'
@@ -105,7 +105,7 @@ function notServing(run: Run, failed: readonly FailedRequest[]): AndamioError {
   return new AndamioError({
     code: 'lab-not-ready',
     message: `The lab ${run.lab.name} does not serve requests`,
-    cause: shortened(
+    cause: truncateList(
       failed.map(({ message }) => message),
       4,
     ).join('; '),

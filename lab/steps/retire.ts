@@ -7,12 +7,12 @@ import type { HostLoss } from '../../engine/report/events.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../kube/api/errors.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
-import { findDrainLosses, onlyNodes, strayNodes } from '../../kube/kubeadm/only-nodes.ts'
+import { findDrainLosses, listUndeclaredNodes, nodesPruned } from '../../kube/kubeadm/node-lifecycle.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
-import { recordExport, refuseEmptyExport, refuseLostExport } from './export-move.ts'
+import { refuseEmptyExport, refuseLostExport, writeExportMarkers } from './export-move.ts'
 import { findDiskLosses } from './host-data.ts'
 import { noteNewExport, replaceStaleMounts } from './stale-mounts.ts'
-import { type AddressChange, findAddressChange, followAddress } from './storage-address.ts'
+import { type AddressChange, applyAddressChange, findAddressChange } from './storage-address.ts'
 import { refuseLostControlPlane } from './survey.ts'
 
 const title = 'Remove what has left the inventory'
@@ -56,8 +56,8 @@ export function retire(after?: Step): Step {
           run.options.check && error instanceof ApiUnreachable ? [] : Promise.reject(error),
         )
         const [addressChange] = await Promise.all([readAddressChange(run), refuseEmptyExport(run)])
-        recordExport(run)
-        if (addressChange) await followAddress(run, title, addressChange)
+        writeExportMarkers(run)
+        if (addressChange) await applyAddressChange(run, title, addressChange)
         await replaceStaleMounts(run, title)
         const hosts = retiredHosts(run)
         if (nodes.length + hosts.length > 0) await confirmRetirement(run, [...new Set([...nodes, ...hosts])])
@@ -90,7 +90,7 @@ const describeUnchangedHost = (node: string, check: boolean): string =>
 
 const removeNodes = (run: Run): Promise<void> =>
   playList(run, title, cluster.name, false, async () => [
-    { resource: onlyNodes(run.lab.name, keptNodes(run)), role: 'worker' },
+    { resource: nodesPruned(run.lab.name, keptNodes(run)), role: 'worker' },
   ])
 
 /**
@@ -104,7 +104,7 @@ async function findUnlistedNodesEarly(run: Run): Promise<readonly string[]> {
 async function findUnlistedNodes(run: Run): Promise<readonly string[]> {
   const session = await run.api(cluster)
   if (session.is !== 'present') return []
-  return strayNodes(session.state.reader, run.lab.name, keptNodes(run))
+  return listUndeclaredNodes(session.state.reader, run.lab.name, keptNodes(run))
 }
 
 /** An earlier play deletes the Node of a leaving control plane, so check mode must not list it again. */

@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { labOf, runningHere } from '../../engine/play/testing/lab.ts'
+import { labOf, runningOnLocalhost } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { type Answer, absent, present, unknown } from '../../engine/resource/resource.ts'
 import { write } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { type Evidence, evidenceScript, parseEvidence, summarize } from '../../kube/control-plane/survey.ts'
+import { type ControlPlaneState, hostStateScript, parseHostState, summarize } from '../../kube/control-plane/survey.ts'
 import { initConfig, nodePaths } from '../../kube/kubeadm/config.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
@@ -24,13 +24,14 @@ function labIn(network: string | undefined, vars: Vars = {}, filtered = '') {
     lab,
     emit: event => event.type === 'notice' && event.level === 'warning' && warnings.push(event.text),
   })
-  if (network) run.found = new Map(hosts.map((host, i) => [host, { ...runningHere, address: `${network}.${76 + i}` }]))
+  if (network)
+    run.found = new Map(hosts.map((host, i) => [host, { ...runningOnLocalhost, address: `${network}.${76 + i}` }]))
   const reach = { ...run.reach(), readOn: async () => present(filtered) }
   run.reach = () => reach
   return {
     run,
     warnings,
-    async decide(controlPlane: Answer<Evidence> = absent): Promise<string> {
+    async decide(controlPlane: Answer<ControlPlaneState> = absent): Promise<string> {
       const controlPlanes = new Map([['cp', controlPlane]])
       await publishServiceSubnet(run, { controlPlanes, etcdHosts: new Map() }, summarize(lab.name, controlPlanes))
       return serviceSubnetOf(run.view('worker'))
@@ -42,13 +43,13 @@ function labIn(network: string | undefined, vars: Vars = {}, filtered = '') {
 function initialized(
   serviceSubnet: string,
   { lab = 'test', hasConfig = true, flag = serviceSubnet } = {},
-): Answer<Evidence> {
+): Answer<ControlPlaneState> {
   const paths = nodePaths(writeFolder())
   const settings = { lab, host: 'cp', address: '192.0.2.1', kubernetesVersion: '1.36.3', podSubnet, serviceSubnet }
   if (hasConfig) write(paths.initConfig, initConfig(settings))
   write(paths.adminConf, `  name: ${lab}\n`)
   write(`${paths.manifests}/kube-apiserver.yaml`, `    - --service-cluster-ip-range=${flag}\n`)
-  return present(parseEvidence(execFileSync('sh', ['-c', evidenceScript(paths)], { encoding: 'utf8' }), paths))
+  return present(parseHostState(execFileSync('sh', ['-c', hostStateScript(paths)], { encoding: 'utf8' }), paths))
 }
 
 const pin = (subnet: string): Vars => ({ 'service-network': { subnet } })

@@ -5,11 +5,11 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { shortened } from '../../engine/report/text.ts'
+import { truncateList } from '../../engine/report/text.ts'
 import { type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import type { Backup } from '../../kube/backup/archive.ts'
 import type { Observed } from '../../kube/control-plane/decision.ts'
-import { listEvidence, type Survey } from '../../kube/control-plane/survey.ts'
+import { listHostStates, type Survey } from '../../kube/control-plane/survey.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import {
   chooseServiceSubnet,
@@ -20,7 +20,7 @@ import {
 import { ownAddressesOf } from '../../kube/source.ts'
 import { addons } from '../../roles/addons/role.ts'
 import { filteredSubnetScript } from '../../roles/service-network/role.ts'
-import { providerNetworks } from '../inventory/network-needs.ts'
+import { providerNetworks } from '../inventory/network-validation.ts'
 
 /** A cluster keeps its range; a new one gets the inventory's, or a free one. Throws `service-subnet-differs` or `network-overlap`. */
 export async function publishServiceSubnet(
@@ -32,7 +32,7 @@ export async function publishServiceSubnet(
   const pinned = pinnedServiceSubnet(view)
   const existing = view.lab.fact(serviceSubnetFact).value ?? (await readExisting(run, observed, survey))
   if (existing && pinned && existing !== pinned) throw new AndamioError(subnetDiffers(existing, pinned))
-  const subnet = existing ?? pinned ?? chooseServiceSubnet(listTaken(run))
+  const subnet = existing ?? pinned ?? chooseServiceSubnet(listUsedNetworks(run))
   for (const overlap of findOverlaps(run, subnet, existing !== undefined)) {
     if (isError(overlap)) throw toError(overlap)
     run.emit({ type: 'notice', level: 'warning', text: `${overlap.message}. ${overlap.cause} ${overlap.next}` })
@@ -50,7 +50,8 @@ export const adviseServiceSubnet = (): Step =>
     title: 'Choose the Service range',
     async perform(run: Run): Promise<void> {
       const existing = await readSubnetFromNodes(run, run.hostsIn('cluster'))
-      const subnet = pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listTaken(run))
+      const subnet =
+        pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listUsedNetworks(run))
       const blocker = findOverlaps(run, subnet, subnet === existing).find(isError)
       if (blocker) throw toError(blocker)
       if (subnet !== defaultServiceSubnet)
@@ -74,7 +75,7 @@ async function readExisting(
   { controlPlanes, etcdHosts }: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
   { members }: Pick<Survey, 'members'>,
 ): Promise<Cidr | undefined> {
-  const ours = [controlPlanes, etcdHosts].flatMap(listEvidence).filter(({ cluster }) => cluster === run.lab.name)
+  const ours = [controlPlanes, etcdHosts].flatMap(listHostStates).filter(({ cluster }) => cluster === run.lab.name)
   const recorded = ours.find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.
@@ -98,7 +99,7 @@ async function readSubnetFromNodes(run: Run, nodes: readonly string[]): Promise<
 }
 
 /** Networks and addresses in use, including secondary interfaces and the known addresses of planned hosts. */
-const listTaken = (run: Run): readonly Cidr[] => [
+const listUsedNetworks = (run: Run): readonly Cidr[] => [
   ...providerNetworks(run.lab).values(),
   ...run.lab.hosts.flatMap(({ name }) => [...addressOf(run, name), ...(ownAddressesOf(run.view(name)).value ?? [])]),
 ]
@@ -123,7 +124,7 @@ function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Problem
     const inside = run.lab.hosts.flatMap(({ name }) =>
       addressOf(run, name).flatMap(address => (overlaps(address, range) ? `${name} (${address})` : [])),
     )
-    const message = `The ${rangeName} range ${range} contains ${shortened(inside, 3).join(', ')}`
+    const message = `The ${rangeName} range ${range} contains ${truncateList(inside, 3).join(', ')}`
     return inside.length > 0 ? [{ message, cause, next, severity: errorIf(isFatal) }] : []
   }
   const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)

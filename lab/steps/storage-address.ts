@@ -21,16 +21,16 @@ import {
 } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
-import { followerKind, moveNfsVolume } from '../../kube/backup/nfs-volumes.ts'
+import { moveNfsVolume, storageAddressKind } from '../../kube/backup/nfs-volumes.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { isLabelledByUs, labelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { isLabelledByUs, ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../kube/manifest/pods-deleted.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { controllerOf, showWorkload, volumeKind } from '../../kube/nodes/data.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
-import { folderOf, followsExport, hasFiles } from './export-move.ts'
-import { isOnHost, tryRead } from './host-data.ts'
+import { hasFiles, nfsPathOf, usesLabExport } from './export-move.ts'
+import { isOnHost, tryReadOn } from './host-data.ts'
 import { listMountingPods } from './stale-mounts.ts'
 
 interface Move {
@@ -78,7 +78,7 @@ export async function findAddressChange(run: Run, reader: ClusterReader): Promis
     : findMove(run, host, to, live, recorded)
   const obstacle = move && (await findMoveBlocker(run, host, move))
   const former = move && !obstacle ? [...new Set([...recorded, move.from])] : recorded
-  const pinned = findPinned(run, former).map(object => ({
+  const pinned = findManifestsUsing(run, former).map(object => ({
     message: `The manifest of ${object} names a former address of ${host}`,
     next: `Write ${to} there, then: ${commandFor(run.lab, 'up')}`,
   }))
@@ -95,7 +95,7 @@ export async function findAddressChange(run: Run, reader: ClusterReader): Promis
   return { former, pinned, move: { ...move, volumes, unmoved } }
 }
 
-const findPinned = (run: Run, servers: readonly string[]): readonly string[] =>
+const findManifestsUsing = (run: Run, servers: readonly string[]): readonly string[] =>
   (servers.length > 0 ? manifestObjects(run.view(cluster.name)) : [])
     .filter(object => stringsAt(object, ...serverFields).some(server => servers.includes(server)))
     .map(object => showRef(refOf(object)))
@@ -108,13 +108,13 @@ function findMove(
   former: readonly string[],
 ): Move | undefined {
   const { path } = run.view(host).varsOf(nfsServer)
-  const stale = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(folderOf(volume), path))
-  const pinned = findPinned(run, stale.map(serverOf))
+  const stale = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(nfsPathOf(volume), path))
+  const pinned = findManifestsUsing(run, stale.map(serverOf))
   const free = stale.filter(volume => !pinned.includes(showRef(refOf(volume))))
   // Only an address that andamio has written was the storage host's. A user's volume may name any server.
   const from = serverOf(
-    free.find(volume => labelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
-      free.find(volume => followsExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume)))),
+    free.find(volume => ownerLabelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
+      free.find(volume => usesLabExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume)))),
   )
   return from ? { host, from, to, volumes: free.filter(volume => serverOf(volume) === from) } : undefined
 }
@@ -132,14 +132,14 @@ async function findMoveBlocker(run: Run, host: string, move: Move): Promise<Prob
       next: `List ${leaving} in the inventory for one more run: ${up}`,
     }
   const folders = move.volumes
-    .filter(volume => followsExport(run, volume) && stringsAt(volume, 'status.phase').includes('Bound'))
-    .map(folderOf)
+    .filter(volume => usesLabExport(run, volume) && stringsAt(volume, 'status.phase').includes('Bound'))
+    .map(nfsPathOf)
   const others = run.lab.hosts
     .map(({ name }) => name)
     .filter(name => name !== host && run.found.get(name)?.is !== 'absent')
   const [missing, ...exports] = await Promise.all([
-    tryRead(run, host, sh`for folder in ${[path, ...folders]}; do [ -d "$folder" ] || echo "$folder"; done`),
-    ...others.map(name => tryRead(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
+    tryReadOn(run, host, sh`for folder in ${[path, ...folders]}; do [ -d "$folder" ] || echo "$folder"; done`),
+    ...others.map(name => tryReadOn(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
   ])
   const unreachable = missing === undefined ? host : others[exports.indexOf(undefined)]
   if (unreachable) return { message: `${unreachable} does not answer, and may have their files`, next: up }
@@ -158,7 +158,7 @@ async function findMoveBlocker(run: Run, host: string, move: Move): Promise<Prob
 }
 
 /** Gives the volumes the new address, and replaces their pods: a kubelet never reads a pod's volume again. */
-export async function followAddress(
+export async function applyAddressChange(
   run: Run,
   play: string,
   { move, blocked, former, pinned }: AddressChange,
@@ -181,12 +181,12 @@ export async function followAddress(
         moveNfsVolume(api, volume, to),
       ),
     ),
-    ...volumes.flatMap(claimOf).map(claimRebound),
+    ...volumes.flatMap(claimOf).map(waitForRebindTask),
   ]
   const end = taskFor(showRef(journal), { attribute: 'copy of the volumes', before: 'kept', after: null }, api =>
     api.patch(journal, { data: { change: null } }),
   )
-  const list = hung ? moves : [...moves, ...(await podsReplaced(run, move)), end]
+  const list = hung ? moves : [...moves, ...(await planPodReplacements(run, move)), end]
   await playList(run, play, cluster.name, false, async () => list.map(resource => ({ resource, role: nfsServer.name })))
   stopIfFailed(run)
   if (hung) throw toError(hung)
@@ -208,7 +208,7 @@ async function findHungNodes(run: Run, { host, to }: Move): Promise<Problem | un
   esac
 done`
   const nodes = run.hostsIn('cluster')
-  const answers = await Promise.all(nodes.map(node => tryRead(run, node, script)))
+  const answers = await Promise.all(nodes.map(node => tryReadOn(run, node, script)))
   const hung = nodes.filter((_, index) => answers[index])
   if (hung.length === 0) return undefined
   const restart = run.provider.stop
@@ -219,7 +219,7 @@ done`
 }
 
 const taskFor = (id: string, change: Change, perform: (api: ClusterWriter) => Promise<void>): AnyResource =>
-  task({ kind: followerKind, id }, cluster, [change], perform)
+  task({ kind: storageAddressKind, id }, cluster, [change], perform)
 
 const claimOf = ({ spec: { claimRef } }: PersistentVolume): readonly ObjectRef[] =>
   claimRef?.name && claimRef.namespace
@@ -227,7 +227,7 @@ const claimOf = ({ spec: { claimRef } }: PersistentVolume): readonly ObjectRef[]
     : []
 
 /** A claim is Lost from the deletion of its volume until the controller's next pass. */
-const claimRebound = (claim: ObjectRef): AnyResource =>
+const waitForRebindTask = (claim: ObjectRef): AnyResource =>
   taskFor(showRef(claim), { attribute: 'volume', before: null, after: 'bound again' }, api =>
     api.until(
       `${showRef(claim)} to be bound`,
@@ -237,7 +237,7 @@ const claimRebound = (claim: ObjectRef): AnyResource =>
   )
 
 /** One resource per workload. Only warns of pods that would not be recreated, or would keep the old address. */
-async function podsReplaced(run: Run, { from, to, volumes }: Move): Promise<readonly AnyResource[]> {
+async function planPodReplacements(run: Run, { from, to, volumes }: Move): Promise<readonly AnyResource[]> {
   const reader = await clusterOf(run)
   const declared = manifestObjects(run.view(cluster.name)).map(object => showRef(refOf(object)))
   for (const workload of new Set((await listMountingPods(reader, [], from)).map(showWorkload)))
@@ -249,7 +249,7 @@ async function podsReplaced(run: Run, { from, to, volumes }: Move): Promise<read
     ...podsDeleted(workload, async reader =>
       (await listMountingPods(reader, volumes)).filter(pod => showWorkload(pod) === workload),
     ),
-    kind: followerKind,
+    kind: storageAddressKind,
     asksEarly: true,
   }))
 }

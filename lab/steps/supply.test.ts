@@ -14,7 +14,7 @@ import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { sourceOf } from '../../kube/source.ts'
 import { eventsOf } from '../testing/events-of.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { supply } from './supply.ts'
 
 suiteNeeds('gpg')
@@ -32,7 +32,7 @@ it("down stops the mirror's servers even if the inventory has `source: upstream`
   await startDaemon({ ...server, title: 'The apt server', command, settings: [], isReady: async () => true }, signal)
   try {
     const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-    const { exit, stdout, stderr } = await inProcess('down', ['--inventory', inventory, '--yes'], env)
+    const { exit, stdout, stderr } = await runInProcess('down', ['--inventory', inventory, '--yes'], env)
     expect(stdout, stderr).toContain('mirror-server')
     expect(exit).toBe(0)
     expect(await isDaemonRunning(server)).toBe(false)
@@ -87,7 +87,7 @@ it('the check names the patches that upstream offers for hosts that do not exist
     `${head}hosts:\n  cp: { groups: [control-plane, storage, registry], memory: 3G, cpus: 2 }\ngroups:\n${groups}`,
   )
   const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-  const { exit, stdout, stderr } = await inProcess('up', ['--inventory', inventory, '--check', '--json'], env)
+  const { exit, stdout, stderr } = await runInProcess('up', ['--inventory', inventory, '--check', '--json'], env)
   const changes = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? event.changes : []))
   const after = (attribute: string) => changes.find(change => change.attribute === attribute)?.after
   expect(exit, stderr).toBe(2)

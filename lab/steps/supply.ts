@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { existingAuthority, openAuthority } from '../../engine/pki/authority.ts'
+import { loadExistingCa, openCa } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
@@ -17,15 +17,22 @@ import {
 } from '../../kube/registry/identity.ts'
 import { desiredVersion, packagesFact, pinnedVersion, sourceFact } from '../../kube/source.ts'
 import { findInstalledSource, type Installed, readInstalled } from '../../kube/source-installed.ts'
-import { type Offer, offerFact, originsFrom, type Platform, upstreamOffer, versionsFrom } from '../../kube/upstream.ts'
+import {
+  choosePackageVersions,
+  fetchPackageLists,
+  originsFrom,
+  type PackageLists,
+  type Platform,
+  packageListsFact,
+} from '../../kube/upstream.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { listHaproxyPackages } from '../../mirror/haproxy.ts'
 import {
   mirrorSource,
   mirrorState,
+  readServerStates,
   type ServeOptions,
-  servedState,
   startMirror,
   stopMirror,
 } from '../../mirror/serve.ts'
@@ -33,7 +40,7 @@ import { folderOf } from '../../mirror/step-key.ts'
 import { findPlatform } from '../inventory/platform.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
 import { readUpstream, renewKeys } from './upstream.ts'
-import { describeUnread } from './upstream-checks.ts'
+import { describeUnreadableLists } from './upstream-checks.ts'
 
 const title = 'Supply packages and images'
 
@@ -48,7 +55,7 @@ export function supply(): Step {
       if (run.lab.source === 'upstream') {
         // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
         for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
-        run.setFact(offerFact, undefined)
+        run.setFact(packageListsFact, undefined)
         await provideUpstream(run)
         // The architecture of a virtual machine is only certain once it runs.
         await findPlatform(run)
@@ -73,18 +80,19 @@ async function provideUpstream(run: Run): Promise<void> {
   const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
   const installed = findInstalledSource(considered, origins, pinnedVersion(view))
   const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
-  let offer: Offer = { kubernetes: undefined, docker: () => undefined, unread: [] }
+  let offer: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
   if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
   else {
     run.setFact(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])
-    offer = await upstreamOffer(origins, known, run.signal, desiredVersion(view))
+    offer = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
   }
-  run.setFact(offerFact, offer)
+  run.setFact(packageListsFact, offer)
   const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
   for (const [host, platform] of platforms)
-    run.setFact(packagesFact(host), versionsFrom(offer, { platform, controlPlane }))
-  if (offer.unread.length > 0) run.emit({ type: 'notice', level: 'warning', text: `${describeUnread(offer)}.` })
+    run.setFact(packagesFact(host), choosePackageVersions(offer, { platform, controlPlane }))
+  if (offer.unread.length > 0)
+    run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(offer)}.` })
 }
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */
@@ -112,7 +120,7 @@ export function noSupply(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (run.isPartial) return
-      await playServer(run, noServer(run))
+      await playServer(run, mirrorServerAbsent(run))
     },
   })
 }
@@ -120,7 +128,7 @@ export function noSupply(): Step {
 async function serve(run: Run): Promise<void> {
   await playServer(run, server(run))
   const options = await serveOptions(run)
-  const source = options && (await mirrorSource(options).catch(unlessChecking(run)))
+  const source = options && (await mirrorSource(options).catch(ignoreInCheckMode(run)))
   if (!source) return
   run.setFact(sourceFact, {
     ...source,
@@ -130,7 +138,7 @@ async function serve(run: Run): Promise<void> {
 }
 
 /** The mirror's keys are unknown until it is built: check mode shows dependent values as "known after create". */
-const unlessChecking =
+const ignoreInCheckMode =
   (run: Run) =>
   (error: Error): undefined => {
     if (!run.options.check) throw error
@@ -155,16 +163,16 @@ function server(run: Run): Resource<ServerState, undefined> {
     async apply() {
       const address = run.provider.operatorAddress()
       if (address === undefined) throw new Error('the lab has no network for the mirror to listen on')
-      const authority = await openAuthority(run.stateFolder, run.lab.name)
+      const authority = await openCa(run.stateFolder, run.lab.name)
       await startMirror({ address, authority, ...(await contentOf(run)) }, run.signal)
     },
   }
 }
 
-function noServer(run: Run): Resource<ServerState, undefined> {
+function mirrorServerAbsent(run: Run): Resource<ServerState, undefined> {
   return {
     ...identity,
-    probe: onOperator(async () => present<ServerState>(await servedState(run.stateFolder))),
+    probe: onOperator(async () => present<ServerState>(await readServerStates(run.stateFolder))),
     diff: current =>
       Object.entries(current.is === 'present' ? current.state : {})
         .filter(([, state]) => state !== 'stopped')
@@ -181,7 +189,7 @@ async function stateOf(run: Run) {
 /** Undefined if the lab has no network or CA yet: then nothing can have been served. */
 async function serveOptions(run: Run): Promise<ServeOptions | undefined> {
   const address = run.provider.operatorAddress()
-  const authority = await existingAuthority(run.stateFolder)
+  const authority = await loadExistingCa(run.stateFolder)
   if (address === undefined || authority === undefined) return undefined
   return { address, authority, ...(await contentOf(run)) }
 }

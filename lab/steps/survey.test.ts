@@ -2,14 +2,14 @@
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
 import type { Run } from '../../engine/play/run.ts'
-import { labOf, runningHere, strictProvider } from '../../engine/play/testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { write } from '../../engine/testing/files.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
-import { recordOf } from '../../kube/kubeadm/render.ts'
-import { foreignScript } from '../../kube/kubeadm/wipe.ts'
+import { dryRunRecordPath } from '../../kube/kubeadm/render.ts'
+import { detectForeignNodeScript } from '../../kube/kubeadm/wipe.ts'
 import { FakeLab } from '../testing/fake-lab.ts'
 import { surveyControlPlane } from './survey.ts'
 
@@ -18,7 +18,7 @@ const manifest = `${paths.manifests}/etcd.yaml`
 
 function labWithEtcdIn(path: string): FakeLab {
   const lab = new FakeLab({ 'control-plane': ['cp'], cluster: ['cp'] })
-  for (const file of [...sharedFiles, paths.kubeletConf, recordOf('kubelet', paths)])
+  for (const file of [...sharedFiles, paths.kubeletConf, dryRunRecordPath('kubelet', paths)])
     write(lab.path('cp', file), 'text\n')
   write(lab.path('cp', paths.adminConf), '  name: test\n')
   const etcd = {
@@ -66,21 +66,21 @@ interface BlankControlPlane {
   readonly protect?: boolean
 }
 
-/** The answers are those of `evidenceScript` and `foreignScript`. */
+/** The answers are those of `evidenceScript` and `detectForeignNodeScript`. */
 async function surveyBlank({ worker, takeOver = [], protect = false }: BlankControlPlane): Promise<string> {
   const groups = { 'control-plane': ['cp'], workers: ['worker1'], cluster: ['cp', 'worker1'] }
   const run: Run = createRun({
     options: { takeOver, yes: true },
     lab: { ...labOf(groups.cluster, groups), protect },
     provider: {
-      ...strictProvider({ cp: runningHere, worker1: runningHere }),
+      ...strictProvider({ cp: runningOnLocalhost, worker1: runningOnLocalhost }),
       destroy: () => ({ shared: [], hosts: new Map() }),
     },
   })
   await run.find()
   const reach = run.reach()
   async function readOn(host: string, script: string) {
-    if (script === foreignScript('test')) return present(worker === 'foreign' ? 'foreign' : '')
+    if (script === detectForeignNodeScript('test')) return present(worker === 'foreign' ? 'foreign' : '')
     return present(host === 'cp' || worker === 'blank' ? '' : `exists:${paths.kubeletConf}`)
   }
   run.reach = () => ({ ...reach, readOn })

@@ -9,7 +9,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import {
   decide,
   findOrphanedNodes,
-  findUnlisted,
+  findUnlistedMembers,
   type Observed,
   planEtcdQuery,
   switchesEndpoint,
@@ -23,22 +23,22 @@ import {
   readMembers,
 } from '../../kube/control-plane/etcd.ts'
 import {
-  type Evidence,
-  evidenceScript,
-  type Findings,
+  type ControlPlaneState,
+  type HostStates,
+  hostStateScript,
   isComplete,
-  listEvidence,
-  parseEvidence,
+  listHostStates,
+  parseHostState,
   type Survey,
   surveyFact,
 } from '../../kube/control-plane/survey.ts'
-import { findForeignMember, staysStacked } from '../../kube/control-plane/topology.ts'
-import { lostNode } from '../../kube/kubeadm/join.ts'
-import { foreignScript } from '../../kube/kubeadm/wipe.ts'
+import { findForeignMember, stackedEtcdWarning } from '../../kube/control-plane/topology.ts'
+import { foreignNodeLoss } from '../../kube/kubeadm/join.ts'
+import { detectForeignNodeScript } from '../../kube/kubeadm/wipe.ts'
 import { readerOf } from '../../kube/nodes/target.ts'
 import { findMissingPin } from '../../kube/upgrade/plan.ts'
 import { hadCluster, isRestore } from './export-move.ts'
-import { agreesToRepair } from './manual-changes.ts'
+import { confirmOverwrite } from './manual-changes.ts'
 import { publishServiceSubnet } from './service-subnet.ts'
 
 const title = 'Survey the control plane'
@@ -62,20 +62,21 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
   const observed = await observe(run, hosts)
   const { survey, blocker, repairBlocker } = decide(observed)
   throwIf(blocker)
-  if (observed.etcdHosts.size > 0 && !survey.etcd) run.emit({ type: 'notice', level: 'warning', text: staysStacked })
+  if (observed.etcdHosts.size > 0 && !survey.etcd)
+    run.emit({ type: 'notice', level: 'warning', text: stackedEtcdWarning })
   const isDemoted = survey.leavers.some(
     ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
   )
   if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
   const workers = survey.members.length === 0 ? await readEvidence(run, workersOf(run)) : new Map()
-  throwIf(controlPlaneLeft(run, workers))
+  throwIf(findAbandonedControlPlane(run, workers))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
   await publishServiceSubnet(run, observed, survey)
   run.setFact(surveyFact, survey)
   const isFromEarlierRelease =
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
   if (!isFromEarlierRelease) throwIf(repairBlocker)
-  else if (!(await agreesToRepair(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
+  else if (!(await confirmOverwrite(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
   if (survey.isNew) await refuseSecondCluster(run, await findOwnNodes(run, workers))
 }
 
@@ -83,10 +84,10 @@ export function throwIf(failure: Failure | undefined): void {
   if (failure) throw new AndamioError(failure)
 }
 
-async function readEvidence(run: Run, hosts: readonly string[]): Promise<Findings> {
-  const read = async (host: string): Promise<Answer<Evidence>> => {
-    const answer = await run.reach().readOn(host, evidenceScript(), 60)
-    return answer.is === 'present' ? present(parseEvidence(answer.state)) : answer
+async function readEvidence(run: Run, hosts: readonly string[]): Promise<HostStates> {
+  const read = async (host: string): Promise<Answer<ControlPlaneState>> => {
+    const answer = await run.reach().readOn(host, hostStateScript(), 60)
+    return answer.is === 'present' ? present(parseHostState(answer.state)) : answer
   }
   return new Map(
     await Promise.all(
@@ -95,8 +96,8 @@ async function readEvidence(run: Run, hosts: readonly string[]): Promise<Finding
   )
 }
 
-const membersOf = (findings: Findings, { members }: Survey): readonly Evidence[] =>
-  listEvidence(findings).filter(({ host }) => members.includes(host))
+const membersOf = (findings: HostStates, { members }: Survey): readonly ControlPlaneState[] =>
+  listHostStates(findings).filter(({ host }) => members.includes(host))
 
 async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
   const [controlPlanes, etcdHosts] = await Promise.all([
@@ -109,7 +110,7 @@ async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
   const query = planEtcdQuery(onHosts)
   if (query.hosts.length === 0) return onHosts
   const withEtcd = { ...onHosts, etcd: await queryEtcd(run, query.hosts, query.needsQuorum && !run.options.check) }
-  return { ...withEtcd, rivalEtcd: await readMembers(readerOf(run.reach()), findUnlisted(withEtcd)) }
+  return { ...withEtcd, unlistedEtcd: await readMembers(readerOf(run.reach()), findUnlistedMembers(withEtcd)) }
 }
 
 /** For commands that replace or remove an external etcd. Throws `foreign-cluster`. */
@@ -139,8 +140,8 @@ const needsAllHosts: Failure = {
 }
 
 /** A new cluster must not be initialized while the lab's control plane is on a host that has left the group. */
-function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
-  const found = listEvidence(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
+function findAbandonedControlPlane(run: Run, workers: HostStates): Failure | undefined {
+  const found = listHostStates(workers).filter(({ host }) => !run.options.takeOver?.includes(host))
   const demoted = found.filter(worker => isComplete(run.lab.name, worker)).map(({ host }) => host)
   const left = [...demoted, ...(found.some(({ hasKubelet }) => hasKubelet) ? retiredHosts(run) : [])]
   if (left.length === 0) return undefined
@@ -153,9 +154,11 @@ function controlPlaneLeft(run: Run, workers: Findings): Failure | undefined {
 }
 
 /** The workers that have joined a cluster of this lab, as far as they answer. */
-async function findOwnNodes(run: Run, workers: Findings): Promise<readonly string[]> {
-  const joined = listEvidence(workers).filter(({ hasKubelet }) => hasKubelet)
-  const answers = await Promise.all(joined.map(({ host }) => run.reach().readOn(host, foreignScript(run.lab.name))))
+async function findOwnNodes(run: Run, workers: HostStates): Promise<readonly string[]> {
+  const joined = listHostStates(workers).filter(({ hasKubelet }) => hasKubelet)
+  const answers = await Promise.all(
+    joined.map(({ host }) => run.reach().readOn(host, detectForeignNodeScript(run.lab.name))),
+  )
   const isForeign = (answer?: Answer<string>): boolean => answer?.is === 'present' && answer.state === 'foreign'
   return joined.filter((_, index) => !isForeign(answers[index])).map(({ host }) => host)
 }
@@ -169,7 +172,7 @@ async function refuseSecondCluster(run: Run, nodes: readonly string[]): Promise<
   if (nodes.length === 0) return
   const lab = { ...run.lab, backup: await run.gate.newestBackup() }
   throwIf(findOrphanedNodes(lab, run.lab.groups.get(controlPlaneGroup) ?? [], nodes, run.options.takeOver ?? []))
-  await run.consent(nodes.map(host => ({ ...lostNode, host })))
+  await run.consent(nodes.map(host => ({ ...foreignNodeLoss, host })))
 }
 
 /** Throws `etcd-data-lost` before a vanished control plane is created again, so that its disk can still be put back. */

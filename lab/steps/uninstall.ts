@@ -1,21 +1,21 @@
 import { usageError } from '../../engine/errors.ts'
-import { askName } from '../../engine/play/confirm.ts'
+import { promptForLabName } from '../../engine/play/confirm.ts'
 import { inOrder, play } from '../../engine/play/play.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import type { HostLoss } from '../../engine/report/events.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
-import { refuseForeign } from '../../kube/kubeadm/wipe.ts'
-import { noNode, noSoftware } from '../../roles/uninstall/role.ts'
-import { findEtcdLosses, tryRead } from './host-data.ts'
+import { assertNotForeignNode } from '../../kube/kubeadm/wipe.ts'
+import { nodeAbsent, softwareAbsent } from '../../roles/uninstall/role.ts'
+import { findEtcdLosses, tryReadOn } from './host-data.ts'
 import { refuseForeignEtcd } from './survey.ts'
 
 /** Asks, then removes what `up` has installed from hosts that existed before the lab. */
 export function uninstall(): Step {
   const remove = inOrder(
     // All nodes unmount the export before its server is removed.
-    play('Remove the cluster', { on: 'cluster', roles: [noNode] }),
-    play('Uninstall', { on: 'all', roles: [noSoftware] }),
+    play('Remove the cluster', { on: 'cluster', roles: [nodeAbsent] }),
+    play('Uninstall', { on: 'all', roles: [softwareAbsent] }),
   )
   return defineStep({
     title: 'Uninstall the lab',
@@ -31,14 +31,14 @@ export function uninstall(): Step {
         run.lab.manualCluster
           ? `To give up your cluster, run kubeadm reset on ${host} first. On a control plane, that deletes etcd with every object.`
           : `Leave it out: --limit 'all,!${host}'.`
-      const checkNode = (host: string) => refuseForeign(run.reach(), host, adviseOn(host))
+      const checkNode = (host: string) => assertNotForeignNode(run.reach(), host, adviseOn(host))
       await Promise.all(run.hostsIn('cluster').map(checkNode))
       await refuseForeignEtcd(run)
       const reason = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
       const losses = await findLosses(run)
       if (losses.length > 0) await run.consent(losses, { reason, byName: true })
-      else if (!run.options.check) await askName(run, reason, 'nothing was removed')
-      if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [noNode] }).perform(run)
+      else if (!run.options.check) await promptForLabName(run, reason, 'nothing was removed')
+      if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [nodeAbsent] }).perform(run)
       await remove.perform(run)
     },
   })
@@ -49,7 +49,7 @@ const remainsScript = 'find /etc/kubernetes /var/lib/etcd /var/lib/containerd -t
 /** A host that does not answer counts as installed. */
 async function findLosses(run: Run): Promise<readonly HostLoss[]> {
   const hosts = [...new Set([...run.hostsIn('cluster'), ...run.hostsIn(etcdGroup)])]
-  const remains = await Promise.all(hosts.map(host => tryRead(run, host, remainsScript)))
+  const remains = await Promise.all(hosts.map(host => tryReadOn(run, host, remainsScript)))
   const installed = hosts.filter((_, index) => remains[index] !== '')
   return [
     ...installed.map((host): HostLoss => ({ host, what: 'its containers, images and cluster keys', consent: 'yes' })),

@@ -16,7 +16,7 @@ import { lastExpiry } from '../../engine/resources/openpgp.ts'
 import { buildsFor, requireBuildTools } from '../../kube/images/build.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { buildContext } from '../../kube/images/context.ts'
-import { completeName } from '../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { upstreamVersion } from '../../kube/package-lists.ts'
 import { RegistryError } from '../../kube/registry/client.ts'
 import { AddressRefused, inspectImage, type PullSettings } from '../../kube/registry/inspect.ts'
@@ -25,15 +25,15 @@ import { containersIn, keyFor, systemImages } from '../../kube/systems/images.ts
 import { systemsOf } from '../../kube/systems/system.ts'
 import {
   architectureOf,
-  notOffered,
-  type Offer,
+  choosePackageVersions,
+  fetchPackageLists,
   originsFrom,
+  type PackageLists,
   type Platform,
-  upstreamOffer,
+  packageUnavailableError,
   upstreamOrigins,
   type Vendor,
   vendors,
-  versionsFrom,
 } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { laterKeyUrls, renewalDays } from '../../kube/upstream-keys.ts'
@@ -77,8 +77,8 @@ export async function listUpstreamChecks(
   const nodes = lab.hosts.filter(({ groups }) => groups.includes('cluster'))
   const platforms = nodes.flatMap(host => plannedOs(lab, host) ?? []).map(os => ({ os, arch }))
   const { registries } = readAccess(run.view(nodes[0]?.name ?? sharedTarget))
-  const offer = await upstreamOffer(origins, platforms, startTimeout(), desiredVersion(view))
-  const newest = versionsFrom(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
+  const offer = await fetchPackageLists(origins, platforms, startTimeout(), desiredVersion(view))
+  const newest = choosePackageVersions(offer, { platform: platforms[0], controlPlane: absent }).kubernetes
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
   const pulled = [...listImages(view, version, !run.options.traits?.buildsLab)].filter(
     ([name]) => !isAirGapped || registryOf(name) in registries,
@@ -168,25 +168,25 @@ export function checkKey(vendor: Vendor, source: Pick<Source, Vendor>, now: Date
   return `${fingerprint}, valid until ${date}`
 }
 
-function checkPackages(offer: Offer, platforms: readonly Platform[], pinned: string | undefined): string {
+function checkPackages(offer: PackageLists, platforms: readonly Platform[], pinned: string | undefined): string {
   const found = (platforms.length > 0 ? platforms : [undefined]).flatMap(platform => {
-    const { kubernetes, cniPlugins, containerd } = versionsFrom(offer, { platform, controlPlane: absent })
+    const { kubernetes, cniPlugins, containerd } = choosePackageVersions(offer, { platform, controlPlane: absent })
     const kubeadm = pinned ? findPinned(offer, pinned, architectureOf(platform ?? { arch: 'x86_64' })) : kubernetes
     return Object.entries({ kubeadm, 'kubernetes-cni': cniPlugins, 'containerd.io': containerd })
   })
   const missing = found.flatMap(([, version]) => (version instanceof AndamioError ? [version] : []))
   if (missing.length > 0) throw new AggregateError(missing)
-  expect(offer.unread.length === 0, describeUnread(offer))
+  expect(offer.unread.length === 0, describeUnreadableLists(offer))
   return [...new Set(found.flatMap(([name, version]) => (version ? `${name} ${version}` : [])))].join(', ')
 }
 
-export const describeUnread = ({ unread }: Offer): string =>
+export const describeUnreadableLists = ({ unread }: PackageLists): string =>
   `Cannot read the package lists of upstream, so newer patches are not known here: ${unread.join(', ')}`
 
-function findPinned({ kubernetes: list }: Offer, pinned: string, architecture: string): string | AndamioError {
+function findPinned({ kubernetes: list }: PackageLists, pinned: string, architecture: string): string | AndamioError {
   const offered = list?.filter(one => one.name === 'kubeadm' && one.architecture === architecture)
   if (!offered || offered.some(({ version }) => upstreamVersion(version) === pinned)) return pinned
-  const { failure } = notOffered(offered, { names: ['kubeadm'], minor: pinned, architecture })
+  const { failure } = packageUnavailableError(offered, { names: ['kubeadm'], minor: pinned, architecture })
   return new AndamioError({ ...failure, next: 'Set one of these in vars: { kubernetes: { version } }.' })
 }
 
@@ -209,14 +209,14 @@ function listImages(view: RoleView, version: string, withApps: boolean): Readonl
   const onHost = buildsInLab(view)
   const bases = allImages(view)
     .flatMap(image => {
-      const compilation = onHost && image.program?.compilation?.(image)
+      const compilation = onHost && image.program?.hostBuild?.(image)
       return [...buildsFor(image), ...(compilation ? [buildContext(compilation, image.platform)] : [])]
     })
     .flatMap(build => build.bases.map(({ reference }) => reference))
   const appImages = systems.flatMap(({ use: { documents = [], builds = {} } }) =>
     containersIn(documents.map(({ object }) => object))
       .filter(({ image }) => keyFor(image, Object.keys(builds)) === undefined)
-      .flatMap(({ image }) => completeName(image) ?? []),
+      .flatMap(({ image }) => normalizeImageName(image) ?? []),
   )
   const certain = [...Object.values(cluster), ...official, ...(onHost ? bases : [])]
   const names = [...certain, ...bases, ...(withApps ? appImages : [])].filter(name => !onlyInLab.test(registryOf(name)))

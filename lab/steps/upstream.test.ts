@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { proxyPassword, proxyVariables, serve, startProxy, useProxy } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { strictProvider } from '../../engine/play/testing/lab.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
@@ -13,11 +13,11 @@ import { fingerprints } from '../../engine/resources/openpgp.ts'
 import { redact } from '../../engine/shell/redact.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
-import { outsideRegistry } from '../../kube/registry/outside.ts'
+import { externalRegistry } from '../../kube/registry/external.ts'
 import { images, imagesOf } from '../../kube/versions.ts'
 import { openApi } from '../../providers/ec2/api.ts'
 import { eventsOf } from '../testing/events-of.ts'
-import { inProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 import { needUpstream } from './upstream.ts'
 import { checkImage, checkKey } from './upstream-checks.ts'
 
@@ -37,8 +37,12 @@ vi.mock('../inventory/providers.ts', async original => ({
 
 const folder = useSharedFolder()
 
-const authority = await makeAuthority('upstream', 2)
-const pair = await makeServer(authority, ['cache.test', 'auth.test', 'ec2.test', 'registry-1.docker.io'], 2)
+const authority = await createCaCertificate('upstream', 2)
+const pair = await createServerCertificate(
+  authority,
+  ['cache.test', 'auth.test', 'ec2.test', 'registry-1.docker.io'],
+  2,
+)
 const caFile = join(folder, 'ca.pem')
 writeFileSync(caFile, authority.certificate)
 
@@ -134,7 +138,7 @@ async function run(
   const home = writeFolder({ 'lab.yaml': stringify(inventory, { aliasDuplicateObjects: false }) })
   const [playbook = '', ...args] = command.split(' ')
   const homes = { XDG_STATE_HOME: home, XDG_CACHE_HOME: home, VAGRANT_HOME: home }
-  const { exit, stdout, stderr } = await inProcess(
+  const { exit, stdout, stderr } = await runInProcess(
     playbook,
     [...args, '--json', '--inventory', join(home, 'lab.yaml')],
     { ...homes, ...proxyVariables(`http://ana:${proxyPassword}@${proxy.host}`), ...env },
@@ -294,7 +298,7 @@ test('the AWS SDK and the client that pushes images use the proxy too', async ()
 
   const passwordFile = join(folder, 'token')
   writeFileSync(passwordFile, 'registry-token', { mode: 0o600 })
-  const session = await outsideRegistry({ registry: 'cache.test', account: 'ana', passwordFile, caFile }).open(
+  const session = await externalRegistry({ registry: 'cache.test', account: 'ana', passwordFile, caFile }).open(
     {} as Reach,
   )
   expect(session.is === 'present' && (await session.state.reader.digestOf('ana/web', '1'))).toEqual({ is: 'absent' })

@@ -2,9 +2,9 @@
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { explainRequestError, findProxy } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { existingAuthority } from '../../engine/pki/authority.ts'
+import { loadExistingCa } from '../../engine/pki/authority.ts'
 import { CheckFailed } from '../../engine/play/checks.ts'
-import { describeBlocker, refuseBlockers, sharedTarget } from '../../engine/play/hosts.ts'
+import { describeBlocker, sharedTarget, throwIfBlocked } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
@@ -34,7 +34,7 @@ export function needUpstream(): Step {
       for (const host of run.hostsIn('all')) readAccess(run.view(host))
       const { traits, check } = run.options
       if (run.lab.source !== 'upstream' || (!traits?.checksAll && (await isBuilt(run)))) return
-      if (!check) await refuseBlockers(run)
+      if (!check) await throwIfBlocked(run)
       await findPlatform(run)
       await warnOfUnsharedProxy(run)
       const results = await runChecks(run)
@@ -63,7 +63,7 @@ async function warnOfUnsharedProxy(run: Run): Promise<void> {
 /** Static hosts exist before their lab does, so for them the lab's CA shows that it was built. */
 async function isBuilt(run: Run): Promise<boolean> {
   if (run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')) return false
-  return !run.provider.hostsStay || run.options.check || (await existingAuthority(run.stateFolder)) !== undefined
+  return !run.provider.hostsStay || run.options.check || (await loadExistingCa(run.stateFolder)) !== undefined
 }
 
 const sources = new WeakMap<Run, Promise<Source>>()

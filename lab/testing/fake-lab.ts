@@ -23,7 +23,7 @@ import { recordedEtcd } from '../../kube/control-plane/testing/recorded.ts'
 import { addons } from '../../kube/kubeadm/addons.ts'
 import { components } from '../../kube/kubeadm/config.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
-import { isMapping } from '../../kube/manifest/read/reading.ts'
+import { isMapping } from '../../kube/manifest/read/parsed.ts'
 import { labelledBy } from '../../kube/manifest/testing/objects.ts'
 import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 

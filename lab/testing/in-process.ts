@@ -7,7 +7,7 @@ import { commandsByName } from '../program/commands.mjs'
 import { statusOf } from '../program/playbook.ts'
 import type { Steps } from '../program/steps.ts'
 
-export interface Ended {
+export interface PlaybookResult {
   readonly exit: ExitCode
   readonly stdout: string
   readonly stderr: string
@@ -20,12 +20,12 @@ type PlaybookDefinition = readonly [name: string, about: About, steps: Steps]
  * `env` is set during the run. `customSteps` replaces the playbook's steps, or defines a user's playbook.
  * programs.test.ts, login.test.ts and others cover what needs a real process.
  */
-export async function inProcess(
+export async function runInProcess(
   playbook: string,
   args: readonly string[],
   env: Readonly<Record<string, string>>,
   customSteps?: Steps,
-): Promise<Ended> {
+): Promise<PlaybookResult> {
   const [name, about, steps] =
     customSteps && !commandsByName.has(playbook)
       ? [playbook, { summary: '' }, customSteps]

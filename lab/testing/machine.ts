@@ -16,18 +16,18 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { DockerClient, docker } from '../../providers/docker/client.ts'
 import { dockerProvider } from '../../providers/docker/provider.ts'
-import { DockerStandIn } from '../../providers/docker/testing/stand-in.ts'
+import { FakeDocker } from '../../providers/docker/testing/fake-docker.ts'
 import { ec2Provider } from '../../providers/ec2/provider.ts'
 import { localProvider } from '../../providers/local/provider.ts'
 import { MultipassClient } from '../../providers/multipass/client.ts'
 import { multipassProvider } from '../../providers/multipass/provider.ts'
-import { MultipassStandIn } from '../../providers/multipass/testing/stand-in.ts'
+import { FakeMultipass } from '../../providers/multipass/testing/fake-multipass.ts'
 import type { CallTool } from '../../providers/shared/call-tool.ts'
 import { staticProvider } from '../../providers/static/static.ts'
-import { labHere } from '../../providers/testing/lab-here.ts'
-import type { CallResult } from '../../providers/testing/stand-in.ts'
+import { createTestContext } from '../../providers/testing/context.ts'
+import type { CallResult } from '../../providers/testing/fake-cli.ts'
 import { vagrantProvider } from '../../providers/vagrant/provider.ts'
-import { VagrantStandIn } from '../../providers/vagrant/testing/stand-in.ts'
+import { FakeVagrant } from '../../providers/vagrant/testing/fake-vagrant.ts'
 import { buildOf, createsHosts, locateLab, type Recover } from '../identity/locate.ts'
 import { commandsByName } from '../program/commands.mjs'
 
@@ -58,12 +58,12 @@ interface Overrides extends Partial<PlaybookContext>, Partial<Pick<RunOptions, '
  */
 export class TestMachine {
   readonly folder: string = realpathSync(writeFolder({ image: 'a disk image' }))
-  docker: DockerStandIn = new DockerStandIn()
-  readonly multipass: MultipassStandIn = new MultipassStandIn(
+  docker: FakeDocker = new FakeDocker()
+  readonly multipass: FakeMultipass = new FakeMultipass(
     { version: '1.17.0', instances: {} },
     { boot: async () => '192.0.2.99', remove: async () => undefined },
   )
-  readonly #vagrant = new Map<string, VagrantStandIn>()
+  readonly #vagrant = new Map<string, FakeVagrant>()
   readonly #sshd = createServer(socket => socket.on('error', () => undefined).end('SSH-2.0-test\r\n'))
 
   constructor() {
@@ -77,7 +77,7 @@ export class TestMachine {
     const size = provider === 'static' ? { address: '192.0.2.1' } : { memory: '1G', cpus: 1, type: 't3.micro' }
     const settings = provider === 'ec2' ? { region, operators: '203.0.113.7/32' } : {}
     writeFileAtomically(join(this.folder, file), '')
-    return { ...labHere(provider, { cp: size }, settings, '').lab, file: join(this.folder, file) }
+    return { ...createTestContext(provider, { cp: size }, settings, '').lab, file: join(this.folder, file) }
   }
 
   up(lab: LabHosts, overrides?: Overrides) {
@@ -130,7 +130,7 @@ export class TestMachine {
       case 'static':
         return { ...(await staticProvider(context)), destroy: () => ({ shared: [], hosts: new Map() }) }
       case 'local':
-        return withoutBoot(context, join(this.folder, 'image'))
+        return localProviderWithoutBoot(context, join(this.folder, 'image'))
       case 'docker': {
         this.docker.sshPort = (this.#sshd.address() as AddressInfo).port
         const call = callOf(({ args, stdin }) => this.docker.answer(args, stdin))
@@ -142,10 +142,10 @@ export class TestMachine {
       }
       case 'vagrant': {
         const project = join(context.stateFolder, 'vagrant')
-        const vagrant = this.#vagrant.get(project) ?? new VagrantStandIn(project, {})
+        const vagrant = this.#vagrant.get(project) ?? new FakeVagrant(project, {})
         this.#vagrant.set(project, vagrant)
         const call = callOf(({ args, env }) =>
-          env?.VAGRANT_CWD === project ? vagrant.answer(args) : vagrant.elsewhere,
+          env?.VAGRANT_CWD === project ? vagrant.answer(args) : vagrant.hypervisorCheckResult,
         )
         return vagrantProvider(context, { call, polling })
       }
@@ -170,7 +170,7 @@ const callOf =
     return { ...rest, stdout: Buffer.from(stdout) }
   }
 
-export function withoutBoot(context: ProviderContext, path: string): Provider {
+export function localProviderWithoutBoot(context: ProviderContext, path: string): Provider {
   const images = new Map(context.lab.hosts.map(({ name }) => [name, { path, flavour: 'base' as const }]))
   const { findBlockers: _, findNameConflict: __, ...provider } = localProvider(context, { kernel: '', images })
   const isFile = ({ kind }: AnyResource): boolean => /-(key|disk)$/.test(kind)

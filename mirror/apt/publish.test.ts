@@ -44,7 +44,7 @@ const repository: MirrorStep = stepOf({
       releaseFolder: 'dists/bookworm',
       indexFolder: 'stable/binary-amd64',
       release: { origin: 'test', label: 'test', suite: 'bookworm', codename: 'bookworm', components: 'stable' },
-      secretKeyFile: join(work.of(aptKeys), 'docker.secret.asc'),
+      secretKeyFile: join(work.outputOf(aptKeys), 'docker.secret.asc'),
     })
   },
 })

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
 import pRetry, { AbortError } from 'p-retry'
 import { httpStream } from '../../engine/connection/http-get.ts'
-import { explainRequestError, needsSetting } from '../../engine/connection/proxy.ts'
+import { explainRequestError, isConfigurationError } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { megabytes } from '../../engine/report/text.ts'
 import { freeBytesAt } from '../../engine/state/free-space.ts'
@@ -53,9 +53,10 @@ export async function downloadArchive(
       if (error instanceof AndamioError) throw new AbortError(error)
       const { code = '', message } = error as NodeJS.ErrnoException
       if (['ENOSPC', 'EDQUOT'].includes(code)) throw new AbortError(diskFull(file, message))
-      if (needsSetting(error)) throw new AbortError(unreadable(url, message, explainRequestError(error).next))
+      if (isConfigurationError(error))
+        throw new AbortError(downloadError(url, message, explainRequestError(error).next))
       const size = await sizeOf(file)
-      if (size <= largestSize) throw unreadable(url, message || code, resumeAdvice)
+      if (size <= largestSize) throw downloadError(url, message || code, resumeAdvice)
       largestSize = size
       report({ detail: `trying again: ${message || code}` })
       return false
@@ -95,11 +96,11 @@ async function downloadRest(
     if (existingBytes > 0 && response.statusCode === 416) return
     const start = findStart(url, response, existingBytes)
     const length = Number(response.headers['content-length'] ?? 0)
-    await requireRoom(file, start + length - existingBytes)
-    const count = countBytes(start, length, report)
+    await requireFreeSpace(file, start + length - existingBytes)
+    const count = createProgressCounter(start, length, report)
     for await (const chunk of response as AsyncIterable<Buffer>) {
       // A login page must not replace what has arrived before.
-      if (!output && start === 0 && !beginsArchive(chunk)) throw notAnArchive(url, response)
+      if (!output && start === 0 && !isArchiveStart(chunk)) throw notAnArchive(url, response)
       output ??= await open(file, start === 0 ? 'w' : 'a')
       await output.appendFile(chunk)
       count(chunk.length)
@@ -120,17 +121,21 @@ function findStart(url: string, { statusCode: status = 0, headers }: IncomingMes
   if (status === 200) return 0
   if (status === 206 && headers['content-range']?.startsWith(`bytes ${existingBytes}-`)) return existingBytes
   const cause = `HTTP status ${status}`
-  if (status === 511) throw unreadable(url, cause, loginAdvice)
+  if (status === 511) throw downloadError(url, cause, loginAdvice)
   if (status >= 500 || status === 408 || status === 429) throw new Error(cause)
-  throw unreadable(url, cause, `Correct mirror.archive in the inventory: it must need no login. ${buildAdvice}`)
+  throw downloadError(url, cause, `Correct mirror.archive in the inventory: it must need no login. ${buildAdvice}`)
 }
 
 /** A tar file begins with the name of its first member. */
-const beginsArchive = (chunk: Buffer): boolean =>
+const isArchiveStart = (chunk: Buffer): boolean =>
   manifestName.startsWith(chunk.toString('latin1', 0, manifestName.length))
 
 /** Returns a function that takes the size of each chunk, and reports at most once a second. */
-function countBytes(start: number, length: number, report: (fields: object) => void): (bytes: number) => void {
+function createProgressCounter(
+  start: number,
+  length: number,
+  report: (fields: object) => void,
+): (bytes: number) => void {
   const began = performance.now()
   let [received, last] = [0, began]
   return bytes => {
@@ -150,7 +155,7 @@ const sizeOf = (file: string): Promise<number> =>
     () => 0,
   )
 
-async function requireRoom(file: string, bytes: number): Promise<void> {
+async function requireFreeSpace(file: string, bytes: number): Promise<void> {
   const free = await freeBytesAt(file)
   if (bytes > free) throw diskFull(file, `it needs ${megabytes(bytes)}, and ${megabytes(free)} are free`)
 }
@@ -160,7 +165,7 @@ const resumeAdvice = `Check the network and its login page, if it has one, and r
 const loginAdvice =
   'If this network has a login page, log in with a browser and run the same command again. Otherwise, set mirror.archive in the inventory to the address of the file itself, not of a page that offers it.'
 
-const unreadable = (url: string, cause: string, next: string): AndamioError =>
+const downloadError = (url: string, cause: string, next: string): AndamioError =>
   new AndamioError({
     code: 'mirror-archive-unreadable',
     message: 'Cannot download the mirror archive',
@@ -170,7 +175,11 @@ const unreadable = (url: string, cause: string, next: string): AndamioError =>
   })
 
 const notAnArchive = (url: string, { headers }: IncomingMessage): AndamioError =>
-  unreadable(url, `the response is ${headers['content-type'] ?? 'something else'}, not a mirror archive`, loginAdvice)
+  downloadError(
+    url,
+    `the response is ${headers['content-type'] ?? 'something else'}, not a mirror archive`,
+    loginAdvice,
+  )
 
 const diskFull = (file: string, cause: string): AndamioError =>
   new AndamioError({

@@ -4,11 +4,11 @@ import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { readJson } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import type { BuildOptions } from '../build-step.ts'
-import { choiceFile } from '../kernel-source.ts'
+import { kernelChoiceFile } from '../kernel-source.ts'
 import type { MirrorStep } from '../step.ts'
 import { folderOf, keyOf } from '../step-key.ts'
 import { fileOf, forEachMember, imagesMember, type Manifest, manifestName, runTar } from './format.ts'
-import { inStaging } from './staging.ts'
+import { withStagingFolder } from './staging.ts'
 
 interface Contents {
   /** All of them are built. */
@@ -20,7 +20,7 @@ interface Contents {
 /** Writes a mirror archive. The file appears only when it is complete. */
 export function writeArchive(file: string, { steps, addImages }: Contents, options: BuildOptions): Promise<void> {
   const { cacheFolder, signal } = options
-  return inStaging(options, async staging => {
+  return withStagingFolder(options, async staging => {
     const imagesFolder = join(staging, imagesMember)
     await mkdir(imagesFolder)
     const manifest: Manifest = {
@@ -28,7 +28,7 @@ export function writeArchive(file: string, { steps, addImages }: Contents, optio
       steps: {},
       images: await addImages(new ImageCache(imagesFolder)),
       checksums: {},
-      kernelChoice: readJson(choiceFile(cacheFolder)),
+      kernelChoice: readJson(kernelChoiceFile(cacheFolder)),
     }
     for (const step of steps) manifest.steps[step.name] = await keyOf(step, cacheFolder)
     const members = [...steps.map(({ name }) => name), imagesMember]

@@ -7,7 +7,7 @@ import { ImageCache } from '../../kube/images/image-cache.ts'
 import { stepsToBuild } from '../build-mirror.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { kernel } from '../kernel.ts'
-import { choiceFile } from '../kernel-source.ts'
+import { kernelChoiceFile } from '../kernel-source.ts'
 import type { MirrorStep } from '../step.ts'
 import { folderOf, isBuilt, keyOf } from '../step-key.ts'
 import {
@@ -20,7 +20,7 @@ import {
   runTar,
   tryTar,
 } from './format.ts'
-import { inStaging } from './staging.ts'
+import { withStagingFolder } from './staging.ts'
 
 export interface Destination {
   /** All steps of this release. */
@@ -40,18 +40,18 @@ export async function importArchive(
 ): Promise<{ readonly steps: number; readonly images: number; readonly manifest: Manifest }> {
   const { cacheFolder, signal } = options
   const manifest = await readManifest(file, signal)
-  return inStaging(options, async staging => {
+  return withStagingFolder(options, async staging => {
     recordKernelChoice(manifest, staging)
-    const { fitting, differing } = await matchSteps(manifest, destination.steps, staging)
+    const { compatible, differing } = await matchSteps(manifest, destination.steps, staging)
     const difference = `these parts have other sources here: ${differing.join(', ')}`
-    if (differing.length > 0 && fitting.length === 0) throw otherRelease(file, difference)
-    const steps = await stepsToBuild(cacheFolder, fitting)
+    if (differing.length > 0 && compatible.length === 0) throw releaseMismatchError(file, difference)
+    const steps = await stepsToBuild(cacheFolder, compatible)
     const members = [...steps.map(({ name }) => name), imagesMember]
     await forEachMember('Unpacking the mirror', members, options, async member => {
       const packed = join(staging, fileOf(member))
       await runTar(['-xf', file, '-C', staging, fileOf(member)], signal)
       if ((await hashOfFile(packed, 'sha256', 'hex')) !== manifest.checksums[member])
-        throw damaged(file, `${fileOf(member)} does not have its checksum`)
+        throw damagedArchiveError(file, `${fileOf(member)} does not have its checksum`)
       checkPaths(file, await listEntries(file, packed, signal))
       await mkdir(join(staging, member))
       await runTar(['--no-same-owner', '-xf', packed, '-C', join(staging, member)], signal)
@@ -84,16 +84,17 @@ async function readManifest(file: string, signal: AbortSignal): Promise<Manifest
   })
   const entries = await listEntries(file, file, signal)
   const unsafe = entries.find(({ type, path }) => type !== '-' || path.includes('/'))
-  if (entries[0]?.path !== manifestName) throw damaged(file, `it does not begin with ${manifestName}`)
+  if (entries[0]?.path !== manifestName) throw damagedArchiveError(file, `it does not begin with ${manifestName}`)
   if (unsafe) throw unsafeEntry(file, unsafe)
   const json = parseJson((await tryTar(['-xOf', file, manifestName], signal)).stdout)
-  if (typeof json?.format === 'number' && json.format > 1) throw otherRelease(file, `it has format ${json.format}`)
+  if (typeof json?.format === 'number' && json.format > 1)
+    throw releaseMismatchError(file, `it has format ${json.format}`)
   const { data: manifest } = manifestSchema.safeParse(json)
-  if (!manifest) throw damaged(file, `${manifestName} is not valid`)
+  if (!manifest) throw damagedArchiveError(file, `${manifestName} is not valid`)
   // tar does not notice an archive that was truncated between two members.
   const members = [...Object.keys(manifest.steps), imagesMember].map(fileOf)
   const missing = members.filter(member => entries.every(({ path }) => path !== member))
-  if (missing.length > 0) throw damaged(file, `it is truncated, and lacks ${missing.join(', ')}`)
+  if (missing.length > 0) throw damagedArchiveError(file, `it is truncated, and lacks ${missing.join(', ')}`)
   return manifest
 }
 
@@ -106,7 +107,7 @@ function parseJson(text: string): { readonly format?: unknown } | undefined {
 }
 
 function recordKernelChoice({ kernelChoice }: Manifest, cacheFolder: string): void {
-  if (kernelChoice) writeFileAtomically(choiceFile(cacheFolder), JSON.stringify(kernelChoice))
+  if (kernelChoice) writeFileAtomically(kernelChoiceFile(cacheFolder), JSON.stringify(kernelChoice))
 }
 
 /** A step of the archive is compatible if this release would build it from the same inputs. */
@@ -114,15 +115,15 @@ async function matchSteps(
   manifest: Manifest,
   known: readonly MirrorStep[],
   cacheFolder: string,
-): Promise<{ readonly fitting: readonly MirrorStep[]; readonly differing: readonly string[] }> {
-  const fitting: MirrorStep[] = []
+): Promise<{ readonly compatible: readonly MirrorStep[]; readonly differing: readonly string[] }> {
+  const compatible: MirrorStep[] = []
   const differing: string[] = []
   for (const [name, key] of Object.entries(manifest.steps)) {
     const step = known.find(one => one.name === name)
-    if (step && (await keyOf(step, cacheFolder)) === key) fitting.push(step)
+    if (step && (await keyOf(step, cacheFolder)) === key) compatible.push(step)
     else differing.push(name)
   }
-  return { fitting, differing }
+  return { compatible, differing }
 }
 
 async function copyImages(file: string, { images }: Manifest, from: ImageCache, to: ImageCache): Promise<number> {
@@ -130,8 +131,8 @@ async function copyImages(file: string, { images }: Manifest, from: ImageCache, 
   for (const named of images) {
     if (await to.find(named)) continue
     const image = await from.find(named)
-    if (!image) throw damaged(file, `it lacks the image ${named.name}`)
-    await to.keep(named, image)
+    if (!image) throw damagedArchiveError(file, `it lacks the image ${named.name}`)
+    await to.save(named, image)
     copied++
   }
   return copied
@@ -146,7 +147,10 @@ interface Entry {
 async function listEntries(file: string, archive: string, signal: AbortSignal): Promise<readonly Entry[]> {
   const { code, stdout, stderr } = await tryTar(['--numeric-owner', '--quoting-style=c', '-tvf', archive], signal)
   if (code !== 0)
-    throw damaged(file, /Unexpected EOF/.test(stderr) ? 'it is truncated' : (stderr.trim().split('\n')[0] ?? ''))
+    throw damagedArchiveError(
+      file,
+      /Unexpected EOF/.test(stderr) ? 'it is truncated' : (stderr.trim().split('\n')[0] ?? ''),
+    )
   return stdout
     .split('\n')
     .filter(Boolean)
@@ -166,7 +170,7 @@ function checkPaths(file: string, entries: readonly Entry[]): void {
   }
 }
 
-const damaged = (file: string, cause: string): AndamioError =>
+const damagedArchiveError = (file: string, cause: string): AndamioError =>
   usageError({
     code: 'mirror-archive-damaged',
     message: 'This is not a complete mirror archive; nothing was imported',
@@ -175,7 +179,7 @@ const damaged = (file: string, cause: string): AndamioError =>
     next: 'Copy or download it again, and compare its sha256sum with the one that --export has printed.',
   })
 
-const otherRelease = (file: string, cause: string): AndamioError =>
+const releaseMismatchError = (file: string, cause: string): AndamioError =>
   usageError({
     code: 'mirror-archive-other-release',
     message: 'The mirror archive is of another release of andamio; nothing was imported',

@@ -13,7 +13,7 @@ import type { BuildOptions } from '../build-step.ts'
 import { folderOf } from '../step-key.ts'
 import { buildOptions, stepOf } from '../testing/fixtures.ts'
 import { writeArchive } from './export.ts'
-import { importPublished, mayProvide } from './published.ts'
+import { importPublished, mayContainMissing } from './published.ts'
 
 suiteNeeds('linux')
 
@@ -153,14 +153,15 @@ test('a full disk is reported before the download if its size is known, and else
 
 test('of another release, it takes the parts that fit, warns, and is not wanted for the rest', async () => {
   const newDisk = { ...disk, inputs: async () => ['2'] }
-  const mayHave = (step = newDisk) => mayProvide({ archive: '', sha256 }, { steps: [step], images: [] }, at('student'))
+  const mayHave = (step = newDisk) =>
+    mayContainMissing({ archive: '', sha256 }, { steps: [step], images: [] }, at('student'))
   expect(await mayHave()).toBe(true)
   await take(sending(), [programs, newDisk])
   expect(await missing([programs, newDisk])).toEqual(['disk'])
   expect(warnings).toEqual([expect.stringMatching(/another release.*: disk\./)])
   expect(await mayHave()).toBe(false)
   await rm(await folderOf(at('student'), programs), { recursive: true })
-  expect(await mayProvide({ archive: '', sha256 }, { steps: [programs], images: [] }, at('student'))).toBe(true)
+  expect(await mayContainMissing({ archive: '', sha256 }, { steps: [programs], images: [] }, at('student'))).toBe(true)
 })
 
 test('only warns if no part fits', async () => {
@@ -170,7 +171,7 @@ test('only warns if no part fits', async () => {
 
 test('an archive that was not seen yet may have the images that are missing', async () => {
   const mayHave = (images: { name: string; tag: string }[]) =>
-    mayProvide({ archive: '', sha256 }, { steps: [], images }, at('student'))
+    mayContainMissing({ archive: '', sha256 }, { steps: [], images }, at('student'))
   expect([await mayHave([]), await mayHave([{ name: 'volumes', tag: '1' }])]).toEqual([false, true])
 })
 

@@ -26,14 +26,19 @@ export interface Missing {
 
 export const isUrl = (archive: string): boolean => /^https?:\/\//.test(archive)
 
-export const placeOf = ({ archive }: MirrorArchive): string => (isUrl(archive) ? printableUrl(archive) : archive)
+export const describeArchiveLocation = ({ archive }: MirrorArchive): string =>
+  isUrl(archive) ? printableUrl(archive) : archive
 
-const folderIn = (cacheFolder: string): string => join(cacheFolder, 'mirror', '.published')
+const downloadFolder = (cacheFolder: string): string => join(cacheFolder, 'mirror', '.published')
 const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
-  join(folderIn(cacheFolder), `${sha256}.json`)
+  join(downloadFolder(cacheFolder), `${sha256}.json`)
 
 /** False if an earlier import has shown that the archive has none of the missing parts: this saves a download. */
-export async function mayProvide(published: MirrorArchive, missing: Missing, cacheFolder: string): Promise<boolean> {
+export async function mayContainMissing(
+  published: MirrorArchive,
+  missing: Missing,
+  cacheFolder: string,
+): Promise<boolean> {
   const contents = readJson<Contents>(contentsFile(cacheFolder, published))
   if (!contents) return missing.steps.length + missing.images.length > 0
   for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
@@ -51,7 +56,7 @@ export async function importPublished(
   limits?: DownloadLimits,
 ): Promise<void> {
   const { cacheFolder, emit, signal } = options
-  const folder = folderIn(cacheFolder)
+  const folder = downloadFolder(cacheFolder)
   await mkdir(folder, { recursive: true })
   const limitSeconds = 6 * 3600
   const waiting = () => emit({ type: 'wait', host: 'lab', what: 'another download', limitSeconds, seconds: 0 })
@@ -60,7 +65,7 @@ export async function importPublished(
     if (!(await isNeeded())) return
     const download = isUrl(published.archive) ? await fetchVerified(published, options, limits) : undefined
     if (download === undefined) await verifyFile(published)
-    const contents = await importWhatFits(download ?? published.archive, destination, options)
+    const contents = await importIfCompatible(download ?? published.archive, destination, options)
     writeFileAtomically(contentsFile(cacheFolder, published), JSON.stringify(contents))
     if (download !== undefined) await rm(download)
   } finally {
@@ -75,7 +80,7 @@ async function fetchVerified(
   limits?: DownloadLimits,
 ): Promise<string> {
   const { archive, sha256 } = published
-  const folder = folderIn(options.cacheFolder)
+  const folder = downloadFolder(options.cacheFolder)
   const [partial, complete] = [join(folder, `${sha256}.partial`), join(folder, `${sha256}.tar`)]
   if (existsSync(complete)) return complete
   const abandoned = (await readdir(folder)).filter(name => !name.startsWith(sha256) && !name.endsWith('.json'))
@@ -104,7 +109,7 @@ async function verifyFile(published: MirrorArchive): Promise<void> {
 }
 
 /** An archive of another release only causes a warning, because the mirror can still be compiled. */
-async function importWhatFits(file: string, destination: Destination, options: BuildOptions): Promise<Contents> {
+async function importIfCompatible(file: string, destination: Destination, options: BuildOptions): Promise<Contents> {
   try {
     const { steps, images } = (await importArchive(file, destination, options)).manifest
     return { steps, images }
@@ -119,7 +124,7 @@ const wrongChecksum = (published: MirrorArchive, found: string): AndamioError =>
   new AndamioError({
     code: 'mirror-archive-damaged',
     message: 'The mirror archive does not have the SHA-256 that the inventory names; nothing was imported',
-    place: placeOf(published),
+    place: describeArchiveLocation(published),
     cause: `it has ${found}, so it is incomplete or another file`,
     next: `${isUrl(published.archive) ? 'Run the same command again' : 'Copy the file again'}. If that fails too, ask its publisher for the current file and its SHA-256. ${buildAdvice}`,
   })

@@ -7,7 +7,7 @@ import { lockStep } from '../step-lock.ts'
  * Gives `work` an empty folder on the cache's file system, and removes it afterwards. It always has the same path, so
  * the next run removes the gigabytes that a killed one has left.
  */
-export async function inStaging<T>(options: BuildOptions, work: (folder: string) => Promise<T>): Promise<T> {
+export async function withStagingFolder<T>(options: BuildOptions, work: (folder: string) => Promise<T>): Promise<T> {
   const { cacheFolder, emit, signal } = options
   const folder = join(cacheFolder, 'mirror', '.archive')
   await mkdir(join(cacheFolder, 'mirror'), { recursive: true })

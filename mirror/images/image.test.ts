@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { sha256 } from '../../engine/resources/content.ts'
 import { images } from '../../kube/versions.ts'
-import { configOf, type Layer, manifestOf, partsOf } from './image.ts'
+import { configOf, type Layer, manifestOf, parseImageReference } from './image.ts'
 
 const layer: Layer = { file: '/x', digest: 'sha256:11', size: 5, diffId: 'sha256:22' }
 const image = { reference: 'registry.k8s.io/pause:3', layers: [], entrypoint: ['/pause'] }
@@ -24,12 +24,12 @@ test('equal images have equal digests', () => {
 })
 
 test('parses references, including all that a cluster uses', () => {
-  expect(partsOf('registry.k8s.io/coredns/coredns:v1.14.2')).toEqual({
+  expect(parseImageReference('registry.k8s.io/coredns/coredns:v1.14.2')).toEqual({
     host: 'registry.k8s.io',
     name: 'coredns/coredns',
     tag: 'v1.14.2',
   })
-  for (const reference of Object.values(images)) expect(partsOf(reference).host).toMatch(/\./)
+  for (const reference of Object.values(images)) expect(parseImageReference(reference).host).toMatch(/\./)
   for (const odd of ['pause', 'pause:3', 'registry.k8s.io/pause', 'registry.k8s.io/Pause:3'])
-    expect(() => partsOf(odd)).toThrow('HOST/NAME:TAG')
+    expect(() => parseImageReference(odd)).toThrow('HOST/NAME:TAG')
 })

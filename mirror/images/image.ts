@@ -65,7 +65,11 @@ export function manifestOf(config: Buffer, layers: readonly Layer[]): Buffer {
 const blobOf = (content: Buffer): Blob => ({ digest: sha256(content), size: content.length })
 
 /** `registry.k8s.io/coredns/coredns:v1` -> registry.k8s.io, coredns/coredns, v1. Throws on anything else. */
-export function partsOf(reference: string): { readonly host: string; readonly name: string; readonly tag: string } {
+export function parseImageReference(reference: string): {
+  readonly host: string
+  readonly name: string
+  readonly tag: string
+} {
   const match = /^([a-z0-9.-]+\.[a-z]+)\/([a-z0-9._/-]+):([\w.-]+)$/.exec(reference)
   if (!match) throw new TypeError(`${reference} is not HOST/NAME:TAG`)
   const [, host = '', name = '', tag = ''] = match

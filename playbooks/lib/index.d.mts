@@ -241,10 +241,10 @@ interface Failure {
 }
 /** One entry of an inventory's `apps`, in its long form: docs/guides/apps.md. */
 interface AppEntry {
-  /** Searched for what the other fields leave open. */
+  /** Searched for manifests and images that the other fields do not specify. */
   readonly folder?: string | undefined;
   readonly manifests?: readonly string[] | undefined;
-  /** The flag of kustomize. */
+  /** kustomize's `--load-restrictor`. */
   readonly loadRestrictor?: string | undefined;
   readonly chart?: string | undefined;
   readonly repository?: string | undefined;
@@ -1994,7 +1994,7 @@ declare const build: z.ZodObject<{
   time: z.ZodISODateTime;
 }, z.core.$strip>;
 type Build = z.infer<typeof build>;
-type Tagged = Pick<Build, 'name' | 'tag'>;
+type BuildRef = Pick<Build, 'name' | 'tag'>;
 /** `digest` is `sha256:<hex>`. */
 type Blob = {
   readonly digest: string;
@@ -2026,7 +2026,7 @@ interface RegistryReader {
 interface RegistryWriter {
   push(repository: string, tag: string, image: Image): Promise<void>;
   /** Marks a pushed image as a build, which the lab's registry may remove when it is old. */
-  record?(build: Tagged): Promise<void>;
+  record?(build: BuildRef): Promise<void>;
 }
 declare const addons: Role<{
   /** How kube-proxy routes Services: iptables, nftables or ipvs. */readonly proxyMode: "iptables"; /** CoreDNS's whole configuration, in place of kubeadm's. */

@@ -12,5 +12,5 @@ test.each([
   ['dial tcp: lookup registry-1.docker.io: no such host', 'must be reachable'],
   ['registry-1.docker.io: toomanyrequests', 'docker login'],
 ])('explains: %s', (stderr, advice) => {
-  expect(docker.explains?.find(({ when }) => when.test(stderr))?.next).toContain(advice)
+  expect(docker.errorAdvice?.find(({ when }) => when.test(stderr))?.next).toContain(advice)
 })

@@ -7,9 +7,9 @@ import type { LabLayout } from '../../engine/state/layout.ts'
 import {
   type CallTool,
   callTool,
-  inFlight,
   parseToolOutput,
   readToolOutput,
+  singleFlight,
   type Tool,
   toolFailed,
 } from '../shared/call-tool.ts'
@@ -39,14 +39,14 @@ export function ownerOf(layout: LabLayout): string | undefined {
 }
 
 /** `--label` options for a lab's containers, volumes and network. */
-export const labelled = (lab: string, layout: LabLayout, host?: string): string[] =>
+export const labelArguments = (lab: string, layout: LabLayout, host?: string): string[] =>
   Object.entries({ [labels.lab]: lab, [labels.owner]: ownerOf(layout), [labels.host]: host }).flatMap(([key, value]) =>
     value === undefined ? [] : ['--label', `${key}=${value}`],
   )
 
 const common = {
-  elsewhere: ['/usr/local/bin', '/opt/homebrew/bin', '/opt/podman/bin', '/snap/bin'],
-  explains: [
+  extraSearchPaths: ['/usr/local/bin', '/opt/homebrew/bin', '/opt/podman/bin', '/snap/bin'],
+  errorAdvice: [
     {
       when: /permission denied.*(docker|podman).*sock|dial unix.*permission denied/i,
       next: 'You may not use its service. Add yourself to the group docker (`sudo usermod -aG docker "$USER"`, then log in again), or run as root.',
@@ -82,18 +82,18 @@ const common = {
 export const docker: Tool = {
   ...common,
   name: 'docker',
-  oldest: { version: '20.10', for: 'a cgroup of its own for each container' },
-  install:
+  minimum: { version: '20.10', for: 'a cgroup of its own for each container' },
+  installAdvice:
     'Install Docker (https://docs.docker.com/get-docker, on Debian `sudo apt-get install docker.io`) or Podman; or take hosts from elsewhere (--inventory local, vagrant, multipass, static).',
-  whenSilent: 'Its service hangs, or DOCKER_HOST names a machine that does not answer. Restart it, then run again.',
+  timeoutAdvice: 'Its service hangs, or DOCKER_HOST names a machine that does not answer. Restart it, then run again.',
 }
 
 export const podman: Tool = {
   ...common,
   name: 'podman',
-  oldest: { version: '4.0', for: 'its networks with fixed addresses' },
-  install: 'Install a current one: https://podman.io/docs/installation.',
-  whenSilent: 'Restart it (`podman machine stop`, `podman machine start`), then run again.',
+  minimum: { version: '4.0', for: 'its networks with fixed addresses' },
+  installAdvice: 'Install a current one: https://podman.io/docs/installation.',
+  timeoutAdvice: 'Restart it (`podman machine stop`, `podman machine start`), then run again.',
 }
 
 /** Docker or Podman, and the machine on which it runs containers. */
@@ -130,7 +130,7 @@ export interface Container {
 
 export const mtuOption = 'com.docker.network.driver.mtu'
 
-export interface NetworkSeen {
+export interface NetworkInfo {
   readonly name: string
   readonly subnets: readonly string[]
   /** Set if Docker was configured with one. */
@@ -156,13 +156,13 @@ export class DockerClient {
     this.tool = tool
     this.#signal = signal
     this.#call = call
-    this.#fetchContainers = inFlight(() => retryListing(() => this.#containers()))
+    this.#fetchContainers = singleFlight(() => retryListing(() => this.#containers()))
   }
 
   /** Address of the daemon: `unix:///var/run/docker.sock`, `ssh://user@host`, `tcp://host:port`. */
-  async place(): Promise<string> {
+  async daemonAddress(): Promise<string> {
     if (this.tool.name === 'podman') return process.env.CONTAINER_HOST ?? 'unix:///run/podman/podman.sock'
-    return (await this.ask('context', 'inspect', '--format', '{{.Endpoints.docker.Host}}')).trim()
+    return (await this.query('context', 'inspect', '--format', '{{.Endpoints.docker.Host}}')).trim()
   }
 
   async engine(): Promise<Engine> {
@@ -171,7 +171,7 @@ export class DockerClient {
     const text = result.stdout.toString('utf8')
     // Without a daemon, docker prints JSON with empty fields, and the reason on stderr.
     if (result.code !== 0) throw toolFailed(this.tool, args, result, result.stderr.trim() || text)
-    return parseToolOutput(this.tool, args, text, engineShape)
+    return parseToolOutput(this.tool, args, text, engineSchema)
   }
 
   /** The lab's containers, including other state folders'. Cached until our next change, unless `fresh`. */
@@ -181,61 +181,67 @@ export class DockerClient {
   }
 
   async #containers(filter = this.#labFilter): Promise<readonly Container[]> {
-    const ids = uniqueLines(await this.ask('container', 'ls', '--all', '--quiet', '--filter', filter))
+    const ids = uniqueLines(await this.query('container', 'ls', '--all', '--quiet', '--filter', filter))
     if (ids.length === 0) return []
     const args = ['container', 'inspect', ...ids]
-    return parseToolOutput(this.tool, args, await this.ask(...args), z.array(containerShape))
+    return parseToolOutput(this.tool, args, await this.query(...args), z.array(containerSchema))
   }
 
-  networks(): Promise<readonly NetworkSeen[]> {
+  networks(): Promise<readonly NetworkInfo[]> {
     return retryListing(async () => {
-      const names = uniqueLines(await this.ask('network', 'ls', '--quiet'))
+      const names = uniqueLines(await this.query('network', 'ls', '--quiet'))
       if (names.length === 0) return []
       const args = ['network', 'inspect', ...names]
-      return parseToolOutput(this.tool, args, await this.ask(...args), z.array(networkShape))
+      return parseToolOutput(this.tool, args, await this.query(...args), z.array(networkSchema))
     })
   }
 
   /** Names of the volumes that this state folder made for the lab. */
   async volumes(owner: string): Promise<readonly string[]> {
     const filters = [this.#labFilter, `label=${labels.owner}=${owner}`].flatMap(filter => ['--filter', filter])
-    return retryListing(async () => uniqueLines(await this.ask('volume', 'ls', '--quiet', ...filters)))
+    return retryListing(async () => uniqueLines(await this.query('volume', 'ls', '--quiet', ...filters)))
   }
 
   /** Labs with containers of this image; '' for a container outside any lab. */
-  async labsOf(image: string): Promise<readonly string[]> {
+  async listLabsUsing(image: string): Promise<readonly string[]> {
     return (await retryListing(() => this.#containers(`ancestor=${image}`))).map(({ lab }) => lab)
   }
 
   /** Images that match a name (tag optional), as `name:tag`. */
   async images(name: string): Promise<readonly string[]> {
-    return uniqueLines(await this.ask('image', 'ls', '--format', '{{.Repository}}:{{.Tag}}', name))
+    return uniqueLines(await this.query('image', 'ls', '--format', '{{.Repository}}:{{.Tag}}', name))
   }
 
   async build(name: string, folder: string): Promise<void> {
     // Without a value, docker takes it from the environment: a proxy's URL may contain a password.
     const proxies = Object.keys(usableProxies(process.env))
     const variables = proxies.length > 0 ? [...proxies, 'no_proxy'] : []
-    await this.#act(limits.build, ['build', ...variables.flatMap(each => ['--build-arg', each]), '--tag', name, folder])
+    await this.#execute(limits.build, [
+      'build',
+      ...variables.flatMap(each => ['--build-arg', each]),
+      '--tag',
+      name,
+      folder,
+    ])
   }
 
   async pull(name: string): Promise<void> {
-    await this.#act(limits.build, ['pull', name])
+    await this.#execute(limits.build, ['pull', name])
   }
 
   /** Unpacks a tar archive in a container. Its files keep their owners. */
   async unpack(container: string, archive: string): Promise<void> {
     // Podman would chown them to the container's user.
     const owners = this.tool.name === 'podman' ? ['--archive=false'] : []
-    await this.act(['cp', ...owners, '-', `${container}:/`], archive)
+    await this.execute(['cp', ...owners, '-', `${container}:/`], archive)
   }
 
   /** Runs a command that changes something. Secrets go through `stdin`, never into `args`. */
-  act(args: readonly string[], stdin?: string): Promise<string> {
-    return this.#act(limits.act, args, stdin)
+  execute(args: readonly string[], stdin?: string): Promise<string> {
+    return this.#execute(limits.act, args, stdin)
   }
 
-  async #act(limitSeconds: number, args: readonly string[], stdin?: string): Promise<string> {
+  async #execute(limitSeconds: number, args: readonly string[], stdin?: string): Promise<string> {
     const input = stdin === undefined ? {} : { stdin }
     try {
       return await readToolOutput(this.tool, { args, limitSeconds, signal: this.#signal, ...input }, this.#call)
@@ -244,7 +250,7 @@ export class DockerClient {
     }
   }
 
-  ask(...args: readonly string[]): Promise<string> {
+  query(...args: readonly string[]): Promise<string> {
     return readToolOutput(this.tool, { args, limitSeconds: limits.query, signal: this.#signal }, this.#call)
   }
 
@@ -265,7 +271,7 @@ const retryListing = <T>(list: () => Promise<T>): Promise<T> =>
 
 const uniqueLines = (text: string): string[] => [...new Set(text.split('\n').filter(Boolean))]
 
-const engineShape = z.union([
+const engineSchema = z.union([
   z
     .object({
       ServerVersion: z.string().min(1),
@@ -323,7 +329,7 @@ const engineShape = z.union([
     ),
 ])
 
-const containerShape = z
+const containerSchema = z
   .object({
     Name: z.string(),
     State: z.object({ Status: z.string() }),
@@ -351,7 +357,7 @@ const containerShape = z
   })
 
 const networkLabels = z.record(z.string(), z.string()).nullish()
-const networkShape = z
+const networkSchema = z
   .union([
     z
       .object({
@@ -379,7 +385,7 @@ const networkShape = z
         subnets: (subnets ?? []).map(({ subnet }) => subnet),
       })),
   ])
-  .transform(({ name, given, mtu, subnets }): NetworkSeen => {
+  .transform(({ name, given, mtu, subnets }): NetworkInfo => {
     const { [labels.lab]: lab, [labels.owner]: owner } = given ?? {}
     return { name, mtu, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
   })

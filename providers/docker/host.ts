@@ -9,7 +9,7 @@ import { type Answer, absent, onOperator, present, type Resource, unknown } from
 import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { assignAddresses, readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
-import { type Container, type DockerClient, labelled, nameOf, ownerOf } from './client.ts'
+import { type Container, type DockerClient, labelArguments, nameOf, ownerOf } from './client.ts'
 import { type ContainerAccess, nameOfNetwork } from './network.ts'
 
 /** Default user of the hosts' image. */
@@ -29,10 +29,10 @@ export interface HostSpec {
   readonly ports: readonly number[]
   /** `8080:30080`: a port of the Docker host, then one of the container. */
   readonly publish: readonly string[]
-  readonly way: () => Promise<ContainerAccess>
+  readonly access: () => Promise<ContainerAccess>
   /** Extra files for the new container. */
   readonly files: () => Promise<readonly TarEntry[]>
-  readonly made: () => void
+  readonly onCreated: () => void
   /** Command that recreates the host. */
   readonly recreate: string
   readonly emit: Emit
@@ -64,14 +64,14 @@ export function dockerHost(spec: HostSpec): Resource<HostState, undefined> {
       const state = current.is === 'present' ? current.state.state : undefined
       const neverRan = state === undefined || state === 'created'
       // Recreate it: a killed run may have left it without keys, or its port may be taken.
-      if (state === 'created') await client.act(['rm', '--force', name])
+      if (state === 'created') await client.execute(['rm', '--force', name])
       if (neverRan) {
         await create(spec, layout)
         await client.unpack(name, await makeSeed(spec, layout))
       }
-      await client.act([state === 'paused' ? 'unpause' : 'start', name])
+      await client.execute([state === 'paused' ? 'unpause' : 'start', name])
       await waitForBoot(spec, layout)
-      if (neverRan) spec.made()
+      if (neverRan) spec.onCreated()
     },
   }
 }
@@ -95,8 +95,9 @@ export function stoppedDockerHost({
         ? [{ attribute: 'state', before: current.state.state, after: 'stopped' }]
         : [],
     async apply(_, current) {
-      if (current.is === 'present' && current.state.state === 'paused') await client.act(['unpause', nameOf(lab, host)])
-      await client.act(['stop', '-t', String(shutdownSeconds), nameOf(lab, host)])
+      if (current.is === 'present' && current.state.state === 'paused')
+        await client.execute(['unpause', nameOf(lab, host)])
+      await client.execute(['stop', '-t', String(shutdownSeconds), nameOf(lab, host)])
     },
   }
 }
@@ -132,7 +133,7 @@ export function noDockerHost(
     async apply() {
       const { container, volume } = await findParts()
       if (container) await removeContainer(spec, container.name)
-      if (volume) await client.act(['volume', 'rm', name])
+      if (volume) await client.execute(['volume', 'rm', name])
     },
   }
 }
@@ -148,7 +149,7 @@ async function removeContainer({ client, host, emit }: Pick<HostSpec, 'client' |
   let isStopping = false
   await pollUntil({ limitSeconds, everySeconds: 1, onWait, timeoutError: error => error }, async () => {
     if (isStopping && !(await exists())) return
-    return client.act(['rm', '--force', name]).catch((error: unknown) => {
+    return client.execute(['rm', '--force', name]).catch((error: unknown) => {
       isStopping = error instanceof AndamioError && stillStopping.test(error.failure.cause ?? '')
       if (!isStopping) throw error
       return notYet(error)
@@ -161,25 +162,25 @@ export function findHost(
   host: string,
   layout: LabLayout,
   list: readonly Container[] | Error,
-  way: ContainerAccess | Error,
+  access: ContainerAccess | Error,
 ): Found {
   const owner = ownerOf(layout)
   const address = readRecord(layout.network)?.addresses[host]
   if (owner === undefined || address === undefined) return { is: 'absent' }
   if (list instanceof Error) return { is: 'unknown', why: list.message }
-  if (way instanceof Error) return { is: 'unknown', why: way.message }
+  if (access instanceof Error) return { is: 'unknown', why: access.message }
   const container = list.find(one => one.host === host && one.owner === owner)
   if (container === undefined) return { is: 'absent', address }
   if (hasUnknownState(container)) return { is: 'unknown', why: describeUnknownState(container) }
   if (container.state !== 'running') return { is: 'stopped', address, why: `its container is ${container.state}` }
   const login = { user: loginUser, identityFiles: [layout.loginKey] }
   const own = layout.host(host)
-  if (way.by === 'address') return { is: 'running', address, endpoint: labEndpoint(host, own, address, login) }
-  if (way.by === 'jump')
-    return { is: 'running', address, endpoint: labEndpoint(host, own, address, { ...login, jump: way.jump }) }
+  if (access.by === 'address') return { is: 'running', address, endpoint: labEndpoint(host, own, address, login) }
+  if (access.by === 'jump')
+    return { is: 'running', address, endpoint: labEndpoint(host, own, address, { ...login, jump: access.jump }) }
   const port = container.ports.get(22)
   if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the machine that runs it' }
-  const endpoint = { ...labEndpoint(host, own, way.address, login), port }
+  const endpoint = { ...labEndpoint(host, own, access.address, login), port }
   return { is: 'running', address, endpoint, published: container.ports }
 }
 
@@ -205,15 +206,15 @@ async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
   if (record === undefined) throw new Error(`${host} must not be created before its network`)
   const addresses = assignAddresses(record.subnet, [{ name: host }], record.addresses)
   writeRecord(layout.network, { ...record, addresses })
-  const way = await spec.way()
-  const bind = way.by === 'port' ? way.bind : '127.0.0.1'
+  const access = await spec.access()
+  const bind = access.by === 'port' ? access.bind : '127.0.0.1'
   const published = [
-    ...(way.by === 'port' ? [22, ...spec.ports].map(port => `${bind}::${port}`) : []),
+    ...(access.by === 'port' ? [22, ...spec.ports].map(port => `${bind}::${port}`) : []),
     ...spec.publish.map(ports => `${bind}:${ports}`),
   ]
-  const own = labelled(lab, layout, host)
-  await client.act(['volume', 'create', ...own, name])
-  await client.act([
+  const own = labelArguments(lab, layout, host)
+  await client.execute(['volume', 'create', ...own, name])
+  await client.execute([
     ...['create', '--name', name, '--hostname', host, ...own],
     // With a terminal, `docker logs` shows how systemd boots.
     ...['--privileged', '--cgroupns', 'private', '--tty'],
@@ -246,7 +247,7 @@ async function makeSeed({ host, files }: HostSpec, lab: LabLayout): Promise<stri
 async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
   const { lab, host, client, emit, signal } = spec
   emit({ type: 'wait', host, what: 'the first answer of its SSH server', limitSeconds: bootLimitSeconds, seconds: 0 })
-  const found = findHost(host, layout, await client.containers(true), await spec.way())
+  const found = findHost(host, layout, await client.containers(true), await spec.access())
   if (found.is !== 'running') throw await bootFailure(spec, 'why' in found ? (found.why ?? found.is) : found.is)
   const { address, port, jump } = found.endpoint
   if (jump.length > 0) {
@@ -266,7 +267,7 @@ async function waitForBoot(spec: HostSpec, layout: LabLayout): Promise<void> {
 
   async function bootFailure({ recreate }: HostSpec, cause: string): Promise<AndamioError> {
     const name = nameOf(lab, host)
-    const log = await client.ask('logs', '--tail', '12', name).catch(() => '')
+    const log = await client.query('logs', '--tail', '12', name).catch(() => '')
     return new AndamioError({
       code: 'host-did-not-boot',
       message: `Host ${host} was started but did not boot`,

@@ -49,7 +49,7 @@ export function dockerImage(
 export function noDockerImage(client: DockerClient, lab: string): Resource<readonly string[], undefined> {
   const listUnused = async () => {
     const images = await client.images(repository)
-    const labs = await Promise.all(images.map(image => client.labsOf(image)))
+    const labs = await Promise.all(images.map(image => client.listLabsUsing(image)))
     return images.filter((_, index) => !labs[index]?.some(other => other !== lab))
   }
   return {
@@ -62,7 +62,7 @@ export function noDockerImage(client: DockerClient, lab: string): Resource<reado
     diff: current =>
       current.is === 'absent' ? [] : current.state.map(before => ({ attribute: 'image', before, after: null })),
     apply: async () => {
-      await client.act(['image', 'rm', ...(await listUnused())])
+      await client.execute(['image', 'rm', ...(await listUnused())])
     },
   }
 }

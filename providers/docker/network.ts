@@ -14,10 +14,10 @@ import {
   overlaps,
   readRecord,
   removeRecord,
-  subnetsOfOthers,
+  subnetsOfOtherLabs,
   writeRecord,
 } from '../../engine/state/subnet.ts'
-import { type DockerClient, labelled, mtuOption, ownerOf } from './client.ts'
+import { type DockerClient, labelArguments, mtuOption, ownerOf } from './client.ts'
 
 /** How this machine reaches the containers. */
 export type ContainerAccess =
@@ -35,8 +35,11 @@ export type ContainerAccess =
  * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on
  * macOS, Windows or with Docker Desktop, which run containers in a VM.
  */
-export async function chooseRoute(client: DockerClient, platform: string = process.platform): Promise<ContainerAccess> {
-  const place = await client.place()
+export async function chooseAccess(
+  client: DockerClient,
+  platform: string = process.platform,
+): Promise<ContainerAccess> {
+  const place = await client.daemonAddress()
   const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(place) ?? []
   if (scheme === 'ssh') {
     const { hostname, port, username } = new URL(place)
@@ -90,7 +93,7 @@ export function dockerNetwork(spec: NetworkSpec): Resource<NetworkState, undefin
         // Docker applies a configured MTU (VPNs need one) only to its default network.
         const mtu = (await client.networks()).find(({ name }) => name === 'bridge')?.mtu
         const options = ['--subnet', subnet, ...(mtu ? ['--opt', `${mtuOption}=${mtu}`] : [])]
-        await client.act(['network', 'create', ...labelled(lab, layout), ...options, nameOfNetwork(lab)])
+        await client.execute(['network', 'create', ...labelArguments(lab, layout), ...options, nameOfNetwork(lab)])
       }
       writeRecord(layout.network, { subnet, addresses: {} })
     },
@@ -106,7 +109,7 @@ export function noDockerNetwork(spec: NetworkSpec): Resource<NetworkState, undef
     diff: current =>
       current.is === 'absent' ? [] : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
     async apply() {
-      await spec.client.act(['network', 'rm', nameOfNetwork(spec.lab)])
+      await spec.client.execute(['network', 'rm', nameOfNetwork(spec.lab)])
       removeRecord(network)
     },
   }
@@ -133,7 +136,7 @@ async function chooseFreeSubnet(client: DockerClient, record: string): Promise<s
   const taken = [
     ...listInterfaces().map(({ cidr }) => cidr),
     ...(await client.networks()).flatMap(({ subnets }) => subnets.filter(subnet => subnet.includes('.'))),
-    ...(await subnetsOfOthers(record)),
+    ...(await subnetsOfOtherLabs(record)),
   ]
   const subnet = freeSubnet(taken)
   if (subnet !== undefined) return subnet

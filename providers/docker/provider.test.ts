@@ -6,21 +6,21 @@ import { listen } from '../../engine/connection/testing/http.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
-import { convergeHere } from '../testing/converge-here.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
+import { convergePlan } from '../testing/converge-plan.ts'
 import { DockerClient, docker, podman } from './client.ts'
 import recorded from './fixtures/recorded.json' with { type: 'json' }
 import { hostImage } from './image.ts'
-import { chooseRoute } from './network.ts'
-import { dockerProvider, type Needs } from './provider.ts'
-import { DockerStandIn } from './testing/stand-in.ts'
+import { chooseAccess } from './network.ts'
+import { type DockerOptions, dockerProvider } from './provider.ts'
+import { FakeDocker } from './testing/fake-docker.ts'
 
 const state = join(useEmptyFolder(), 'test')
-let standIn: DockerStandIn
+let standIn: FakeDocker
 beforeEach(async () => {
   mkdirSync(state)
   vi.stubEnv('DOCKER_CONFIG', state)
-  standIn = new DockerStandIn()
+  standIn = new FakeDocker()
   // Answers as a host's sshd until the provider has seen it.
   standIn.sshPort = await listen(createServer(socket => socket.end('SSH-2.0-test\r\n')))
 })
@@ -31,20 +31,20 @@ const call: CallTool = async (_, { args, stdin }) => {
 }
 const client = () => new DockerClient('test', docker, undefined, call)
 const size = { memory: '1G', cpus: 1 }
-const provider = (hosts: Record<string, object> = { cp: size }, settings = {}, needs: Needs = {}) =>
-  dockerProvider(labHere('docker', hosts, settings, state), needs, client())
+const provider = (hosts: Record<string, object> = { cp: size }, settings = {}, needs: DockerOptions = {}) =>
+  dockerProvider(createTestContext('docker', hosts, settings, state), needs, client())
 /** Hosts first, as `down` does. */
 async function remove(): Promise<string[]> {
   const { hosts, shared } = (await provider()).destroy()
-  const removed = await convergeHere({ shared: [], hosts })
-  return [...removed, ...(await convergeHere({ shared, hosts: new Map() }))].sort()
+  const removed = await convergePlan({ shared: [], hosts })
+  return [...removed, ...(await convergePlan({ shared, hosts: new Map() }))].sort()
 }
 const troubles = async (hosts?: Record<string, object>) => (await provider(hosts)).findBlockers?.()
 
 describe('a lab', () => {
   it('becomes containers that are labelled and have our keys, and a second run changes nothing', async () => {
     const needs = { ports: { all: [6443] } }
-    expect(await convergeHere((await provider(undefined, {}, needs)).create())).toEqual([
+    expect(await convergePlan((await provider(undefined, {}, needs)).create())).toEqual([
       'login-key test',
       `docker-image ${hostImage()}`,
       'docker-network test',
@@ -52,7 +52,7 @@ describe('a lab', () => {
       'docker-host cp',
     ])
     const again = await provider()
-    expect(await convergeHere(again.create())).toEqual([])
+    expect(await convergePlan(again.create())).toEqual([])
     const found = (await again.find()).get('cp')
     expect(found).toMatchObject({ is: 'running', endpoint: { address: '127.0.0.1', port: standIn.sshPort } })
     expect(found?.is === 'running' && found.published?.get(6443)).toBe(46443)
@@ -71,11 +71,11 @@ describe('a lab', () => {
     standIn.fails = { when: /^logs /, stderr: '' }
     const die = () => Object.assign(standIn.containers.get('andamio-test-cp') ?? {}, { state: 'exited' })
     standIn.sshPort = await listen(createServer(socket => socket.end(die)))
-    await expect(convergeHere((await provider()).create())).rejects.toThrow('did not boot')
+    await expect(convergePlan((await provider()).create())).rejects.toThrow('did not boot')
   })
 
   it('is removed with everything that has its label, and nothing else', async () => {
-    await convergeHere((await provider({ cp: size, worker1: size })).create())
+    await convergePlan((await provider({ cp: size, worker1: size })).create())
     standIn.containers.set('theirs', { state: 'running', labels: {}, args: ['debian:12'] })
     standIn.volumes.set('theirs', {})
     expect(await remove()).toEqual([
@@ -93,7 +93,7 @@ describe('a lab', () => {
   })
 
   it('is removed although a busy container ends only after docker has given up', async () => {
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     const stderr =
       'Error response from daemon: Could not kill running container 06b016ed5adeb63776ea33900674898395e6f883683ae39e805468b0d4a8ddd1, cannot remove - tried to kill container, but did not receive an exit event'
     standIn.fails = { when: /^rm --force/, stderr, once: true }
@@ -108,7 +108,7 @@ describe('a lab', () => {
   })
 
   it('leaves the image to another lab that has hosts of it', async () => {
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     const labels = { 'andamio.lab': 'other' }
     standIn.containers.set('andamio-other-cp', { state: 'exited', labels, args: [hostImage()] })
     await remove()
@@ -116,20 +116,20 @@ describe('a lab', () => {
   })
 
   it.each(['exited', 'paused', 'created'])('continues with a container that is %s', async was => {
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     const box = standIn.containers.get('andamio-test-cp')
     if (box) box.state = was
     expect((await (await provider()).find()).get('cp')).toMatchObject({ is: 'stopped' })
-    expect(await convergeHere((await provider()).create())).toEqual(['docker-host cp'])
+    expect(await convergePlan((await provider()).create())).toEqual(['docker-host cp'])
   })
 
   it('is stopped, with hosts that have left the inventory, and started again without a new image', async () => {
-    await convergeHere((await provider({ cp: size, worker1: size })).create())
-    const stop = async () => convergeHere({ shared: [], hosts: (await provider()).stop?.() ?? new Map() })
+    await convergePlan((await provider({ cp: size, worker1: size })).create())
+    const stop = async () => convergePlan({ shared: [], hosts: (await provider()).stop?.() ?? new Map() })
     expect((await stop()).toSorted()).toEqual(['docker-host cp', 'docker-host worker1'])
     expect(await stop()).toEqual([])
     standIn.images.delete(hostImage())
-    expect(await convergeHere((await provider()).create())).toEqual(['docker-host cp'])
+    expect(await convergePlan((await provider()).create())).toEqual(['docker-host cp'])
   })
 
   it("gets Docker's MTU and the proxies that containers can reach, without a password in any argument", async () => {
@@ -137,7 +137,7 @@ describe('a lab', () => {
     vi.stubEnv('http_proxy', 'http://127.0.0.1:8118')
     // The option's name is in Docker's manual of the bridge driver.
     standIn.bridgeOptions = { 'com.docker.network.driver.mtu': '1400' }
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     const [calls, seed] = [standIn.calls.join('\n'), standIn.containers.get('andamio-test-cp')?.seed]
     expect(calls).toMatch(/--build-arg https_proxy .*--opt com.docker.network.driver.mtu=1400/s)
     expect(calls).not.toContain('hunter2')
@@ -150,12 +150,12 @@ describe('a lab', () => {
   const other = { httpsProxy: 'http://other.example:3128' }
   it.each([
     ['its default', async () => ({ default: campus, 'tcp://elsewhere:2376': other })],
-    ['that of the daemon', async () => ({ default: other, [await client().place()]: campus })],
+    ['that of the daemon', async () => ({ default: other, [await client().daemonAddress()]: campus })],
   ])("gets a proxy that only Docker's config.json has: %s", async (_, proxies) => {
     for (const name of ['http_proxy', 'HTTP_PROXY', 'HTTPS_PROXY']) vi.stubEnv(name, undefined)
     vi.stubEnv('https_proxy', 'http://127.0.0.1:8118')
     writeFileSync(join(state, 'config.json'), JSON.stringify({ auths: {}, proxies: await proxies() }))
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     const seed = standIn.containers.get('andamio-test-cp')?.seed
     expect(seed).toContain(`HTTPS_PROXY=${campus.httpsProxy}\n`)
     expect(seed).toMatch(/NO_PROXY=localhost,.*\.cluster\.local,.*,\.example\.edu\n/)
@@ -164,11 +164,11 @@ describe('a lab', () => {
 
   it('ignores a config.json that Docker cannot read', async () => {
     writeFileSync(join(state, 'config.json'), '{ "proxies":')
-    expect(await convergeHere((await provider()).create())).toContain('docker-host cp')
+    expect(await convergePlan((await provider()).create())).toContain('docker-host cp')
   })
 
   it('shows how limits differ, and the command that changes them', async () => {
-    await convergeHere((await provider()).create())
+    await convergePlan((await provider()).create())
     expect(await (await provider()).unappliedDifferences?.()).toEqual([])
     expect(await (await provider({ cp: { memory: '2G', cpus: 1 } })).unappliedDifferences?.()).toEqual([
       'cp keeps its limits. To change them: docker update --memory 2G --memory-swap 2G andamio-test-cp',
@@ -189,7 +189,7 @@ it.each([
   ['ssh://me@192.0.2.7:2222', 'linux', { by: 'jump', jump: [{ address: '192.0.2.7', port: 2222, user: 'me' }] }],
 ])('reaches containers at %s from %s', async (place, platform, way) => {
   standIn.place = place
-  expect(await chooseRoute(client(), platform)).toMatchObject(way)
+  expect(await chooseAccess(client(), platform)).toMatchObject(way)
 })
 
 describe('refuses', () => {
@@ -230,7 +230,7 @@ describe('refuses', () => {
   it('a full disk', async () => {
     // The daemon passes on Go's text for ENOSPC.
     standIn.fails = { when: /^create/, stderr: 'Error response from daemon: no space left on device' }
-    await expect(convergeHere((await provider({ cp: {} })).create())).rejects.toMatchObject({
+    await expect(convergePlan((await provider({ cp: {} })).create())).rejects.toMatchObject({
       failure: { code: 'tool-failed', next: expect.stringContaining('docker system df') },
     })
   })
@@ -239,11 +239,11 @@ describe('refuses', () => {
     const stderr =
       'Error response from daemon: driver failed programming external connectivity on endpoint andamio-test-cp: Bind for 127.0.0.1:8080 failed: port is already allocated'
     standIn.fails = { when: /^start/, stderr }
-    await expect(convergeHere((await provider({ cp: { publish: ['8080:80'] } })).create())).rejects.toMatchObject({
+    await expect(convergePlan((await provider({ cp: { publish: ['8080:80'] } })).create())).rejects.toMatchObject({
       failure: { code: 'tool-failed', next: expect.stringContaining('`publish`') },
     })
     standIn.fails = undefined
-    await convergeHere((await provider({ cp: { publish: ['8081:80'] } })).create())
+    await convergePlan((await provider({ cp: { publish: ['8081:80'] } })).create())
     expect(standIn.containers.get('andamio-test-cp')?.args).toContain('127.0.0.1:8081:80')
   })
 

@@ -4,25 +4,30 @@ import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { everyHost, formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { everyHost, formatGiB, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { addressIn, readRecord } from '../../engine/state/subnet.ts'
 import { findProgram, isOlder, once, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
-import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
+import {
+  clockAssertion,
+  predictCustomImageProbe,
+  predictStockImageProbe,
+  preflightChecks,
+} from '../shared/preflight.ts'
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
-import { type ContainerAccess, chooseRoute, dockerNetwork, noDockerNetwork } from './network.ts'
+import { type ContainerAccess, chooseAccess, dockerNetwork, noDockerNetwork } from './network.ts'
 import { findProxyVariables, proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
-export interface Needs {
+export interface DockerOptions {
   /** Ports that this machine uses, besides SSH. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
   /** systemd services that download and so need this machine's proxy. */
@@ -34,7 +39,7 @@ export interface Needs {
 /** Runs hosts as privileged Docker or Podman containers with systemd and sshd, locally or remotely. */
 export async function dockerProvider(
   context: ProviderContext,
-  needs: Needs = {},
+  needs: DockerOptions = {},
   given?: DockerClient,
 ): Promise<Provider> {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
@@ -44,18 +49,19 @@ export async function dockerProvider(
   const image = settings.image ?? hostImage()
   const hosts = lab.hosts.map(({ name, groups, size }) => ({
     name,
-    ...(size as SizeOf<'docker'>),
+    ...(size as HostFieldsOf<'docker'>),
     ports: groups.flatMap(group => needs.ports?.[group] ?? []),
     exports: groups.some(group => needs.exports?.includes(group)),
   }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
-  let resolvedRoute: ContainerAccess | undefined
-  const way = once(async () => {
-    resolvedRoute = await chooseRoute(client)
-    return resolvedRoute
+  let resolvedAccess: ContainerAccess | undefined
+  const access = once(async () => {
+    resolvedAccess = await chooseAccess(client)
+    return resolvedAccess
   })
-  const proxyVariables = () => (client.tool.name === 'docker' ? findProxyVariables(() => client.place()) : process.env)
+  const proxyVariables = () =>
+    client.tool.name === 'docker' ? findProxyVariables(() => client.daemonAddress()) : process.env
   const files = once(async () => [
     ...(lab.source === 'upstream' ? proxyFiles(await proxyVariables(), needs.proxied ?? []) : []),
     ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
@@ -75,10 +81,10 @@ export async function dockerProvider(
 
   return {
     name: 'docker',
-    ...preflightChecks(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), way)),
+    ...preflightChecks(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), access)),
     architecture,
-    place: once(async () => `${client.tool.name} at ${await client.place()}`),
-    async isHere() {
+    place: once(async () => `${client.tool.name} at ${await client.daemonAddress()}`),
+    async hasResources() {
       const owner = ownerOf(layout)
       if (owner === undefined) return false
       return (await client.volumes(owner)).length > 0 || (await client.networks()).some(one => one.owner === owner)
@@ -97,7 +103,7 @@ export async function dockerProvider(
       return hosts.flatMap(({ name, memory, cpus }) => {
         const container = owned.find(({ host }) => host === name)
         const differs = container && [
-          ...(memory && container.memory !== inBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
+          ...(memory && container.memory !== sizeToBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
           ...(cpus && container.cpus !== cpus ? [`--cpus ${cpus}`] : []),
         ]
         if (!container || !differs?.length || !lab.selected.includes(name)) return []
@@ -111,7 +117,7 @@ export async function dockerProvider(
       const owner = ownerOf(layout)
       const hasOwner = owner !== undefined
       const list = hasOwner ? await client.containers(true).catch((error: Error) => error) : []
-      const route = hasOwner && !(list instanceof Error) ? await way().catch((error: Error) => error) : defaultRoute
+      const route = hasOwner && !(list instanceof Error) ? await access().catch((error: Error) => error) : defaultAccess
       const found = new Map([...names, ...also].map(name => [name, findHost(name, layout, list, route)]))
       // `docker system prune` deletes the containers of a stopped lab, but not the volumes with its data.
       let volumes: readonly string[] | Error | undefined
@@ -125,9 +131,9 @@ export async function dockerProvider(
       return found
     },
     operatorAddress() {
-      if (resolvedRoute?.by === 'port') return resolvedRoute.operator
+      if (resolvedAccess?.by === 'port') return resolvedAccess.operator
       // On native Linux, this machine is the gateway of the lab's network.
-      const subnet = resolvedRoute?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
+      const subnet = resolvedAccess?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
       return subnet && addressIn(subnet, 1)
     },
     create: () => ({
@@ -140,10 +146,13 @@ export async function dockerProvider(
         hosts.map(({ name, memory, cpus, publish = [], ports }): [string, AnyResource[]] => {
           const spec = { lab: lab.name, host: name, stateFolder, client, image, memory, cpus, publish, ports }
           const recreate = `${commandFor(lab, 'down', '--limit', name)} && ${commandFor(lab, 'up')}`
-          const made = () => fresh.add(name)
+          const onCreated = () => fresh.add(name)
           return [
             name,
-            [hostKey(name, layout.host(name)), dockerHost({ ...spec, way, files, made, recreate, emit, signal })],
+            [
+              hostKey(name, layout.host(name)),
+              dockerHost({ ...spec, access, files, onCreated, recreate, emit, signal }),
+            ],
           ]
         }),
       ),
@@ -163,28 +172,28 @@ export async function dockerProvider(
       last: hosts.filter(host => host.exports).map(({ name }) => name),
       shared: [noDockerNetwork(network), noDockerImage(client, lab.name), noLoginKey(lab.name, stateFolder)],
     }),
-    ...knownImage({
+    ...createProbePredictor({
       record: new ImageRecord(join(cacheFolder, 'docker', 'images'), clockAssertion),
       image: () => `${image} ${process.arch}`,
       fresh,
-      sure: settings.image === undefined ? pristineGuest : pristineCustomGuest,
+      predict: settings.image === undefined ? predictStockImageProbe : predictCustomImageProbe,
     }),
   }
 }
 
-const defaultRoute: ContainerAccess = { by: 'address' }
+const defaultAccess: ContainerAccess = { by: 'address' }
 
 /** An image from an earlier release of the Dockerfile does not boot without this file. */
 async function resolverFile(client: DockerClient, image: string) {
-  const content = await client.ask('run', '--rm', '--entrypoint', 'cat', image, '/etc/resolv.conf')
+  const content = await client.query('run', '--rm', '--entrypoint', 'cat', image, '/etc/resolv.conf')
   return { path: 'etc/lab-host/resolv.conf', mode: 0o644, content }
 }
 
 /** Describes the engine, by default this machine's. Throws if it does not answer or cannot run hosts. */
-export async function usableEngine(given?: DockerClient): Promise<Engine> {
+export async function requireUsableEngine(given?: DockerClient): Promise<Engine> {
   const client = given ?? new DockerClient('', await chooseTool(undefined))
   const engine = await client.engine()
-  const tooOld = isOlder(engine.version, client.tool.oldest.version)
+  const tooOld = isOlder(engine.version, client.tool.minimum.version)
   const failure = tooOld ? toolTooOld(client.tool, engine.version) : findEngineBlocker(client, engine)
   if (failure) throw new AndamioError(failure)
   return engine
@@ -193,11 +202,12 @@ export async function usableEngine(given?: DockerClient): Promise<Engine> {
 /** Docker, or Podman if it is the only one. */
 async function chooseTool(engine: 'docker' | 'podman' | undefined) {
   if (engine !== undefined) return engine === 'podman' ? podman : docker
-  const has = async ({ name, elsewhere }: typeof docker) => (await findProgram(name, elsewhere)) !== undefined
+  const has = async ({ name, extraSearchPaths }: typeof docker) =>
+    (await findProgram(name, extraSearchPaths)) !== undefined
   return !(await has(docker)) && (await has(podman)) ? podman : docker
 }
 
-interface HostNeeds {
+interface HostRequirements {
   readonly name: string
   readonly memory?: string | undefined
   readonly cpus?: number | undefined
@@ -208,12 +218,12 @@ interface HostNeeds {
 async function findBlockers(
   client: DockerClient,
   lab: LabHosts,
-  hosts: readonly HostNeeds[],
+  hosts: readonly HostRequirements[],
   owner: string | undefined,
-  way: () => Promise<ContainerAccess>,
+  access: () => Promise<ContainerAccess>,
 ): Promise<readonly Failure[]> {
   try {
-    const engine = await usableEngine(client)
+    const engine = await requireUsableEngine(client)
     const foreign = (await client.containers()).filter(one => one.owner !== owner)
     if (foreign.length > 0)
       return [
@@ -224,7 +234,7 @@ async function findBlockers(
         ),
       ]
     const selected = hosts.filter(({ name }) => lab.selected.includes(name))
-    const route = await way()
+    const route = await access()
     const isLocal = route.by === 'address'
     if (lab.source === 'mirror' && !isLocal && !(route.by === 'port' && route.operator)) return [mirrorUnreachable(lab)]
     const cannotMount = owner === undefined && isLocal && selected.some(host => host.exports) && !hasModule('nfs')
@@ -283,9 +293,9 @@ function findSizeBlockers(
   client: DockerClient,
   engine: Engine,
   lab: LabHosts,
-  hosts: readonly HostNeeds[],
+  hosts: readonly HostRequirements[],
 ): readonly Failure[] {
-  const memory = typicalUsage * hosts.reduce((sum, host) => sum + (host.memory ? inBytes(host.memory) : 0), 0)
+  const memory = typicalUsage * hosts.reduce((sum, host) => sum + (host.memory ? sizeToBytes(host.memory) : 0), 0)
   const cpus = Math.max(0, ...hosts.map(host => host.cpus ?? 0))
   const failures: Failure[] = []
   const refuse = (cause: string, advice: string) =>

@@ -17,7 +17,7 @@ export function usableProxies(env: NodeJS.ProcessEnv): Readonly<Record<string, s
   return Object.fromEntries(usable)
 }
 
-const configShape = z.object({
+const configSchema = z.object({
   proxies: z.record(
     z.string(),
     z.object({ httpProxy: z.string(), httpsProxy: z.string(), noProxy: z.string() }).partial(),
@@ -33,7 +33,7 @@ export async function findProxyVariables(daemonHost: () => Promise<string>): Pro
   const file = join(process.env.DOCKER_CONFIG || join(homedir(), '.docker'), 'config.json')
   // Docker warns of a file that it cannot read, and goes on without it.
   const config = await readFile(file, 'utf8')
-    .then(text => configShape.parse(JSON.parse(text)))
+    .then(text => configSchema.parse(JSON.parse(text)))
     .catch(() => undefined)
   if (!config) return {}
   const { httpProxy, httpsProxy, noProxy } = config.proxies[await daemonHost()] ?? config.proxies.default ?? {}

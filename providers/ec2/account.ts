@@ -2,26 +2,26 @@ import type { InternetGateway, RouteTable, Subnet, Vpc } from '@aws-sdk/client-e
 import { AndamioError } from '../../engine/errors.ts'
 import { backoff, notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
-import { type CallName, type Ec2Api, ownerOf } from './api.ts'
-import { type Clock, withRetries } from './retry.ts'
+import { type CallName, type Ec2Api, findAccountId } from './api.ts'
 import {
+  type InstanceInfo,
   idTag,
+  type KeyPairSummary,
+  labFilters,
   type OwnedResource,
-  ofLab,
   readTags,
-  type SeenGroup,
-  type SeenInstance,
-  type SeenKey,
-  seenGroup,
-  seenInstance,
-  seenKey,
+  type SecurityGroupInfo,
+  toInstanceInfo,
+  toKeyPairSummary,
+  toSecurityGroupInfo,
   zoneTag,
-} from './seen.ts'
+} from './resource-info.ts'
+import { type Clock, withRetries } from './retry.ts'
 import { serviceError } from './service-error.ts'
 
 /** A value with the sequence number of the read that returned it. */
 interface Snapshot<T> {
-  readonly turn: number
+  readonly sequence: number
   readonly value: T
 }
 
@@ -31,7 +31,7 @@ interface Snapshot<T> {
  */
 export class CachedRead<T> {
   readonly #read: () => Promise<T>
-  #turn = 0
+  #sequence = 0
   #cached: Promise<Snapshot<T>> | undefined
   /** Result of the last successful read, for callers that cannot wait. */
   last: T | undefined
@@ -41,37 +41,37 @@ export class CachedRead<T> {
   }
 
   /** Returns the cached value; reads again if something has changed since. */
-  async now(): Promise<T> {
-    return (await this.after(0)).value
+  async get(): Promise<T> {
+    return (await this.getNewerThan(0)).value
   }
 
   /** Returns a read that began after the one with this sequence number. With 0 the cached one is enough. */
-  async after(turn: number): Promise<Snapshot<T>> {
-    if (this.#turn <= turn) this.outdated()
+  async getNewerThan(sequence: number): Promise<Snapshot<T>> {
+    if (this.#sequence <= sequence) this.invalidate()
     this.#cached ??= this.#startRead()
     return this.#cached
   }
 
-  outdated(): void {
+  invalidate(): void {
     this.#cached = undefined
   }
 
   #startRead(): Promise<Snapshot<T>> {
-    this.#turn += 1
-    const turn = this.#turn
-    const reading = this.#read().then(value => {
+    this.#sequence += 1
+    const sequence = this.#sequence
+    const cachedRead = this.#read().then(value => {
       this.last = value
-      return { turn, value }
+      return { sequence, value }
     })
-    reading.catch(() => {
+    cachedRead.catch(() => {
       // The next call tries again.
-      if (this.#cached === reading) this.#cached = undefined
+      if (this.#cached === cachedRead) this.#cached = undefined
     })
-    return reading
+    return cachedRead
   }
 }
 
-interface AccountParts {
+interface AccountOptions {
   readonly lab: string
   readonly region: string
   readonly clock: Clock
@@ -105,27 +105,27 @@ export class Account {
   readonly region: string
   readonly lab: string
   readonly clock: Clock
-  readonly instances: CachedRead<readonly SeenInstance[]>
-  readonly groups: CachedRead<readonly SeenGroup[]>
-  readonly keys: CachedRead<readonly SeenKey[]>
+  readonly instances: CachedRead<readonly InstanceInfo[]>
+  readonly groups: CachedRead<readonly SecurityGroupInfo[]>
+  readonly keys: CachedRead<readonly KeyPairSummary[]>
   readonly network: OwnNetwork
   /** Instances that RunInstances returned in this run and EC2 does not list yet, by id. */
-  readonly #launched = new Map<string, SeenInstance>()
-  readonly #parts: AccountParts
+  readonly #launched = new Map<string, InstanceInfo>()
+  readonly #options: AccountOptions
   #api: Ec2Api | undefined
 
-  constructor(parts: AccountParts) {
-    this.#parts = parts
-    this.region = parts.region
-    this.lab = parts.lab
-    this.clock = parts.clock
-    const filters = { Filters: ofLab(parts.lab) }
+  constructor(options: AccountOptions) {
+    this.#options = options
+    this.region = options.region
+    this.lab = options.lab
+    this.clock = options.clock
+    const filters = { Filters: labFilters(options.lab) }
     this.instances = new CachedRead(async () => {
       const pages = await this.pages('describeInstances', (api, NextToken) =>
         api.describeInstances({ ...filters, ...NextToken }),
       )
       const listed = pages.flatMap(({ Reservations = [] }) =>
-        Reservations.flatMap(({ Instances = [] }) => Instances.map(seenInstance)),
+        Reservations.flatMap(({ Instances = [] }) => Instances.map(toInstanceInfo)),
       )
       for (const { id } of listed) this.#launched.delete(id)
       return [...listed, ...this.#launched.values()]
@@ -134,23 +134,23 @@ export class Account {
       const pages = await this.pages('describeSecurityGroups', (api, NextToken) =>
         api.describeSecurityGroups({ ...filters, ...NextToken }),
       )
-      return pages.flatMap(({ SecurityGroups = [] }) => SecurityGroups.map(seenGroup))
+      return pages.flatMap(({ SecurityGroups = [] }) => SecurityGroups.map(toSecurityGroupInfo))
     })
     this.keys = new CachedRead(async () => {
       const { KeyPairs = [] } = await this.call('describeKeyPairs', api => api.describeKeyPairs(filters))
-      return KeyPairs.map(seenKey)
+      return KeyPairs.map(toKeyPairSummary)
     })
     this.network = new OwnNetwork(this)
   }
 
   /** Adds an instance that AWS has started: it exists, and costs money, even while EC2 does not list it. */
-  launched(instance: SeenInstance): void {
+  recordLaunch(instance: InstanceInfo): void {
     this.#launched.set(instance.id, instance)
-    this.instances.outdated()
+    this.instances.invalidate()
   }
 
   /** Instances as last read, and those launched since. Sends no request; undefined if nothing was read yet. */
-  get lastInstances(): readonly SeenInstance[] | undefined {
+  get lastInstances(): readonly InstanceInfo[] | undefined {
     const { last } = this.instances
     return last && [...new Map([...this.#launched, ...last.map(one => [one.id, one] as const)]).values()]
   }
@@ -160,21 +160,30 @@ export class Account {
    * call that may have been carried out, because it would take effect twice.
    */
   async call<T>(name: CallName, send: (api: Ec2Api) => Promise<T>, { once = false } = {}): Promise<T> {
-    this.#api ??= this.#parts.open(this.region)
+    this.#api ??= this.#options.open(this.region)
     const api = this.#api
-    const { clock, region, signal } = this.#parts
-    const waiting = (what: string, limitSeconds: number, detail: string) =>
+    const { clock, region, signal } = this.#options
+    const onRetry = (what: string, limitSeconds: number, detail: string) =>
       this.#reportWait({ who: this.lab, what, limitSeconds }, detail)
     const writes = !/^(describe|get)/.test(name)
-    const retryableCodes = this.#parts.ownNetwork ? notFoundYetWithVpc : notFoundYet
-    const made = acceptsNotFound.test(name) ? undefined : retryableCodes
+    const retryableCodes = this.#options.ownNetwork ? notFoundYetWithVpc : notFoundYet
+    const notFoundCodes = acceptsNotFound.test(name) ? undefined : retryableCodes
     try {
-      return await withRetries(name, () => send(api), { clock, region, signal, waiting, once, reads: !writes, made })
+      return await withRetries(name, () => send(api), {
+        clock,
+        region,
+        signal,
+        onRetry,
+        once,
+        isReadOnly: !writes,
+        notFoundCodes,
+      })
     } catch (error) {
       if (error instanceof AndamioError || signal?.aborted) throw error
       throw serviceError(error, name, region)
     } finally {
-      if (writes) for (const reading of [this.instances, this.groups, this.keys, this.network]) reading.outdated()
+      if (writes)
+        for (const cachedRead of [this.instances, this.groups, this.keys, this.network]) cachedRead.invalidate()
     }
   }
 
@@ -195,18 +204,18 @@ export class Account {
   /**
    * Polls until `found` returns a value. Hosts that wait at the same time share requests. Returns undefined on timeout.
    */
-  poll<S, T>(reading: CachedRead<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
-    let turn = 0
+  poll<S, T>(cachedRead: CachedRead<S>, found: (seen: S) => T | undefined, wait: Wait): Promise<T | undefined> {
+    let sequence = 0
     return pollUntil<T, undefined>(this.polling(wait, backoff(2, 30)), async () => {
-      const seen = await reading.after(turn)
-      turn = seen.turn
+      const seen = await cachedRead.getNewerThan(sequence)
+      sequence = seen.sequence
       return found(seen.value) ?? notYet()
     })
   }
 
   /** Options of `pollUntil` with this run's clock, signal and events. */
   polling(wait: Wait, everySeconds: Polling<unknown>['everySeconds'], detail?: string): Polling<unknown> {
-    const { clock: timer, signal } = this.#parts
+    const { clock: timer, signal } = this.#options
     return {
       limitSeconds: wait.limitSeconds,
       everySeconds,
@@ -217,43 +226,43 @@ export class Account {
   }
 
   #reportWait({ who, what, limitSeconds }: Wait, detail?: string): void {
-    this.#parts.emit({ type: 'wait', host: who, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) })
+    this.#options.emit({ type: 'wait', host: who, what, limitSeconds, seconds: 0, ...(detail ? { detail } : {}) })
   }
 }
 
 /** `account 123456789012 at AWS, eu-west-1`: where a run makes its changes. Fetched once per run. */
-export async function placeOf({
+export async function describeAccount({
   account,
   once,
 }: {
   readonly account: Account
   once<T>(what: string, ask: () => Promise<T>): Promise<T>
 }): Promise<string> {
-  const owner = await once('owner', () => account.call('describeSecurityGroups', ownerOf))
+  const owner = await once('owner', () => account.call('describeSecurityGroups', findAccountId))
   return `${owner === undefined ? 'the account of these credentials' : `account ${owner}`} at AWS, ${account.region}`
 }
 
 /** A VPC, subnet or internet gateway of the lab. `vpc` is its VPC, if any. */
-export interface SeenPart extends OwnedResource {
+export interface NetworkPartInfo extends OwnedResource {
   readonly vpc: string | undefined
   /** IPv4; for VPCs and subnets. */
   readonly cidr?: string | undefined
   /** For subnets. */
   readonly zone?: string | undefined
   /** For subnets: it was added for hosts that are spread over zones. */
-  readonly isAdded?: boolean
+  readonly isSecondary?: boolean
   /** For VPCs: all CIDR blocks that subnets can use. */
   readonly ranges?: readonly string[]
 }
 
 /** Main route table of a VPC. AWS creates it with the VPC, without tags. */
-interface SeenRoutes {
+interface RouteTableInfo {
   readonly table: string
   /** Target of the default route; undefined if there is none. */
   readonly gateway: string | undefined
 }
 
-export const everywhere = '0.0.0.0/0'
+export const defaultRouteCidr = '0.0.0.0/0'
 
 /** Sends the requests of one lab. */
 interface Pager {
@@ -266,32 +275,32 @@ interface Pager {
 
 /** The lab's VPC and its parts, as EC2 lists them. Each part is read on first use. */
 class OwnNetwork {
-  readonly vpcs: CachedRead<readonly SeenPart[]>
-  readonly subnets: CachedRead<readonly SeenPart[]>
-  readonly gateways: CachedRead<readonly SeenPart[]>
+  readonly vpcs: CachedRead<readonly NetworkPartInfo[]>
+  readonly subnets: CachedRead<readonly NetworkPartInfo[]>
+  readonly gateways: CachedRead<readonly NetworkPartInfo[]>
   /** Main route table of each VPC. */
-  readonly routes: CachedRead<readonly SeenRoutes[]>
+  readonly routes: CachedRead<readonly RouteTableInfo[]>
 
   constructor(account: Pager) {
-    const Filters = ofLab(account.lab)
+    const Filters = labFilters(account.lab)
     this.vpcs = new CachedRead(async () => {
       const pages = await account.pages('describeVpcs', (api, next) => api.describeVpcs({ Filters, ...next }))
-      return pages.flatMap(({ Vpcs = [] }) => Vpcs.map(seenVpc))
+      return pages.flatMap(({ Vpcs = [] }) => Vpcs.map(toVpcInfo))
     })
     this.subnets = new CachedRead(async () => {
       const pages = await account.pages('describeSubnets', (api, next) => api.describeSubnets({ Filters, ...next }))
-      return pages.flatMap(({ Subnets = [] }) => Subnets.map(seenSubnet))
+      return pages.flatMap(({ Subnets = [] }) => Subnets.map(toSubnetInfo))
     })
     this.gateways = new CachedRead(async () => {
       const pages = await account.pages('describeInternetGateways', (api, next) =>
         api.describeInternetGateways({ Filters, ...next }),
       )
-      return pages.flatMap(({ InternetGateways = [] }) => InternetGateways.map(seenGateway))
+      return pages.flatMap(({ InternetGateways = [] }) => InternetGateways.map(toGatewayInfo))
     })
     this.routes = new CachedRead(async () => {
-      const ids = (await this.vpcs.now()).map(({ id }) => id)
+      const ids = (await this.vpcs.get()).map(({ id }) => id)
       // A new VPC may be missing from one response and present in the next.
-      if (ids.length === 0) this.vpcs.outdated()
+      if (ids.length === 0) this.vpcs.invalidate()
       if (ids.length === 0) return []
       const spec = [
         { Name: 'vpc-id', Values: ids },
@@ -300,16 +309,16 @@ class OwnNetwork {
       const pages = await account.pages('describeRouteTables', (api, next) =>
         api.describeRouteTables({ Filters: spec, ...next }),
       )
-      return pages.flatMap(({ RouteTables = [] }) => RouteTables.map(seenRoutes))
+      return pages.flatMap(({ RouteTables = [] }) => RouteTables.map(toRouteTableInfo))
     })
   }
 
-  outdated(): void {
-    for (const reading of [this.vpcs, this.subnets, this.gateways, this.routes]) reading.outdated()
+  invalidate(): void {
+    for (const cachedRead of [this.vpcs, this.subnets, this.gateways, this.routes]) cachedRead.invalidate()
   }
 }
 
-const seenVpc = ({ VpcId = '', CidrBlock, CidrBlockAssociationSet = [], Tags }: Vpc): SeenPart => ({
+const toVpcInfo = ({ VpcId = '', CidrBlock, CidrBlockAssociationSet = [], Tags }: Vpc): NetworkPartInfo => ({
   id: VpcId,
   lab: readTags(Tags)[idTag],
   vpc: VpcId,
@@ -317,26 +326,26 @@ const seenVpc = ({ VpcId = '', CidrBlock, CidrBlockAssociationSet = [], Tags }: 
   ranges: CidrBlockAssociationSet.flatMap(one => (one.CidrBlockState?.State === 'associated' && one.CidrBlock) || []),
 })
 
-const seenSubnet = ({ SubnetId = '', VpcId, CidrBlock, AvailabilityZone, Tags }: Subnet): SeenPart => ({
+const toSubnetInfo = ({ SubnetId = '', VpcId, CidrBlock, AvailabilityZone, Tags }: Subnet): NetworkPartInfo => ({
   id: SubnetId,
   lab: readTags(Tags)[idTag],
   vpc: VpcId,
   cidr: CidrBlock,
   zone: AvailabilityZone,
-  isAdded: zoneTag in readTags(Tags),
+  isSecondary: zoneTag in readTags(Tags),
 })
 
-const seenGateway = ({ InternetGatewayId = '', Attachments = [], Tags }: InternetGateway): SeenPart => ({
+const toGatewayInfo = ({ InternetGatewayId = '', Attachments = [], Tags }: InternetGateway): NetworkPartInfo => ({
   id: InternetGatewayId,
   lab: readTags(Tags)[idTag],
   vpc: Attachments[0]?.VpcId,
 })
 
 /** A route whose gateway was deleted remains, but leads nowhere. */
-const seenRoutes = ({ RouteTableId = '', Routes = [] }: RouteTable): SeenRoutes => ({
+const toRouteTableInfo = ({ RouteTableId = '', Routes = [] }: RouteTable): RouteTableInfo => ({
   table: RouteTableId,
   gateway: Routes.find(
     ({ DestinationCidrBlock, State, GatewayId }) =>
-      DestinationCidrBlock === everywhere && State === 'active' && GatewayId?.startsWith('igw-'),
+      DestinationCidrBlock === defaultRouteCidr && State === 'active' && GatewayId?.startsWith('igw-'),
   )?.GatewayId,
 })

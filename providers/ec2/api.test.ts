@@ -3,10 +3,10 @@ import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
 import { beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { openApi, ownerOf } from './api.ts'
+import { findAccountId, openApi } from './api.ts'
 import { serviceError } from './service-error.ts'
 
 /** Accounts by access key, from examples in AWS's documentation. */
@@ -56,17 +56,17 @@ function given(profile: string | undefined, key?: string): void {
 
 test('keys in the environment override its profile, as with the AWS CLI', async () => {
   given('base', 'AKIAOFBASE')
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('444455556666')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('444455556666')
   given(undefined, 'AKIAOFSHELL')
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('111122223333')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('111122223333')
   // Output of `aws configure export-credentials` for a profile with MFA.
   given('team', 'AKIAOFSHELL')
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('111122223333')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('111122223333')
   given('base')
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('444455556666')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('444455556666')
   given(undefined)
   vi.stubEnv('AWS_DEFAULT_PROFILE', 'base')
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('444455556666')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('444455556666')
 })
 
 test('keys and profile of two accounts are refused, with both named, before any other request', async () => {
@@ -88,9 +88,9 @@ test('a profile with MFA is distinguished from a missing one', async () => {
 
 test('certificates in AWS_CA_BUNDLE are trusted, as in the AWS CLI', async () => {
   given(undefined, 'AKIAOFSHELL')
-  const authority = await makeAuthority('proxy', 1)
-  vi.stubEnv('AWS_ENDPOINT_URL_EC2', await serve(answer, await makeServer(authority, ['127.0.0.1'], 1)))
-  const unknown = await ownerOf(openApi('eu-west-1')).catch(error => error)
+  const authority = await createCaCertificate('proxy', 1)
+  vi.stubEnv('AWS_ENDPOINT_URL_EC2', await serve(answer, await createServerCertificate(authority, ['127.0.0.1'], 1)))
+  const unknown = await findAccountId(openApi('eu-west-1')).catch(error => error)
   const next = expect.stringContaining('AWS_CA_BUNDLE')
   expect(serviceError(unknown, 'describeVpcs', 'eu-west-1')).toMatchObject({
     failure: { code: 'ec2-not-reached', next },
@@ -99,5 +99,5 @@ test('certificates in AWS_CA_BUNDLE are trusted, as in the AWS CLI', async () =>
   vi.stubEnv('AWS_CA_BUNDLE', bundle)
   expect(() => openApi('eu-west-1')).toThrow('Cannot read')
   writeFileSync(bundle, authority.certificate)
-  expect(await ownerOf(openApi('eu-west-1'))).toBe('111122223333')
+  expect(await findAccountId(openApi('eu-west-1'))).toBe('111122223333')
 })

@@ -160,7 +160,7 @@ function readEnvironmentKeys() {
  * would be created again in the other. If either account cannot be determined, the keys are used.
  */
 async function refuseTwoAccounts(region: string, keys: Credentials, profile: string): Promise<void> {
-  const accountOf = (client: Ec2Api) => ownerOf(client).catch(() => undefined)
+  const accountOf = (client: Ec2Api) => findAccountId(client).catch(() => undefined)
   const [ofKeys, ofProfile] = await Promise.all([
     accountOf(createClient(region, keys)),
     // The SDK would warn on stderr that both are set.
@@ -180,7 +180,7 @@ const noop = () => undefined
 const silentLogger = { trace: noop, debug: noop, info: noop, warn: noop, error: noop }
 
 /** Finds the caller's account id: every VPC has a security group `default`, owned by that account. */
-export async function ownerOf(api: Pick<Ec2Api, 'describeSecurityGroups'>): Promise<string | undefined> {
+export async function findAccountId(api: Pick<Ec2Api, 'describeSecurityGroups'>): Promise<string | undefined> {
   const Filters = [{ Name: 'group-name', Values: ['default'] }]
   const { SecurityGroups = [] } = await api.describeSecurityGroups({ Filters, MaxResults: 5 })
   return SecurityGroups[0]?.OwnerId

@@ -6,17 +6,17 @@ import { Account } from './account.ts'
 import type { Ec2Api } from './api.ts'
 import {
   billableLeftovers,
-  billOf,
   describeCost,
   describeExpiry,
+  describeNewSpending,
   forecastCost,
+  readBill,
   requireWithinBudget,
-  spending,
 } from './cost.ts'
 import type { HostSpec } from './launch.ts'
 import { estimate, pricedTypes, pricesDate } from './prices.ts'
+import { hostTag, type InstanceInfo, idTag, labTag, tagList } from './resource-info.ts'
 import { realClock } from './retry.ts'
-import { hostTag, idTag, labTag, type SeenInstance, tagList } from './seen.ts'
 
 const projectFile = (path: string) => readFile(new URL(`../../${path}`, import.meta.url), 'utf8')
 const hourOf = (type: string) => estimate('us-east-1', [{ type, disk: 0, publicAddress: false }]).hourly
@@ -47,7 +47,7 @@ test('types have the prices of AWS', () => {
 
 test('every type that the project names has its price, and the table its date', async () => {
   const texts = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'providers/ec2/needs.ts', 'README.md'].map(projectFile),
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'providers/ec2/validate.ts', 'README.md'].map(projectFile),
   )
   const named = new Set(
     texts.flatMap(text => text.match(/\b[a-z]+\d[a-z-]*\.(?:nano|micro|small|medium|\d*x?large)\b/g) ?? []),
@@ -86,7 +86,7 @@ test('a type without a price is reported and counts as 0; a stopped instance cos
   expect(cost.unpriced).toEqual(['x9.huge'])
   expect(cost.hourly).toBeCloseTo((73 * 0.08) / 730 + 0.0208 + 0.005, 6)
   expect(
-    describeCost({ desired: cost, most: cost, upperBound: 1, hours: 2, stopping: { hosts: [], hourly: 0 } }),
+    describeCost({ desired: cost, worstCase: cost, upperBound: 1, hours: 2, stopping: { hosts: [], hourly: 0 } }),
   ).toContain('x9.huge')
   expect(estimate('us-east-1', [{ type: 't3.small', disk: 73, publicAddress: false }], { disksAlone: true })).toEqual({
     hourly: (73 * 0.08) / 730,
@@ -107,12 +107,12 @@ const three = forecastCost('us-east-1', [worker, worker, worker])
 
 test('the upper price is that of the most expensive allowed types', () => {
   expect(three.desired.hourly).toBeCloseTo(3 * 0.0208, 6)
-  expect(three.most.hourly).toBeCloseTo(3 * 0.384, 6)
+  expect(three.worstCase.hourly).toBeCloseTo(3 * 0.384, 6)
   expect(describeCost(three)).toMatch(
     /^about 0\.06 USD an hour, 46 USD a month, up to 1\.15 USD an hour, 841 USD a month if only /,
   )
   const cheaper = forecastCost('us-east-1', [priced('t3.small', 't3a.small')])
-  expect(cheaper.most).toEqual(cheaper.desired)
+  expect(cheaper.worstCase).toEqual(cheaper.desired)
   expect(describeCost(cheaper)).not.toContain('up to')
 })
 
@@ -122,7 +122,7 @@ test('hosts that may cost more than the inventory allows are refused, and so is 
   expect(() => requireWithinBudget(three, 1.16, 'lab.yaml')).not.toThrow()
   expect(() => requireWithinBudget(three, undefined, 'lab.yaml')).not.toThrow()
   const unknown = forecastCost('us-east-1', [priced('t3.small', 'x9.huge')])
-  expect(unknown.most).toEqual({ hourly: unknown.desired.hourly, unpriced: ['x9.huge'] })
+  expect(unknown.worstCase).toEqual({ hourly: unknown.desired.hourly, unpriced: ['x9.huge'] })
   expect(unknown.desired.unpriced).toEqual([])
   expect(() => requireWithinBudget(unknown, 5, 'lab.yaml')).toThrow(expect.objectContaining({ exit: 64 }))
 })
@@ -175,12 +175,12 @@ function spendingFor(there: Readonly<Record<string, string>>, specs: readonly Ho
   }))
   const account = {
     region: 'us-east-1',
-    instances: { now: async () => seen as unknown as readonly SeenInstance[] },
+    instances: { get: async () => seen as unknown as readonly InstanceInfo[] },
     call: (_: string, send: (api: object) => Promise<unknown>) =>
       send({ describeSecurityGroups: async () => ({ SecurityGroups: OwnerId === undefined ? [] : [{ OwnerId }] }) }),
   }
   const lab = { account, journal: { id: 'mine' }, once: (_: string, ask: () => Promise<unknown>) => ask() }
-  return spending(lab as unknown as Parameters<typeof spending>[0], specs)
+  return describeNewSpending(lab as unknown as Parameters<typeof describeNewSpending>[0], specs)
 }
 
 test('the prompt names created and started instances, with account, region and their price only', async () => {
@@ -199,7 +199,7 @@ test('nothing new is spent if all instances run', async () => {
   expect(await spendingFor({ cp: 'running', nfs: 'pending' }, [spec('cp'), spec('nfs')])).toBeUndefined()
 })
 
-const seen = (host: string, more: Partial<SeenInstance> = {}): SeenInstance => ({
+const seen = (host: string, more: Partial<InstanceInfo> = {}): InstanceInfo => ({
   id: `i-${host}`,
   lab: 'mine',
   host,
@@ -222,9 +222,9 @@ const seen = (host: string, more: Partial<SeenInstance> = {}): SeenInstance => (
 })
 const specs = ['cp', 'worker1', 'nfs'].map(name => spec(name))
 
-const billTextOf = (instances: readonly SeenInstance[] | undefined, awaited: readonly string[] = []) => {
+const billTextOf = (instances: readonly InstanceInfo[] | undefined, awaited: readonly string[] = []) => {
   const account = { region: 'us-east-1', lastInstances: instances }
-  const journal = { id: 'mine', mayAppear: (what: string) => awaited.some(host => what.endsWith(host)) }
+  const journal = { id: 'mine', isPending: (what: string) => awaited.some(host => what.endsWith(host)) }
   const lab = { name: 'test', account, journal } as unknown as Parameters<typeof billableLeftovers>[0]
   return billableLeftovers(lab, specs, 'npx zx playbooks/down.mjs --inventory ec2')
 }
@@ -275,7 +275,7 @@ function accountWith(Instances: Instance[], Volumes: Volume[]): Account {
 }
 
 test('a disk without a host is billed separately; disks of ending hosts are not', async () => {
-  const bill = await billOf(
+  const bill = await readBill(
     accountWith(
       [
         { InstanceId: 'i-1', InstanceType: 't3.small', State: { Name: 'stopped' }, Tags },

@@ -2,11 +2,20 @@ import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import type { Bill, BilledDisk, BilledHost, Description } from '../../engine/provider/provider.ts'
 import { counted } from '../../engine/report/text.ts'
-import { type Account, placeOf } from './account.ts'
+import { type Account, describeAccount } from './account.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
 import { describeInstance, gibibytes, type HostSpec } from './launch.ts'
 import { type Estimate, estimate, hoursOfMonth, mostExpensiveType, pricesDate } from './prices.ts'
-import { idTag, isAlive, isAutoDeleted, isStopped, labTag, readTags, type SeenInstance, seenInstance } from './seen.ts'
+import {
+  type InstanceInfo,
+  idTag,
+  isAlive,
+  isAutoDeleted,
+  isStopped,
+  labTag,
+  readTags,
+  toInstanceInfo,
+} from './resource-info.ts'
 
 /** The part of a host's definition that determines its cost. */
 type PricedSpec = Pick<HostSpec, 'name' | 'type' | 'otherTypes' | 'disk' | 'publicAddress' | 'expiry'>
@@ -15,7 +24,7 @@ export interface CostForecast {
   /** If AWS has capacity for the first type of each host. */
   readonly desired: Estimate
   /** If each host gets the most expensive type that it may have. */
-  readonly most: Estimate
+  readonly worstCase: Estimate
   /** The same with the highest prices of the region, in USD per hour. */
   readonly upperBound: number
   /** Hours after which the hosts shut themselves down. */
@@ -34,7 +43,7 @@ export function forecastCost(region: string, hosts: readonly PricedSpec[]): Cost
   const stopped = hosts.flatMap(host => (host.expiry?.atEnd === 'stop' ? [{ ...host, publicAddress: false }] : []))
   return {
     desired,
-    most: { hourly: estimate(region, priciest).hourly, unpriced },
+    worstCase: { hourly: estimate(region, priciest).hourly, unpriced },
     upperBound: estimate(region, priciest, { upperBound: true }).hourly,
     hours: hosts[0]?.expiry?.hours,
     stopping: {
@@ -45,11 +54,15 @@ export function forecastCost(region: string, hosts: readonly PricedSpec[]): Cost
 }
 
 /** `about 0.16 USD an hour, 117 USD a month, up to 1.27 USD an hour if only other types are available (prices of ...)`. */
-export function describeCost({ desired, most, hours }: CostForecast): string {
+export function describeCost({ desired, worstCase, hours }: CostForecast): string {
   const other =
-    most.hourly > desired.hourly ? `, up to ${formatCost(most.hourly, hours)} if only other types are available` : ''
+    worstCase.hourly > desired.hourly
+      ? `, up to ${formatCost(worstCase.hourly, hours)} if only other types are available`
+      : ''
   const rest =
-    most.unpriced.length === 0 ? '' : `, and what ${most.unpriced.join(' and ')} cost: they are not in the table`
+    worstCase.unpriced.length === 0
+      ? ''
+      : `, and what ${worstCase.unpriced.join(' and ')} cost: they are not in the table`
   return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesDate}, without traffic)`
 }
 
@@ -72,11 +85,11 @@ const formatCost = (hourly: number, hours: number | undefined): string => {
 }
 
 /** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
-export function requireWithinBudget(cost: CostForecast, most: number | undefined, file: string): void {
-  if (most === undefined || (cost.upperBound <= most && cost.most.unpriced.length === 0)) return
+export function requireWithinBudget(cost: CostForecast, maxPerHour: number | undefined, file: string): void {
+  if (maxPerHour === undefined || (cost.upperBound <= maxPerHour && cost.worstCase.unpriced.length === 0)) return
   const bound = `the upper bound for this region is ${cost.upperBound.toFixed(3)}`
   throw overBudget(
-    `they cost ${describeCost(cost)}; ${bound}, and the inventory allows ${most.toFixed(2)} USD an hour`,
+    `they cost ${describeCost(cost)}; ${bound}, and the inventory allows ${maxPerHour.toFixed(2)} USD an hour`,
     file,
   )
 }
@@ -94,8 +107,8 @@ const overBudget = (cause: string, place: string): AndamioError =>
  * `make 2 instances (cp, nfs) in account 123456789012 at AWS, eu-west-1, for about 0.06 USD an hour`: the hosts that
  * this run starts to pay for. Undefined if none will be created or started.
  */
-export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
-  const existing = filterOwned(lab, await lab.account.instances.now()).filter(isAlive)
+export async function describeNewSpending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
+  const existing = filterOwned(lab, await lab.account.instances.get()).filter(isAlive)
   const seen = (spec: HostSpec) => existing.find(({ host }) => host === spec.name)
   const toMake = specs.filter(spec => !seen(spec))
   const toStart = specs.filter(spec => {
@@ -104,15 +117,16 @@ export async function spending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise
   })
   if (toMake.length + toStart.length === 0) return undefined
   const started = toStart.map(spec => ({ ...spec, type: seen(spec)?.type ?? spec.type, otherTypes: [] }))
-  const { desired, most } = forecastCost(lab.account.region, [...toMake, ...started])
-  const upTo = most.hourly > desired.hourly ? `, up to ${most.hourly.toFixed(2)}` : ''
-  const unpriced = most.unpriced.length === 0 ? '' : `, besides ${most.unpriced.join(' and ')} of unknown price`
+  const { desired, worstCase } = forecastCost(lab.account.region, [...toMake, ...started])
+  const upTo = worstCase.hourly > desired.hourly ? `, up to ${worstCase.hourly.toFixed(2)}` : ''
+  const unpriced =
+    worstCase.unpriced.length === 0 ? '' : `, besides ${worstCase.unpriced.join(' and ')} of unknown price`
   const what = [
     ...(toMake.length === 0 ? [] : [`make ${formatInstances(toMake)}`]),
     ...(toStart.length === 0 ? [] : [`start ${formatInstances(toStart)}`]),
   ]
   const price = `about ${desired.hourly.toFixed(2)} USD an hour${upTo}${unpriced}`
-  return `${what.join(' and ')} in ${await placeOf(lab)}, for ${price}`
+  return `${what.join(' and ')} in ${await describeAccount(lab)}, for ${price}`
 }
 
 const formatInstances = (specs: readonly HostSpec[]): string =>
@@ -129,13 +143,13 @@ export function billableLeftovers(
 ): Description | undefined {
   const existing = (account.lastInstances ?? []).filter(one => isAlive(one) && one.lab === journal.id)
   const awaited = specs.flatMap(({ name }) =>
-    journal.mayAppear(describeInstance(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
+    journal.isPending(describeInstance(name)) && existing.every(({ host }) => host !== name) ? [name] : [],
   )
   if (existing.length + awaited.length === 0) return undefined
   const stopped = existing.filter(isStopped)
   const running = existing.filter(one => !isStopped(one))
   const specOf = (host: string) => specs.find(({ name }) => name === host)
-  const priced = ({ host, type, publicAddress }: SeenInstance) => ({
+  const priced = ({ host, type, publicAddress }: InstanceInfo) => ({
     type,
     disk: specOf(host)?.disk ?? gibibytes(undefined),
     publicAddress: publicAddress !== undefined || (specOf(host)?.publicAddress ?? false),
@@ -183,11 +197,11 @@ export function billableLeftovers(
 const plural = (items: readonly unknown[], one = 'is', more = 'are'): string => (items.length === 1 ? one : more)
 const formatUnpriced = (unpriced: readonly string[]): string =>
   unpriced.length === 0 ? '' : `, besides ${unpriced.join(' and ')}, whose price is not known here`
-const namesAndIds = (instances: readonly SeenInstance[]): string =>
+const namesAndIds = (instances: readonly InstanceInfo[]): string =>
   instances.map(({ host, id }) => `${host} ${id}`).join(', ')
 
 /** All labs in the account and region, with their approximate cost. */
-export async function billOf(account: Account): Promise<Bill> {
+export async function readBill(account: Account): Promise<Bill> {
   const { region } = account
   const Filters = [{ Name: 'tag-key', Values: [labTag] }]
   const [instances, volumes] = await Promise.all([
@@ -196,7 +210,7 @@ export async function billOf(account: Account): Promise<Bill> {
   ])
   const alive = instances
     .flatMap(({ Reservations = [] }) => Reservations.flatMap(({ Instances = [] }) => Instances))
-    .map((instance: Instance) => ({ lab: labOf(instance), seen: seenInstance(instance) }))
+    .map((instance: Instance) => ({ lab: labOf(instance), seen: toInstanceInfo(instance) }))
     .filter(({ seen }) => isAlive(seen))
   const existing = new Set(alive.map(({ seen }) => seen.id))
   const orphaned: Volume[] = []
@@ -214,7 +228,7 @@ export async function billOf(account: Account): Promise<Bill> {
 
 const labOf = ({ Tags }: Instance): string => readTags(Tags)[labTag] ?? ''
 
-function billHost(region: string, lab: string, seen: SeenInstance, disk: number): BilledHost {
+function billHost(region: string, lab: string, seen: InstanceInfo, disk: number): BilledHost {
   const { host, state, type, launched, expires, publicAddress } = seen
   // A stopped instance costs only its disk.
   const whileRunning = estimate(region, [{ type, disk, publicAddress: publicAddress !== undefined }])

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { labHere } from '../testing/lab-here.ts'
-import { expiryFrom, isDue, warnOfExpiry } from './expiry.ts'
+import { createTestContext } from '../testing/context.ts'
+import { expiryFrom, needsExpiryUpdate, warnOfExpiry } from './expiry.ts'
 
 const noon = Date.parse('2026-11-21T12:00:00Z')
 const spec = { hours: 8, atEnd: 'terminate' } as const
@@ -13,24 +13,24 @@ test('an expiry is in whole minutes and never early', () => {
 
 test('a host gets more time once half of it is over, and not before', () => {
   const expires = expiryFrom(noon, 8)
-  expect(isDue(expires, 'terminate', spec, noon)).toBe(false)
-  expect(isDue(expires, 'terminate', spec, after(3.9))).toBe(false)
-  expect(isDue(expires, 'terminate', spec, after(4.1))).toBe(true)
-  expect(isDue(expires, 'terminate', spec, after(99))).toBe(true)
+  expect(needsExpiryUpdate(expires, 'terminate', spec, noon)).toBe(false)
+  expect(needsExpiryUpdate(expires, 'terminate', spec, after(3.9))).toBe(false)
+  expect(needsExpiryUpdate(expires, 'terminate', spec, after(4.1))).toBe(true)
+  expect(needsExpiryUpdate(expires, 'terminate', spec, after(99))).toBe(true)
 })
 
 test('a missing, unreadable or different expiry is set again', () => {
   const expires = expiryFrom(noon, 8)
-  expect(isDue(undefined, undefined, spec, noon)).toBe(true)
-  expect(isDue('soon', 'terminate', spec, noon)).toBe(true)
-  expect(isDue(expires, 'terminate', { ...spec, atEnd: 'stop' }, noon)).toBe(true)
-  expect(isDue(expires, 'terminate', { ...spec, hours: 2 }, noon)).toBe(true)
-  expect(isDue(expires, 'terminate', undefined, noon)).toBe(true)
-  expect(isDue(undefined, undefined, undefined, noon)).toBe(false)
+  expect(needsExpiryUpdate(undefined, undefined, spec, noon)).toBe(true)
+  expect(needsExpiryUpdate('soon', 'terminate', spec, noon)).toBe(true)
+  expect(needsExpiryUpdate(expires, 'terminate', { ...spec, atEnd: 'stop' }, noon)).toBe(true)
+  expect(needsExpiryUpdate(expires, 'terminate', { ...spec, hours: 2 }, noon)).toBe(true)
+  expect(needsExpiryUpdate(expires, 'terminate', undefined, noon)).toBe(true)
+  expect(needsExpiryUpdate(undefined, undefined, undefined, noon)).toBe(false)
 })
 
 test('names the data of the hosts that will be terminated, once half of the time is over', () => {
-  const { lab } = labHere('ec2', { cp: {}, nfs: {}, off: {} }, { hours: 8 }, '')
+  const { lab } = createTestContext('ec2', { cp: {}, nfs: {}, off: {} }, { hours: 8 }, '')
   const expires = '2027-01-01T08:00:00Z'
   const instances = [
     { host: 'cp', state: 'running', atEnd: 'terminate', expires },

@@ -4,7 +4,7 @@ import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
-import type { SeenInstance } from './seen.ts'
+import type { InstanceInfo } from './resource-info.ts'
 
 /** When a host shuts itself down, and what happens to it then: hosts with data are only stopped. */
 export interface ExpirySpec {
@@ -23,7 +23,7 @@ export const expiryFrom = (since: number, hours: number): string =>
  * Whether the expiry must be set again: there is none, less than half of the time is left, or more is left than the
  * inventory allows. So every `up` extends a host's time, and a second `up` right after it changes nothing.
  */
-export function isDue(
+export function needsExpiryUpdate(
   expires: string | undefined,
   atEnd: string | undefined,
   spec: ExpirySpec | undefined,
@@ -39,7 +39,7 @@ export function isDue(
 
 /** Warns which data will be lost, once less than half of the time is left. */
 export function warnOfExpiry(
-  instances: readonly Pick<SeenInstance, 'host' | 'state' | 'expires' | 'atEnd'>[],
+  instances: readonly Pick<InstanceInfo, 'host' | 'state' | 'expires' | 'atEnd'>[],
   lab: LabHosts,
   dataOn: Readonly<Record<string, string>>,
   now: number,

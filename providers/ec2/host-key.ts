@@ -11,19 +11,19 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { Account } from './account.ts'
-import { type Ec2Lab, filterOwned, labTags, make, prefix, requireOwned, waitUntilListed } from './lab.ts'
+import { createOnce, type Ec2Lab, filterOwned, labTags, namePrefix, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
-import { fingerprintTag, type SeenKey, tagged } from './seen.ts'
+import { fingerprintTag, type KeyPairSummary, toTagSpecifications } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 
 /** A host's first key, delivered in its user data, and its entry in known_hosts. */
-interface DeliveredKey {
+interface BootstrapKey {
   readonly private: string
   readonly public: string
 }
 
 /** Makes a key pair for a new instance. From now on this key alone identifies the host. */
-export function deliverNewKey(host: string, layout: HostLayout): void {
+export function createBootstrapKey(host: string, layout: HostLayout): void {
   const { private: privateKey, public: publicKey } = makeKeyPair(`andamio ${host}`)
   writeFileAtomically(layout.hostKey, privateKey)
   pinHostKeys(host, layout, [publicKey])
@@ -31,13 +31,13 @@ export function deliverNewKey(host: string, layout: HostLayout): void {
   writeFileAtomically(`${layout.hostKey}.pub`, `${publicKey}\n`)
 }
 
-export const deliveredKey = (layout: HostLayout): DeliveredKey | undefined =>
+export const readBootstrapKey = (layout: HostLayout): BootstrapKey | undefined =>
   existsSync(`${layout.hostKey}.pub`) && existsSync(layout.hostKey)
     ? { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) }
     : undefined
 
 /** `ssh-ed25519 AAAA...` of the key in the user data, without its comment; undefined if none is known. */
-const readDeliveredPublicKey = (layout: HostLayout): string | undefined =>
+const readBootstrapPublicKey = (layout: HostLayout): string | undefined =>
   existsSync(`${layout.hostKey}.pub`) ? withoutComment(readPublicKey(layout.hostKey)) : undefined
 
 /** Deletes the private half, which is not needed here once the host has its own key. */
@@ -58,7 +58,7 @@ export function knownKeys(host: string, layout: HostLayout): readonly string[] {
 export const withoutComment = (key: string): string => key.trim().split(' ').slice(0, 2).join(' ')
 
 /** Console output of an instance so far; '' if AWS shows none yet. */
-export async function consoleOf(account: Account, InstanceId: string): Promise<string> {
+export async function readConsoleOutput(account: Account, InstanceId: string): Promise<string> {
   const request = (Latest: boolean) =>
     account.call('getConsoleOutput', api => api.getConsoleOutput({ InstanceId, ...(Latest ? { Latest } : {}) }))
   // Older instance types keep only the output of the boot.
@@ -74,7 +74,7 @@ export async function consoleOf(account: Account, InstanceId: string): Promise<s
 const limitSeconds = 900
 
 /** Whether a host's key is known before the first login. The key exists from the first boot on. */
-export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'>, host: string): boolean =>
+export const isHostKeyKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'>, host: string): boolean =>
   hostKeys === 'delivered' || knownKeys(host, layout.host(host)).length > 0
 
 /**
@@ -82,21 +82,21 @@ export const isKnown = ({ layout, hostKeys }: Pick<Ec2Lab, 'layout' | 'hostKeys'
  * Does nothing if the key is already known. Throws `ec2-no-host-key`.
  */
 export async function pinKeyFromConsole(lab: Ec2Lab, { name }: { readonly name: string }, id: string): Promise<void> {
-  if (isKnown(lab, name)) return
+  if (isHostKeyKnown(lab, name)) return
   const wait = { who: name, what: 'its console output at AWS, which has its host key', limitSeconds }
   const timeoutError = (output: string) => missingKeyError(lab, name, id, output)
   const key = await pollUntil<string, string>(
     { ...lab.account.polling(wait, backoff(5, 20)), timeoutError },
     async () => {
-      const output = await consoleOf(lab.account, id)
-      return keyIn(output) ?? notYet(output)
+      const output = await readConsoleOutput(lab.account, id)
+      return parseConsoleHostKey(output) ?? notYet(output)
     },
   )
   pinHostKeys(name, lab.layout.host(name), [key])
 }
 
 /** Takes the first block of keys in cloud-init's format: so early in the boot no other program can print one. */
-export function keyIn(console: string): string | undefined {
+export function parseConsoleHostKey(console: string): string | undefined {
   const [, block = ''] =
     /-----BEGIN SSH HOST KEY KEYS-----([\s\S]*?)-----END SSH HOST KEY KEYS-----/.exec(console) ?? []
   const [key, blob = ''] = /ssh-ed25519 (AAAAC3NzaC1lZDI1NTE5AAAA[\w+/]{44}={0,2})(?![\w+/=])/.exec(block) ?? []
@@ -145,7 +145,7 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
         const known = knownKeys(host, layout)
         return present({
           fingerprint: fingerprint(Buffer.from(key.split(' ')[1] ?? '', 'base64')),
-          delivered: key === readDeliveredPublicKey(layout),
+          delivered: key === readBootstrapPublicKey(layout),
           settled: known.length === 1 && known[0] === key,
         })
       },
@@ -212,7 +212,7 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
   return {
     kind: 'ec2-key-pair',
     id: lab.name,
-    probe: onOperator(async () => readState(lab, requireOwned(lab, await lab.account.keys.now()))),
+    probe: onOperator(async () => readState(lab, requireOwned(lab, await lab.account.keys.get()))),
     diff(current) {
       if (current.is === 'absent')
         return [{ attribute: 'fingerprint', before: null, after: { late: 'that of the login key' } }]
@@ -224,11 +224,11 @@ export function keyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
       // A key pair cannot be changed. Existing hosts keep the old key.
       if (current.is === 'present') for (const KeyName of current.state.names) await remove(lab, KeyName)
       const fingerprint = fingerprintOf(path) ?? 'none'
-      const KeyName = prefix(lab)
+      const KeyName = namePrefix(lab)
       const PublicKeyMaterial = Buffer.from(readPublicKey(path))
-      const TagSpecifications = tagged(labTags(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
+      const TagSpecifications = toTagSpecifications(labTags(lab, { [fingerprintTag]: fingerprint }), 'key-pair')
       const spec = { KeyName, PublicKeyMaterial, TagSpecifications }
-      await make(lab, what, 'importKeyPair', api => api.importKeyPair(spec), 'InvalidKeyPair.Duplicate')
+      await createOnce(lab, what, 'importKeyPair', api => api.importKeyPair(spec), 'InvalidKeyPair.Duplicate')
       await waitUntilListed(lab, account.keys, keys => keys.some(key => key.fingerprint === fingerprint), what)
     },
   }
@@ -239,16 +239,16 @@ export function noKeyPair(lab: Ec2Lab): Resource<KeyPairState, undefined> {
     kind: 'ec2-key-pair',
     id: lab.name,
     probe: onOperator(async () =>
-      readState(lab, filterOwned(lab, await lab.account.keys.now()), lab.journal.mayAppear(what)),
+      readState(lab, filterOwned(lab, await lab.account.keys.get()), lab.journal.isPending(what)),
     ),
     diff: current =>
       current.is === 'absent' ? [] : [{ attribute: 'fingerprint', before: current.state.fingerprint, after: null }],
-    apply: () => removeAll(lab, { what, reading: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
+    apply: () => removeAll(lab, { what, cachedRead: lab.account.keys, remove: ({ name }) => remove(lab, name) }),
   }
 }
 
-function readState(lab: Ec2Lab, keys: readonly SeenKey[], mayAppear = false): Answer<KeyPairState> {
-  if (keys.length === 0 && !mayAppear) return absent
+function readState(lab: Ec2Lab, keys: readonly KeyPairSummary[], isPending = false): Answer<KeyPairState> {
+  if (keys.length === 0 && !isPending) return absent
   const [key] = keys
   return present({
     names: keys.map(({ name }) => name),

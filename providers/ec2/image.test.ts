@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { pristineInstance } from './image.ts'
+import { predictInstanceProbe } from './image.ts'
 
 test('for a host that does not exist yet, only answers that are certain for its image are given', () => {
-  const predicted = (kind: string, id: string) => pristineInstance('cp', kind, id)
+  const predicted = (kind: string, id: string) => predictInstanceProbe('cp', kind, id)
   expect(predicted('apt-packages', 'nfs-common')).toEqual({ is: 'absent' })
   expect(predicted('apt-packages', 'open-iscsi')).toBeUndefined()
   expect(predicted('own-host-key', 'cp')).toEqual({ is: 'absent' })
@@ -12,6 +12,6 @@ test('for a host that does not exist yet, only answers that are certain for its 
   // Here the two differ: a kernel with everything built in is not Ubuntu's kernel.
   expect(predicted('kernel-modules', 'kubernetes')).toBeUndefined()
   expect(predicted('file', '/etc/hosts')).toBeUndefined()
-  expect(pristineInstance('cp', 'apt-packages', 'nfs-common', true)).toBeUndefined()
+  expect(predictInstanceProbe('cp', 'apt-packages', 'nfs-common', true)).toBeUndefined()
   expect(predicted('file', '/opt/missing')).toEqual({ is: 'absent' })
 })

@@ -2,10 +2,10 @@ import type { Image } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { pristineAnswer } from '../local/pristine.ts'
+import { predictFirstBootProbe } from '../local/pristine.ts'
 import { isExpiryTimer } from './expiry.ts'
 import { type Ec2Lab, requireOwned, waitUntilListed } from './lab.ts'
-import { everyHost, imageTag, type SeenGroup, tagList } from './seen.ts'
+import { allHostsGroupName, imageTag, type SecurityGroupInfo, tagList } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 
 /**
@@ -33,7 +33,7 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
     kind: 'ec2-image',
     id: lab.name,
     probe: onOperator(async () => {
-      const image = pinned(lab, await lab.account.groups.now())
+      const image = findPinnedImage(lab, await lab.account.groups.get())
       return image === undefined ? absent : present(image)
     }),
     diff(current) {
@@ -44,23 +44,28 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
     async apply() {
       const { account } = lab
       const { ImageId = '' } = desired === undefined ? await newestImage(lab) : await imageOf(lab, desired)
-      const isAllHostsGroup = ({ group }: SeenGroup) => group === everyHost
-      await waitUntilListed(lab, account.groups, groups => groups.some(isAllHostsGroup), `security group ${everyHost}`)
-      const allHostsGroup = requireOwned(lab, await account.groups.now()).find(isAllHostsGroup)
+      const isAllHostsGroup = ({ group }: SecurityGroupInfo) => group === allHostsGroupName
+      await waitUntilListed(
+        lab,
+        account.groups,
+        groups => groups.some(isAllHostsGroup),
+        `security group ${allHostsGroupName}`,
+      )
+      const allHostsGroup = requireOwned(lab, await account.groups.get()).find(isAllHostsGroup)
       if (!allHostsGroup) throw new Error('there is no security group of all hosts, whose tag holds the image')
       const tags = { Resources: [allHostsGroup.id], Tags: tagList({ [imageTag]: ImageId }) }
       await account.call('createTags', api => api.createTags(tags))
-      await waitUntilListed(lab, account.groups, groups => pinned(lab, groups) === ImageId, 'tag of the image')
+      await waitUntilListed(lab, account.groups, groups => findPinnedImage(lab, groups) === ImageId, 'tag of the image')
     },
   }
 }
 
-export const pinned = (lab: Ec2Lab, groups: Awaited<ReturnType<Ec2Lab['account']['groups']['now']>>) =>
-  requireOwned(lab, groups).find(({ group }) => group === everyHost)?.image
+export const findPinnedImage = (lab: Ec2Lab, groups: Awaited<ReturnType<Ec2Lab['account']['groups']['get']>>) =>
+  requireOwned(lab, groups).find(({ group }) => group === allHostsGroupName)?.image
 
 /** Returns the image for new hosts, whether it is pinned yet or not. Requested once per run. */
-export async function imageToTake(lab: Ec2Lab): Promise<Image> {
-  const known = lab.image ?? pinned(lab, await lab.account.groups.now())
+export async function resolveImage(lab: Ec2Lab): Promise<Image> {
+  const known = lab.image ?? findPinnedImage(lab, await lab.account.groups.get())
   return known === undefined ? newestImage(lab) : imageOf(lab, known)
 }
 
@@ -110,7 +115,7 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
  * Advice for a missing image. A lab keeps its image when the inventory names none, so the user has to name another one.
  */
 async function adviseOnImage(lab: Ec2Lab, image: string): Promise<string> {
-  if (pinned(lab, await lab.account.groups.now()) !== image)
+  if (findPinnedImage(lab, await lab.account.groups.get()) !== image)
     return 'Images have an id for each region: correct `image` under `ec2` in the inventory, or leave it out.'
   const latest = await newestImage(lab).catch(() => undefined)
   const suggestion = latest?.ImageId === undefined ? '' : `, such as ${latest.ImageId}, the newest Ubuntu 24.04`
@@ -134,11 +139,16 @@ const sameOnUbuntu = ['apt-repository', 'assertion', 'command', 'hostname', 'nfs
  * hosts' image lacks is absent there too, and a few kinds have the same state. The rest (loaded modules, kernel
  * settings, /etc/hosts) stays unknown until the host exists.
  */
-export function pristineInstance(host: string, kind: string, id: string, ownImage = false): Answer<Json> | undefined {
+export function predictInstanceProbe(
+  host: string,
+  kind: string,
+  id: string,
+  isCustomImage = false,
+): Answer<Json> | undefined {
   // A new host serves the delivered key and has no expiry timer.
   if (kind === 'own-host-key' || isExpiryTimer(id)) return absent
   // Nothing is known about a custom image, and Ubuntu ships its own version of this package.
-  if (ownImage || id === 'open-iscsi') return undefined
-  const answer = pristineAnswer(host, kind, id)
+  if (isCustomImage || id === 'open-iscsi') return undefined
+  const answer = predictFirstBootProbe(host, kind, id)
   return answer?.is === 'absent' || sameOnUbuntu.includes(kind) ? answer : undefined
 }

@@ -1,32 +1,32 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../../engine/resource/resource.ts'
-import { type Ec2Lab, filterOwned, foreign, requireOwned } from './lab.ts'
+import { type Ec2Lab, filterOwned, findOwnershipConflict, requireOwned } from './lab.ts'
 import { describeInstance, type HostSpec, launch } from './launch.ts'
-import { diskTag, isAlive, type SeenInstance } from './seen.ts'
+import { diskTag, type InstanceInfo, isAlive } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 import { dropIneligibleTypes } from './student-accounts.ts'
 
 /** A host's instances that are not terminated. Normally one. */
-export const alive = (lab: Ec2Lab, seen: readonly SeenInstance[], host: string): readonly SeenInstance[] =>
+export const liveInstancesOf = (lab: Ec2Lab, seen: readonly InstanceInfo[], host: string): readonly InstanceInfo[] =>
   requireOwned(lab, seen.filter(isAlive)).filter(one => one.host === host)
 
 /** A host's instances with this lab's id, even terminated ones; see `filterOwned`. */
 export const ownInstancesOf = (
   lab: Pick<Ec2Lab, 'journal'>,
-  seen: readonly SeenInstance[],
+  seen: readonly InstanceInfo[],
   host: string,
-): readonly SeenInstance[] => filterOwned(lab, seen).filter(one => one.host === host)
+): readonly InstanceInfo[] => filterOwned(lab, seen).filter(one => one.host === host)
 
 /** Probes a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
 export async function probeInstance<S>(
   lab: Ec2Lab,
   host: string,
-  find: (instance: SeenInstance) => Answer<S>,
+  find: (instance: InstanceInfo) => Answer<S>,
 ): Promise<Answer<S>> {
-  const instances = await lab.account.instances.now()
-  const why = foreign(lab, instances.filter(isAlive))
+  const instances = await lab.account.instances.get()
+  const why = findOwnershipConflict(lab, instances.filter(isAlive))
   if (why !== undefined) return unknown(why)
-  const [found, second] = alive(lab, instances, host)
+  const [found, second] = liveInstancesOf(lab, instances, host)
   if (!found) return absent
   if (second) return unknown(`two instances are ${host}: ${found.id} and ${second.id}; end the one that is not wanted`)
   return find(found)
@@ -44,7 +44,7 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
     diff(current) {
       if (current.is === 'present') return []
       const place = lab.network.subnet
-      const zones = lab.zonesOf.get(spec.name)?.slice(0, 1) ?? spec.zones
+      const zones = lab.zonesByHost.get(spec.name)?.slice(0, 1) ?? spec.zones
       const after = spec.expiry && { late: `in ${spec.expiry.hours} hours` }
       return [
         { attribute: 'instance', before: null, after: dropIneligibleTypes(lab, spec).type },
@@ -55,12 +55,12 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
       ]
     },
     async apply() {
-      const [existing] = alive(lab, await lab.account.instances.now(), spec.name)
+      const [existing] = liveInstancesOf(lab, await lab.account.instances.get(), spec.name)
       if (existing) return
       const launched = await launch(lab, spec)
-      lab.fresh.add(spec.name)
+      lab.createdHosts.add(spec.name)
       // AWS's response may lack the request's tags.
-      lab.account.launched({ ...launched, host: spec.name, lab: lab.journal.id })
+      lab.account.recordLaunch({ ...launched, host: spec.name, lab: lab.journal.id })
     },
   }
 }
@@ -68,7 +68,7 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
 type RemovalState = { readonly ids: readonly string[] }
 
 const terminateLimitSeconds = 900
-const isTerminated = (seen: SeenInstance): boolean => seen.state === 'terminated'
+const isTerminated = (seen: InstanceInfo): boolean => seen.state === 'terminated'
 
 /** Terminates a host's instance and any other instance of the lab with its name. The disk is deleted with it. */
 export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, undefined> {
@@ -79,9 +79,9 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
     id: host,
     probe: onOperator(async () => {
       // Include instances that are shutting down: they still hold resources that are removed next.
-      const seen = ownInstancesOf(lab, await account.instances.now(), host).filter(one => !isTerminated(one))
+      const seen = ownInstancesOf(lab, await account.instances.get(), host).filter(one => !isTerminated(one))
       const ids = seen.map(({ id }) => id)
-      return ids.length === 0 && !journal.mayAppear(what) ? absent : present({ ids })
+      return ids.length === 0 && !journal.isPending(what) ? absent : present({ ids })
     }),
     diff: current =>
       current.is === 'absent'
@@ -97,11 +97,11 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
               ? terminationProtected(lab, host, error.serviceMessage)
               : error
           })
-      const gone = (seen: readonly SeenInstance[]) =>
+      const gone = (seen: readonly InstanceInfo[]) =>
         ownInstancesOf(lab, seen, host).every(isTerminated) ? true : undefined
       const wait = { who: host, what: 'its instance to end', limitSeconds: terminateLimitSeconds }
       if (!(await account.poll(account.instances, gone, wait))) throw terminationTimedOut(lab, host)
-      journal.settled(what)
+      journal.clearRequest(what)
     },
   }
 }
@@ -109,7 +109,7 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
 /** Ids to terminate. Waits for an instance that was requested and is not listed yet: it would outlive the lab. */
 async function findIdsToTerminate(lab: Ec2Lab, host: string): Promise<readonly string[]> {
   const { account, journal } = lab
-  const findIds = (seen: readonly SeenInstance[]) => {
+  const findIds = (seen: readonly InstanceInfo[]) => {
     const left = ownInstancesOf(lab, seen, host).filter(one => !isTerminated(one))
     const ids = left.filter(isAlive).map(({ id }) => id)
     const isTerminating = left.length > ids.length
@@ -149,7 +149,7 @@ export async function inventoryDifferences(
   specs: readonly HostSpec[],
   up: string,
 ): Promise<readonly string[]> {
-  const existing = filterOwned(lab, await lab.account.instances.now()).filter(isAlive)
+  const existing = filterOwned(lab, await lab.account.instances.get()).filter(isAlive)
   const where = `--region ${lab.account.region}`
   return specs.flatMap(spec => {
     const seen = existing.find(({ host }) => host === spec.name)
@@ -163,7 +163,7 @@ export async function inventoryDifferences(
   })
 }
 
-function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: SeenInstance, where: string, up: string) {
+function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: InstanceInfo, where: string, up: string) {
   if ([type, ...otherTypes].includes(seen.type)) return []
   return [
     `${name} stays ${seen.type}; the inventory says ${type}. To change it, with its disk kept: ` +
@@ -173,7 +173,7 @@ function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: SeenInsta
 }
 
 /** Compares with the tag set at launch. Hosts from earlier releases have none. */
-function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: SeenInstance, where: string) {
+function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: InstanceInfo, where: string) {
   if (createdSize === undefined || createdSize === disk) return []
   const summary = `${name} has the disk of ${createdSize} GiB that it was made with; the inventory says ${disk}.`
   if (disk < createdSize) return [`${summary} Disks cannot shrink: correct the inventory, or recreate the host.`]
@@ -184,7 +184,7 @@ function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, vo
   ]
 }
 
-function describeZoneDrift({ name, zones }: HostSpec, { id, zone }: SeenInstance, where: string, up: string) {
+function describeZoneDrift({ name, zones }: HostSpec, { id, zone }: InstanceInfo, where: string, up: string) {
   if (zone === undefined || zones.length === 0 || zones.includes(zone)) return []
   return [
     `${name} stays in ${zone}; the inventory says ${zones.join(', ')}. Hosts cannot move: to recreate it there, ` +

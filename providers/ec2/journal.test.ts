@@ -10,21 +10,21 @@ test('the next run knows a request by the same nonce, until its result can no lo
   let now = 1_000_000
   const clock = { now: () => now, monotonic: () => now, sleep: async () => undefined }
   const first = new Journal(folder, clock)
-  expect(() => first.ask('x')).toThrow('before the lab has an id')
-  first.begin()
+  expect(() => first.recordRequest('x')).toThrow('before the lab has an id')
+  first.initialize()
   expect(statSync(first.file).mode & 0o777).toBe(0o600)
-  const request = first.ask('instance of cp')
+  const request = first.recordRequest('instance of cp')
   now += 100_000
   const second = new Journal(folder, clock)
   expect(second.id).toBe(first.id)
-  expect(second.awaited).toEqual(['instance of cp'])
-  expect(second.ask('instance of cp')).toMatchObject({ nonce: request.nonce, since: request.since, at: now })
-  expect(second.next('instance of cp', 2)).toMatchObject({ nonce: request.nonce, attempt: 2 })
-  expect(second.askNew('instance of cp').nonce).not.toBe(request.nonce)
+  expect(second.pendingResources).toEqual(['instance of cp'])
+  expect(second.recordRequest('instance of cp')).toMatchObject({ nonce: request.nonce, since: request.since, at: now })
+  expect(second.recordAttempt('instance of cp', 2)).toMatchObject({ nonce: request.nonce, attempt: 2 })
+  expect(second.recordNewRequest('instance of cp').nonce).not.toBe(request.nonce)
   now += visibilitySeconds * 1000
-  expect(second.awaited).toEqual([])
-  second.settled('instance of cp')
-  expect(first.pending('instance of cp')).toBeUndefined()
+  expect(second.pendingResources).toEqual([])
+  second.clearRequest('instance of cp')
+  expect(first.findRequest('instance of cp')).toBeUndefined()
 })
 
 test('equal requests have equal tokens, others do not, and tokens are short enough for AWS', () => {

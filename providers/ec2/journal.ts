@@ -4,7 +4,7 @@ import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { Clock } from './retry.ts'
 
 /** A request to AWS whose result is not listed there yet. */
-interface Pending {
+interface PendingRequest {
   /** Milliseconds since 1970. */
   readonly at: number
   /** Time of the first request. */
@@ -19,7 +19,7 @@ interface Pending {
 
 interface JournalFile {
   readonly id: string
-  readonly pending: Readonly<Record<string, Pending>>
+  readonly pending: Readonly<Record<string, PendingRequest>>
 }
 
 /** EC2 lists a new resource within five minutes, or never. */
@@ -44,62 +44,67 @@ export class Journal {
   }
 
   /** Gives the lab its id, by default a new one. */
-  begin(id: string = randomBytes(6).toString('hex')): void {
+  initialize(id: string = randomBytes(6).toString('hex')): void {
     this.#write({ id, pending: {} })
   }
 
-  pending(what: string): Pending | undefined {
-    return this.#read()?.pending[what]
+  findRequest(resource: string): PendingRequest | undefined {
+    return this.#read()?.pending[resource]
   }
 
   /** Requested resources that may still appear. */
-  get awaited(): readonly string[] {
-    const { pending } = this.#read() ?? { pending: {} }
-    return Object.keys(pending).filter(what => this.mayAppear(what))
+  get pendingResources(): readonly string[] {
+    const { pending: findRequest } = this.#read() ?? { pending: {} }
+    return Object.keys(findRequest).filter(resource => this.isPending(resource))
   }
 
   /** Whether a requested resource may still appear. */
-  mayAppear(what: string): boolean {
-    return this.secondsLeft(what) > 0
+  isPending(resource: string): boolean {
+    return this.secondsLeft(resource) > 0
   }
 
-  secondsLeft(what: string): number {
-    const pending = this.pending(what)
-    return pending ? Math.max(0, visibilitySeconds - (this.#clock.now() - pending.at) / 1000) : 0
+  secondsLeft(resource: string): number {
+    const findRequest = this.findRequest(resource)
+    return findRequest ? Math.max(0, visibilitySeconds - (this.#clock.now() - findRequest.at) / 1000) : 0
   }
 
   /** Repeats an earlier request whose result was not seen, or starts a new one. */
-  ask(what: string): Pending {
-    return this.#save(what, { ...(this.pending(what) ?? this.#newRequest()), at: this.#clock.now() })
+  recordRequest(resource: string): PendingRequest {
+    return this.#save(resource, { ...(this.findRequest(resource) ?? this.#newRequest()), at: this.#clock.now() })
   }
 
   /** Starts a new request, because the earlier one has certainly failed. */
-  askNew(what: string): Pending {
-    return this.#save(what, this.#newRequest())
+  recordNewRequest(resource: string): PendingRequest {
+    return this.#save(resource, this.#newRequest())
   }
 
-  next(what: string, attempt: number, zone?: string): Pending {
-    return this.#save(what, { ...(this.pending(what) ?? this.#newRequest()), attempt, zone, at: this.#clock.now() })
+  recordAttempt(resource: string, attempt: number, zone?: string): PendingRequest {
+    return this.#save(resource, {
+      ...(this.findRequest(resource) ?? this.#newRequest()),
+      attempt,
+      zone,
+      at: this.#clock.now(),
+    })
   }
 
   /** Removes a request whose result was seen or that was refused. */
-  settled(what: string): void {
+  clearRequest(resource: string): void {
     const contents = this.#read()
-    if (!contents?.pending[what]) return
-    const { [what]: _, ...pending } = contents.pending
-    this.#write({ ...contents, pending })
+    if (!contents?.pending[resource]) return
+    const { [resource]: _, ...findRequest } = contents.pending
+    this.#write({ ...contents, pending: findRequest })
   }
 
-  #newRequest(): Pending {
+  #newRequest(): PendingRequest {
     const now = this.#clock.now()
     return { at: now, since: now, nonce: randomBytes(8).toString('hex'), attempt: 0 }
   }
 
-  #save(what: string, pending: Pending): Pending {
+  #save(resource: string, findRequest: PendingRequest): PendingRequest {
     const contents = this.#read()
-    if (!contents) throw new Error(`${what} is asked for before the lab has an id`)
-    this.#write({ ...contents, pending: { ...contents.pending, [what]: pending } })
-    return pending
+    if (!contents) throw new Error(`${resource} is asked for before the lab has an id`)
+    this.#write({ ...contents, pending: { ...contents.pending, [resource]: findRequest } })
+    return findRequest
   }
 
   #read(): JournalFile | undefined {

@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest'
-import { foreign } from './lab.ts'
+import { findOwnershipConflict } from './lab.ts'
 
 const lab = {
   name: 'test',
   journal: { id: 'mine' },
   account: { region: 'eu-west-1' },
-} as Parameters<typeof foreign>[0]
+} as Parameters<typeof findOwnershipConflict>[0]
 
 test('things with our name and another id, or none, are not ours, and the reason is given', () => {
-  expect(foreign(lab, [{ id: 'i-1', lab: 'mine' }])).toBeUndefined()
+  expect(findOwnershipConflict(lab, [{ id: 'i-1', lab: 'mine' }])).toBeUndefined()
   const theirs =
-    foreign(lab, [
+    findOwnershipConflict(lab, [
       { id: 'i-1', lab: 'mine' },
       { id: 'i-2', lab: 'theirs' },
     ]) ?? ''
   expect(theirs).toBe('the account has another lab test in eu-west-1: i-2 belongs to lab id theirs, and ours is mine')
   const nobodys =
-    foreign(lab, [
+    findOwnershipConflict(lab, [
       { id: 'i-1', lab: 'mine' },
       { id: 'i-3', lab: undefined },
     ]) ?? ''
@@ -24,5 +24,7 @@ test('things with our name and another id, or none, are not ours, and the reason
   expect(nobodys).toMatch(/remove its tag andamio:lab/)
   expect(nobodys).not.toContain('undefined')
   // It does not belong to a lab without an id either.
-  expect(foreign({ ...lab, journal: {} as typeof lab.journal }, [{ id: 'i-3', lab: undefined }])).toBe(nobodys)
+  expect(findOwnershipConflict({ ...lab, journal: {} as typeof lab.journal }, [{ id: 'i-3', lab: undefined }])).toBe(
+    nobodys,
+  )
 })

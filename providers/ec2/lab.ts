@@ -7,7 +7,7 @@ import type { LabLayout } from '../../engine/state/layout.ts'
 import type { Account, CachedRead } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
 import { type Journal, visibilitySeconds } from './journal.ts'
-import { idTag, isAlive, labTag, type OwnedResource, type Tags } from './seen.ts'
+import { idTag, isAlive, labTag, type OwnedResource, type Tags } from './resource-info.ts'
 import { isServiceError, ServiceError } from './service-error.ts'
 
 /** A lab on EC2, as its resources see it. */
@@ -18,10 +18,10 @@ export interface Ec2Lab {
   readonly layout: LabLayout
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
-  readonly table: readonly OpenPort[]
+  readonly openPorts: readonly OpenPort[]
   /** Hosts by group. */
   readonly groups: ReadonlyMap<string, readonly string[]>
-  networks(): Promise<Networks>
+  networks(): Promise<AllowedNetworks>
   /** Sends a request once per run; later callers get the same response. */
   once<T>(what: string, ask: () => Promise<T>): Promise<T>
   readonly network: NetworkSpec
@@ -34,9 +34,9 @@ export interface Ec2Lab {
   /** Types that the account's free plan has refused in a dry run. */
   readonly ineligibleTypes: Set<string>
   /** For missing hosts that are spread over zones: the planned zone, then those to try if it has no capacity. */
-  readonly zonesOf: Map<string, readonly string[]>
+  readonly zonesByHost: Map<string, readonly string[]>
   /** Hosts created in this run. They are still unchanged. */
-  readonly fresh: Set<string>
+  readonly createdHosts: Set<string>
   /** Hosts whose expiry was changed in this run: their own timers are outdated. */
   readonly expiryChanged: Set<string>
   /** Image id from the inventory, in place of the newest image. */
@@ -76,13 +76,13 @@ export function labTags({ name, journal }: Identity, more: Tags = {}): Tags {
 }
 
 /** Prefix for names that must be unique in an account. */
-export const prefix = ({ name, journal }: Identity): string => `andamio-${name}-${journal.id}`
+export const namePrefix = ({ name, journal }: Identity): string => `andamio-${name}-${journal.id}`
 
 /**
  * Explains why a resource must not be changed: it belongs to another lab of this name, or someone set our tag by hand.
  * Undefined if all are ours.
  */
-export function foreign(
+export function findOwnershipConflict(
   { name, journal, account }: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
   resources: readonly OwnedResource[],
 ): string | undefined {
@@ -105,7 +105,7 @@ export function requireOwned<T extends OwnedResource>(
   lab: Pick<Ec2Lab, 'name' | 'journal' | 'account'>,
   resources: readonly T[],
 ): readonly T[] {
-  const why = foreign(lab, resources)
+  const why = findOwnershipConflict(lab, resources)
   if (why !== undefined) throw new Error(why)
   return resources
 }
@@ -126,23 +126,23 @@ export const labId = (lab: Ec2Lab): Resource<string, undefined> => ({
   probe: onOperator(() => readState(lab)),
   diff: current =>
     current.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'chosen at creation' } }],
-  apply: async () => lab.journal.begin(),
+  apply: async () => lab.journal.initialize(),
 })
 
 /** Resources tagged with the lab's name in this account and region, with any id. */
-export async function listNamed({ account, network }: Ec2Lab): Promise<readonly OwnedResource[]> {
+export async function listByLabName({ account, network }: Ec2Lab): Promise<readonly OwnedResource[]> {
   const resources = await Promise.all([
-    account.instances.now().then(seen => seen.filter(isAlive)),
-    account.groups.now(),
-    account.keys.now(),
-    network.own === undefined ? [] : account.network.vpcs.now(),
+    account.instances.get().then(seen => seen.filter(isAlive)),
+    account.groups.get(),
+    account.keys.get(),
+    network.own === undefined ? [] : account.network.vpcs.get(),
   ])
   return resources.flat()
 }
 
 async function readState(lab: Ec2Lab): Promise<Answer<string>> {
   if (lab.journal.id !== undefined) return present(lab.journal.id)
-  const why = foreign(lab, await listNamed(lab))
+  const why = findOwnershipConflict(lab, await listByLabName(lab))
   return why === undefined ? absent : unknown(why)
 }
 
@@ -155,9 +155,9 @@ export async function findNameConflict(
 ): Promise<Failure | undefined> {
   const { account, journal, name } = lab
   const [instances, groups, keys] = await Promise.all([
-    account.instances.now(),
-    account.groups.now(),
-    account.keys.now(),
+    account.instances.get(),
+    account.groups.get(),
+    account.keys.get(),
   ])
   const resources = [...instances.filter(isAlive), ...groups, ...keys]
   // Resources without a lab id belong to no lab.
@@ -179,7 +179,7 @@ export async function findNameConflict(
  * Creates a resource that must exist only once, journalling the request first. `duplicateCode` is EC2's error code for
  * a duplicate (created by an earlier run, not listed yet). Without one, each request would create another.
  */
-export async function make(
+export async function createOnce(
   { account, journal }: Ec2Lab,
   what: string,
   call: CallName,
@@ -191,7 +191,7 @@ export async function make(
       call,
       api => {
         // Refresh the timestamp on each attempt: a late request is listed late.
-        journal.ask(what)
+        journal.recordRequest(what)
         return send(api)
       },
       { once: duplicateCode === undefined },
@@ -199,7 +199,7 @@ export async function make(
   } catch (error) {
     if (duplicateCode !== undefined && isServiceError(error, duplicateCode)) return
     // After a refusal nothing was created. Without a response, that is unknown.
-    if (error instanceof ServiceError && error.answered) journal.settled(what)
+    if (error instanceof ServiceError && error.answered) journal.clearRequest(what)
     throw error
   }
 }
@@ -207,13 +207,13 @@ export async function make(
 /** Waits until EC2 lists a change (eventual consistency). Throws `ec2-not-shown`. */
 export async function waitUntilListed<S>(
   lab: Ec2Lab,
-  reading: CachedRead<S>,
+  cachedRead: CachedRead<S>,
   isListed: (seen: S) => boolean,
   what: string,
 ): Promise<void> {
   const wait = { who: lab.name, what: `the ${what} to be seen`, limitSeconds: visibilitySeconds }
-  if (await lab.account.poll(reading, seen => (isListed(seen) ? true : undefined), wait))
-    return lab.journal.settled(what)
+  if (await lab.account.poll(cachedRead, seen => (isListed(seen) ? true : undefined), wait))
+    return lab.journal.clearRequest(what)
   throw new AndamioError({
     code: 'ec2-not-shown',
     message: `EC2 has made the ${what} of lab ${lab.name} but does not list it`,
@@ -224,13 +224,13 @@ export async function waitUntilListed<S>(
 }
 
 /** Sources that may reach a port: hosts of a group, the operator's network, or the network of the lab's clients. */
-export type From = { readonly group: string } | 'operators' | 'clients'
+export type TrafficSource = { readonly group: string } | 'operators' | 'clients'
 
 /** One entry in the table of open ports. All other ports are closed. */
 export interface OpenPort {
   /** Hosts in this group, or `all`. */
   readonly to: string
-  readonly from: From
+  readonly from: TrafficSource
   readonly protocol: 'tcp' | 'udp'
   /** First and last port. */
   readonly ports: readonly [number, number]
@@ -238,12 +238,15 @@ export interface OpenPort {
 }
 
 /** Groups with a security group of their own: those that the table names as source or target. */
-export function groupsOf(table: readonly OpenPort[], hosts: ReadonlyMap<string, readonly string[]>): readonly string[] {
+export function listSecurityGroupNames(
+  table: readonly OpenPort[],
+  hosts: ReadonlyMap<string, readonly string[]>,
+): readonly string[] {
   const named = table.flatMap(({ to, from }) => (typeof from === 'object' ? [to, from.group] : [to]))
   return [...new Set(['all', ...named])].filter(group => group === 'all' || (hosts.get(group) ?? []).length > 0)
 }
 
-export interface Networks {
+export interface AllowedNetworks {
   readonly operators: string
   readonly clients: string
 }

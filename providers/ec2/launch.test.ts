@@ -2,31 +2,31 @@ import { expect, test } from 'vitest'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
 import type { Ec2Api } from './api.ts'
-import { deliverNewKey } from './host-key.ts'
+import { createBootstrapKey } from './host-key.ts'
 import { Journal } from './journal.ts'
-import { describeInstance, placementProblem } from './launch.ts'
+import { describeInstance, describePlacementError } from './launch.ts'
 import { ec2Provider } from './provider.ts'
+import { groupTag, idTag, imageTag, labTag, tagList } from './resource-info.ts'
 import type { Clock } from './retry.ts'
-import { groupTag, idTag, imageTag, labTag, tagList } from './seen.ts'
 import { serviceError } from './service-error.ts'
-import { type RefusalCode, refused } from './testing/answers.ts'
+import { type Ec2ErrorCode, sdkError } from './testing/error-responses.ts'
 
 const place = { type: 't3.small', zone: 'eu-west-1a' }
-const asThrown = (code: RefusalCode, ...names: string[]) =>
-  serviceError(refused(code, ...names), 'runInstances', 'eu-west-1')
+const asThrown = (code: Ec2ErrorCode, ...names: string[]) =>
+  serviceError(sdkError(code, ...names), 'runInstances', 'eu-west-1')
 
 test('another placement is tried if AWS lacks capacity or does not support this one', () => {
   const full = asThrown('InsufficientInstanceCapacity', place.type, place.zone)
-  expect(placementProblem(full, place)).toBe('AWS has no capacity for t3.small in eu-west-1a')
+  expect(describePlacementError(full, place)).toBe('AWS has no capacity for t3.small in eu-west-1a')
   const noAddress = asThrown('InsufficientFreeAddressesInSubnet')
-  expect(placementProblem(noAddress, place)).toBe('eu-west-1a has no free address')
+  expect(describePlacementError(noAddress, place)).toBe('eu-west-1a has no free address')
   expect(
-    placementProblem(asThrown('Unsupported', place.type, place.zone), { type: 't3.small', zone: undefined }),
+    describePlacementError(asThrown('Unsupported', place.type, place.zone), { type: 't3.small', zone: undefined }),
   ).toMatch(/^AWS refuses t3\.small: Your requested instance type \(t3\.small\) is not supported .*[^.]$/)
-  expect(placementProblem(asThrown('VcpuLimitExceeded'), place)).toBeUndefined()
-  expect(placementProblem(new Error('Unsupported'), place)).toBeUndefined()
+  expect(describePlacementError(asThrown('VcpuLimitExceeded'), place)).toBeUndefined()
+  expect(describePlacementError(new Error('Unsupported'), place)).toBeUndefined()
 })
 
 const state = useEmptyFolder()
@@ -49,7 +49,7 @@ type Spec = Readonly<Record<string, unknown>>
 function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, settings: object = {}) {
   const time = clock()
   const journal = new Journal(state, time)
-  journal.begin()
+  journal.initialize()
   const marks = { [labTag]: 'test', [idTag]: journal.id ?? '' }
   const group = { GroupId: 'sg-1', VpcId: 'vpc-1', Tags: tagList({ ...marks, [groupTag]: 'all', [imageTag]: 'ami-1' }) }
   const calls: (readonly [name: string, spec: Spec])[] = []
@@ -69,7 +69,7 @@ function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, sett
       return result
     },
   ])
-  const provider = ec2Provider(labHere('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state), {
+  const provider = ec2Provider(createTestContext('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state), {
     table: [],
     clock: time,
     open: () => Object.fromEntries(api) as Ec2Api,
@@ -96,13 +96,13 @@ test('if the instance of an earlier request has ended, a new one is requested wi
   const { journal, requestsOf, apply } = labWith({
     runInstances: ({ ClientToken }) => {
       tokens.add(ClientToken)
-      return tokens.size === 1 ? refused('IdempotentInstanceTerminated') : { Instances: [{ InstanceId: 'i-2' }] }
+      return tokens.size === 1 ? sdkError('IdempotentInstanceTerminated') : { Instances: [{ InstanceId: 'i-2' }] }
     },
     describeInstances: () => ({ Reservations: [{ Instances: [ended] }] }),
   })
   // A run was killed after its request.
-  deliverNewKey('cp', labLayout(state).host('cp'))
-  journal.askNew(describeInstance('cp'))
+  createBootstrapKey('cp', labLayout(state).host('cp'))
+  journal.recordNewRequest(describeInstance('cp'))
   await apply('ec2-instance')
   expect(requestsOf('runInstances')).toHaveLength(2)
   expect(tokens.size).toBe(2)
@@ -112,17 +112,17 @@ test('a call that does not know a new resource yet is repeated', async () => {
   let unknown = 3
   const { requestsOf, apply } = labWith({
     runInstances: () =>
-      unknown-- > 0 ? refused('InvalidGroup.NotFound', 'sg-1') : { Instances: [{ InstanceId: 'i-1' }] },
+      unknown-- > 0 ? sdkError('InvalidGroup.NotFound', 'sg-1') : { Instances: [{ InstanceId: 'i-1' }] },
   })
   await apply('ec2-instance')
   expect(requestsOf('runInstances')).toHaveLength(4)
 
-  const never = labWith({ runInstances: () => refused('InvalidKeyPair.NotFound', 'andamio-test') })
+  const never = labWith({ runInstances: () => sdkError('InvalidKeyPair.NotFound', 'andamio-test') })
   await expect(never.apply('ec2-instance')).rejects.toMatchObject({ failure: { code: 'ec2-not-shown' } })
 })
 
 test('a missing subnet is waited for if the lab made it, and refused if the inventory names it', async () => {
-  const runInstances = () => refused('InvalidSubnetID.NotFound', 'subnet-1')
+  const runInstances = () => sdkError('InvalidSubnetID.NotFound', 'subnet-1')
   const made: ReturnType<typeof labWith> = labWith(
     {
       runInstances,
@@ -161,7 +161,7 @@ test.each([
 ] as const)('%s: hosts in one subnet get no advice to use another zone', async (code, settings, next) => {
   const lab: ReturnType<typeof labWith> = labWith(
     {
-      runInstances: () => refused(code, place.type, place.zone),
+      runInstances: () => sdkError(code, place.type, place.zone),
       describeSubnets: () => ({ Subnets: [{ SubnetId: 'subnet-1', VpcId: 'vpc-1', Tags: tagList(lab.marks) }] }),
     },
     settings,

@@ -2,23 +2,23 @@ import { createHash } from 'node:crypto'
 import type { Image, Instance, RunInstancesRequest } from '@aws-sdk/client-ec2'
 import { AndamioError } from '../../engine/errors.ts'
 import { type ExpirySpec, expiryFrom, expiryTimerUserData } from './expiry.ts'
-import { deliveredKey, deliverNewKey, pinHostKeys } from './host-key.ts'
-import { imageOf, pinned } from './image.ts'
+import { createBootstrapKey, pinHostKeys, readBootstrapKey } from './host-key.ts'
+import { findPinnedImage, imageOf } from './image.ts'
 import { visibilitySeconds } from './journal.ts'
-import { type Ec2Lab, type Identity, labTags, prefix, requireOwned, waitUntilListed } from './lab.ts'
+import { type Ec2Lab, type Identity, labTags, namePrefix, requireOwned, waitUntilListed } from './lab.ts'
 import { ownSubnet } from './network.ts'
 import {
   atEndTag,
   diskTag,
   expiresTag,
   hostTag,
+  type InstanceInfo,
   isGone,
-  type SeenGroup,
-  type SeenInstance,
-  seenInstance,
-  tagged,
-} from './seen.ts'
-import { isIneligible, isServiceError, ServiceError } from './service-error.ts'
+  type SecurityGroupInfo,
+  toInstanceInfo,
+  toTagSpecifications,
+} from './resource-info.ts'
+import { isFreePlanError, isServiceError, ServiceError } from './service-error.ts'
 
 interface FirstBoot {
   readonly host: string
@@ -60,17 +60,17 @@ export const tokenOf = (lab: string, host: string, nonce: string, attempt: numbe
  * the same, and AWS returns that instance instead of a second one. Throws `ec2-no-capacity` if no placement has
  * capacity.
  */
-export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
+export async function launch(lab: Ec2Lab, spec: HostSpec): Promise<InstanceInfo> {
   const { journal } = lab
   const what = describeInstance(spec.name)
   const layout = lab.layout.host(spec.name)
   // If a request was not listed in time, AWS never ran it: its token is unused.
   const delivered = lab.hostKeys === 'delivered'
-  for (let fresh = !journal.mayAppear(what) || (delivered && !deliveredKey(layout)); ; fresh = true) {
+  for (let fresh = !journal.isPending(what) || (delivered && !readBootstrapKey(layout)); ; fresh = true) {
     // A new token gets a new key, created first: requests with the same token must be identical.
-    if (fresh && delivered) deliverNewKey(spec.name, layout)
+    if (fresh && delivered) createBootstrapKey(spec.name, layout)
     if (fresh && !delivered) pinHostKeys(spec.name, layout, [])
-    const first = fresh ? journal.askNew(what) : journal.ask(what)
+    const first = fresh ? journal.recordNewRequest(what) : journal.recordRequest(what)
     const instance = await tryPlacements(lab, spec, await gatherInputs(lab, spec, first.since), first.attempt)
     // The instance from an earlier request was terminated: retry with a new token.
     if (instance && !isGone(instance)) return instance
@@ -83,36 +83,36 @@ async function tryPlacements(
   spec: HostSpec,
   inputs: Omit<LaunchInputs, 'subnet'>,
   from: number,
-): Promise<SeenInstance | undefined> {
+): Promise<InstanceInfo | undefined> {
   const { journal, account, network } = lab
   const what = describeInstance(spec.name)
-  const zones = lab.zonesOf.get(spec.name)
+  const zones = lab.zonesByHost.get(spec.name)
   const candidates = zones ? spreadPlacements(spec, zones) : placements(spec, network)
   // The inventory may have changed and allow fewer placements than last time.
   for (let attempt = from < candidates.length ? from : 0; ; attempt++) {
     const place = candidates[attempt] as Placement
     const subnet = network.own === undefined ? network.subnet : await ownSubnet(lab, zones && place.zone)
-    const record = () => journal.next(what, attempt, place.zone)
+    const record = () => journal.recordAttempt(what, attempt, place.zone)
     const { nonce } = record()
-    const ClientToken = tokenOf(prefix(lab), spec.name, nonce, attempt)
-    const request = { ...instanceRequest(lab, spec, { ...inputs, subnet }), ...placed(place), ClientToken }
+    const ClientToken = tokenOf(namePrefix(lab), spec.name, nonce, attempt)
+    const request = { ...instanceRequest(lab, spec, { ...inputs, subnet }), ...toPlacementFields(place), ClientToken }
     try {
       return await runInstance(lab, request, record)
     } catch (error) {
       if (isServiceError(error, 'IdempotentParameterMismatch'))
         return await findLaunchedByToken(lab, spec.name, ClientToken)
       if (isServiceError(error, 'IdempotentInstanceTerminated')) return await findTerminatedByToken(lab, ClientToken)
-      const why = placementProblem(error, place)
+      const why = describePlacementError(error, place)
       if (why !== undefined && attempt + 1 < candidates.length) {
         const text = `${spec.name}: ${why}; trying ${describePlacement(candidates[attempt + 1] as Placement)}`
         lab.emit({ type: 'notice', level: 'warning', text })
         continue
       }
       // After a refusal nothing was created. Without a response, that is unknown.
-      if (error instanceof ServiceError && error.answered) journal.settled(what)
+      if (error instanceof ServiceError && error.answered) journal.clearRequest(what)
       throw zones && zones.length > 1 ? error : addSubnetAdvice(lab, error)
     } finally {
-      account.instances.outdated()
+      account.instances.invalidate()
     }
   }
 }
@@ -120,11 +120,11 @@ async function tryPlacements(
 const describePlacement = ({ type, zone }: Placement): string => `${type}${zone ? ` in ${zone}` : ''}`
 
 /** Explains why another placement may work when this one does not; undefined if that would not help. */
-export function placementProblem(error: unknown, place: Placement): string | undefined {
+export function describePlacementError(error: unknown, place: Placement): string | undefined {
   if (isServiceError(error, /Insufficient\w*Capacity/)) return `AWS has no capacity for ${describePlacement(place)}`
   if (isServiceError(error, 'InsufficientFreeAddressesInSubnet'))
     return `${place.zone ?? 'the subnet'} has no free address`
-  if (isIneligible(error)) return `the free plan of this account does not allow ${place.type}`
+  if (isFreePlanError(error)) return `the free plan of this account does not allow ${place.type}`
   // The zone lacks the type, or the type does not support the image, the disk or a setting. Only AWS knows.
   if (isServiceError(error, 'Unsupported'))
     return `AWS refuses ${describePlacement(place)}: ${error.serviceMessage.replace(/\.$/, '')}`
@@ -144,7 +144,7 @@ function addSubnetAdvice({ account: { region }, network }: Ec2Lab, error: unknow
   return next === undefined ? error : new AndamioError({ ...failure, next }, undefined, { cause: error })
 }
 
-export const placed = ({ type, zone }: Placement): Partial<RunInstancesRequest> => ({
+export const toPlacementFields = ({ type, zone }: Placement): Partial<RunInstancesRequest> => ({
   InstanceType: type as Instance['InstanceType'],
   ...(zone ? { Placement: { AvailabilityZone: zone } } : {}),
 })
@@ -153,39 +153,39 @@ async function runInstance(
   lab: Ec2Lab,
   request: RunInstancesRequest,
   recordAttempt: () => unknown,
-): Promise<SeenInstance | undefined> {
+): Promise<InstanceInfo | undefined> {
   const { Instances = [] } = await lab.account.call('runInstances', api => {
     // Refresh the timestamp on each attempt: a late request is listed late.
     recordAttempt()
     return api.runInstances(request)
   })
-  return Instances[0] && seenInstance(Instances[0])
+  return Instances[0] && toInstanceInfo(Instances[0])
 }
 
 /** Finds the instance whose token was used with other parameters: a killed run launched it before these changed. */
-async function findLaunchedByToken(lab: Ec2Lab, host: string, token: string): Promise<SeenInstance | undefined> {
+async function findLaunchedByToken(lab: Ec2Lab, host: string, token: string): Promise<InstanceInfo | undefined> {
   const wait = { who: host, what: 'an instance that was asked for before', limitSeconds: visibilitySeconds }
   return lab.account.poll(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
 }
 
 /** Returns the instance of a token as terminated, because EC2's list may still show an older state. */
-async function findTerminatedByToken({ account }: Ec2Lab, token: string): Promise<SeenInstance | undefined> {
-  const seen = (await account.instances.now()).find(instance => instance.token === token)
+async function findTerminatedByToken({ account }: Ec2Lab, token: string): Promise<InstanceInfo | undefined> {
+  const seen = (await account.instances.get()).find(instance => instance.token === token)
   return seen && { ...seen, state: 'terminated' }
 }
 
 async function gatherInputs(lab: Ec2Lab, spec: HostSpec, since: number): Promise<Omit<LaunchInputs, 'subnet'>> {
   const { account, layout } = lab
-  const idsIn = (seen: readonly SeenGroup[]) =>
+  const idsIn = (seen: readonly SecurityGroupInfo[]) =>
     spec.groups.flatMap(group => seen.find(known => known.group === group)?.id ?? [])
-  const hasAllGroups = (seen: readonly SeenGroup[]) => idsIn(seen).length === spec.groups.length
+  const hasAllGroups = (seen: readonly SecurityGroupInfo[]) => idsIn(seen).length === spec.groups.length
   await waitUntilListed(lab, account.groups, hasAllGroups, 'security groups')
-  const seen = requireOwned(lab, await account.groups.now())
-  const image = pinned(lab, seen)
+  const seen = requireOwned(lab, await account.groups.get())
+  const image = findPinnedImage(lab, seen)
   if (image === undefined) throw new Error('no image is pinned for the lab')
-  const hostKey = lab.hostKeys === 'delivered' ? deliveredKey(layout.host(spec.name)) : undefined
+  const hostKey = lab.hostKeys === 'delivered' ? readBootstrapKey(layout.host(spec.name)) : undefined
   if (!hostKey && lab.hostKeys === 'delivered') throw new Error(`no key was made for ${spec.name}`)
-  return { image: await imageOf(lab, image), groups: idsIn(seen), keyPair: prefix(lab), hostKey, since }
+  return { image: await imageOf(lab, image), groups: idsIn(seen), keyPair: namePrefix(lab), hostKey, since }
 }
 
 /** What an instance depends on. If any does not exist yet, only a dry run is possible. */
@@ -226,7 +226,7 @@ export function instanceRequest(
       },
     ],
     ...(spec.expiry ? { InstanceInitiatedShutdownBehavior: spec.expiry.atEnd } : {}),
-    TagSpecifications: tagged(
+    TagSpecifications: toTagSpecifications(
       {
         ...labTags(lab, { Name: `${lab.name}-${spec.name}` }),
         [hostTag]: spec.name,
@@ -249,7 +249,7 @@ function networkOf(subnet: string | undefined, ids: string[], publicAddress: boo
   return { NetworkInterfaces: [{ ...nic, ...(groups ? { Groups: groups } : {}) }] }
 }
 
-const terminatedAtLaunch = (lab: Ec2Lab, { name }: HostSpec, instance: SeenInstance | undefined): AndamioError =>
+const terminatedAtLaunch = (lab: Ec2Lab, { name }: HostSpec, instance: InstanceInfo | undefined): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-ended',
     message: `The instance of ${name} ended as soon as it was made`,

@@ -1,13 +1,13 @@
 import type { Lockout } from '../../engine/connection/connection.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
-import { isSubnetOf } from './needs.ts'
+import { isSubnetOf } from './validate.ts'
 
 /**
  * Compares the SSH rules of the lab's security groups with the network that `up` would admit. Undefined if they admit
  * it, or if either cannot be read. `isSet`: that network is in the inventory, instead of this machine's address.
  */
 export async function findLockout(lab: Ec2Lab, isSet: boolean, up: string): Promise<Lockout | undefined> {
-  const read = await Promise.all([lab.account.groups.now(), lab.networks()]).catch(() => undefined)
+  const read = await Promise.all([lab.account.groups.get(), lab.networks()]).catch(() => undefined)
   if (!read) return undefined
   const [groups, { operators }] = read
   const admitted = filterOwned(lab, groups)

@@ -2,7 +2,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
-import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts'
+import { knownHostLine, knownHostsName } from '../../engine/connection/known-hosts.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { type KeyPair, makeKey } from '../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
@@ -10,7 +10,7 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { endpointTo, isReachable, loginOf } from './login.ts'
-import { seenInstance } from './seen.ts'
+import { toInstanceInfo } from './resource-info.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
@@ -25,7 +25,7 @@ beforeAll(async () => {
   user = own
   bastion = await startSshd(home, { host: [host], user })
   target = await startSshd(home, { host: [host], user })
-  const lines = [knownName('127.0.0.1', bastion.port), 'cp'].map(name => knownHostLine(name, host.publicKey))
+  const lines = [knownHostsName('127.0.0.1', bastion.port), 'cp'].map(name => knownHostLine(name, host.publicKey))
   writeFileSync(join(home, '.ssh', 'known_hosts'), lines.join(''))
 })
 beforeEach(() => void vi.stubEnv('HOME', home))
@@ -34,12 +34,12 @@ afterAll(() => bastion.close())
 test('jump hosts are logged in to with the keys and files of ssh, the host with those of the lab', () => {
   const login = loginOf('ubuntu', [`root@127.0.0.1:${bastion.port}`])
   const layout = labLayout('/state')
-  const seen = seenInstance({ InstanceId: 'i-1', PrivateIpAddress: '10.0.0.9', PublicIpAddress: '198.51.100.9' })
+  const seen = toInstanceInfo({ InstanceId: 'i-1', PrivateIpAddress: '10.0.0.9', PublicIpAddress: '198.51.100.9' })
   const endpoint = endpointTo({ layout, login }, 'cp', seen)
   expect(endpoint).toMatchObject({ address: '10.0.0.9', user: 'ubuntu', identityFiles: [layout.loginKey] })
   expect(endpoint?.jump).toMatchObject([{ user: 'root', port: bastion.port, identityFiles: [user.file] }])
   expect(endpointTo({ layout, login: loginOf('ubuntu') }, 'cp', seen)?.address).toBe('198.51.100.9')
-  expect(endpointTo({ layout, login }, 'cp', seenInstance({ InstanceId: 'i-1' }))).toBeUndefined()
+  expect(endpointTo({ layout, login }, 'cp', toInstanceInfo({ InstanceId: 'i-1' }))).toBeUndefined()
 })
 
 test('a jump host without a user is logged in to as the local user, or as ~/.ssh/config says', () => {

@@ -8,11 +8,11 @@ import { readJump } from '../../engine/connection/ssh-jump.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { labEndpoint } from '../shared/keys.ts'
-import { consoleOf } from './host-key.ts'
+import { readConsoleOutput } from './host-key.ts'
 import { ownInstancesOf } from './instance.ts'
 import type { Ec2Lab, Login } from './lab.ts'
 import type { HostSpec } from './launch.ts'
-import { isAlive, type SeenInstance } from './seen.ts'
+import { type InstanceInfo, isAlive } from './resource-info.ts'
 
 /**
  * Login for the lab's hosts. Jump hosts use the operator's own ssh configuration and keys. Their user defaults to the
@@ -52,7 +52,7 @@ export async function isReachable(
 export function findHosts(
   lab: Ec2Lab,
   hosts: readonly string[],
-  seen: readonly SeenInstance[],
+  seen: readonly InstanceInfo[],
   findLockout: NonNullable<SshEndpoint['findLockout']>,
 ): ReadonlyMap<string, Found> {
   const alive = seen.filter(isAlive)
@@ -63,7 +63,7 @@ export function findHosts(
   return new Map(hosts.map(host => [host, find(host)]))
 }
 
-function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInstance[]): Found {
+function findHost(lab: Ec2Lab, host: string, [found, second]: readonly InstanceInfo[]): Found {
   if (!found) return { is: 'absent' }
   if (second) return { is: 'unknown', why: `two instances are ${host}: ${found.id} and ${second.id}` }
   const { state, address, publicAddress } = found
@@ -77,7 +77,7 @@ function findHost(lab: Ec2Lab, host: string, [found, second]: readonly SeenInsta
 export function endpointTo(
   { layout, login }: Pick<Ec2Lab, 'layout' | 'login'>,
   host: string,
-  { address, publicAddress }: SeenInstance,
+  { address, publicAddress }: InstanceInfo,
 ): SshEndpoint | undefined {
   const target = login.jump.length > 0 ? address : (publicAddress ?? address)
   if (target === undefined) return undefined
@@ -88,7 +88,7 @@ const sshLimitSeconds = 300
 
 /** Waits until a host's SSH server responds. Throws `ec2-host-silent` with the tail of its console output. */
 export async function waitForInstanceSsh(lab: Ec2Lab, { name }: HostSpec, id: string): Promise<void> {
-  const seen = (await lab.account.instances.now()).find(instance => instance.id === id)
+  const seen = (await lab.account.instances.get()).find(instance => instance.id === id)
   const endpoint = seen && endpointTo(lab, name, seen)
   if (endpoint === undefined) return
   lab.emit({
@@ -106,7 +106,7 @@ export async function waitForInstanceSsh(lab: Ec2Lab, { name }: HostSpec, id: st
     message: `Instance ${id} of ${name} runs, but its SSH server does not answer`,
     place: `${address}:${port}${via}`,
     cause: `no answer within ${sshLimitSeconds} s; SSH is open for ${(await lab.networks()).operators}`,
-    stderr: (await consoleOf(lab.account, id)).trim().split('\n').slice(-12),
+    stderr: (await readConsoleOutput(lab.account, id)).trim().split('\n').slice(-12),
     next: 'Check that the public address of this machine is in that network (`operators` under `ec2`) and that the subnet has a route to the internet; then run the same command again.',
   })
 }

@@ -9,11 +9,11 @@ import {
   type Resource,
   unknown,
 } from '../../engine/resource/resource.ts'
-import { type CachedRead, everywhere, type SeenPart } from './account.ts'
+import { type CachedRead, defaultRouteCidr, type NetworkPartInfo } from './account.ts'
 import type { CallName, Ec2Api } from './api.ts'
-import { type Ec2Lab, filterOwned, type Identity, labTags, make, requireOwned, waitUntilListed } from './lab.ts'
+import { createOnce, type Ec2Lab, filterOwned, type Identity, labTags, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
-import { tagged, zoneTag } from './seen.ts'
+import { toTagSpecifications, zoneTag } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 
 /** How to create and remove a VPC, subnet or gateway. The part that contains it is created first. */
@@ -22,39 +22,39 @@ interface NetworkPart {
   /** Default: the lab's name. */
   readonly id?: string
   /** Distinguishes it from other parts of this kind. */
-  readonly is?: (seen: SeenPart) => boolean
+  readonly matches?: (seen: NetworkPartInfo) => boolean
   /** Settings that a plan shows. */
   readonly changes?: (lab: Ec2Lab) => readonly Change[]
   /** For messages, and the key in the journal. */
   readonly what: string
   readonly call: CallName
   /** EC2's error code if the part exists and is not listed yet; undefined if EC2 would make a second one. */
-  readonly already?: string
-  reading(lab: Ec2Lab): CachedRead<readonly SeenPart[]>
+  readonly duplicateCode?: string
+  cachedRead(lab: Ec2Lab): CachedRead<readonly NetworkPartInfo[]>
   /** Id of the part if another read already shows it in use; saves one request per run. */
-  inUse?(lab: Ec2Lab): Promise<string | undefined>
-  make(lab: Ec2Lab): Promise<(api: Ec2Api) => Promise<unknown>>
+  findIdInUse?(lab: Ec2Lab): Promise<string | undefined>
+  prepareCreate(lab: Ec2Lab): Promise<(api: Ec2Api) => Promise<unknown>>
   /** Attaches a part to the lab's VPC. */
   attach?(lab: Ec2Lab, id: string): Promise<unknown>
-  remove(lab: Ec2Lab, part: SeenPart): Promise<unknown>
+  remove(lab: Ec2Lab, part: NetworkPartInfo): Promise<unknown>
 }
 
 const nameTags = (lab: Identity) => labTags(lab, { Name: `andamio-${lab.name}` })
 
 /** Id of the lab's own VPC. Throws if it does not exist yet. */
 export async function ownVpc(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<string> {
-  const [vpc] = requireOwned(lab, await lab.account.network.vpcs.now())
+  const [vpc] = requireOwned(lab, await lab.account.network.vpcs.get())
   if (vpc) return vpc.id
   throw new Error(`the network of lab ${lab.name} is not there yet`)
 }
 
 /** The subnet of hosts that are not spread over zones. It covers the inventory's whole `network`. */
-export const isFirstSubnet = ({ isAdded }: SeenPart): boolean => !isAdded
+export const isFirstSubnet = ({ isSecondary }: NetworkPartInfo): boolean => !isSecondary
 
 /** Id of the lab's subnet in a zone; without a zone, of the first. */
 export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<string> {
-  const is = (seen: SeenPart) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
-  const subnet = requireOwned(lab, await lab.account.network.subnets.now()).find(is)
+  const is = (seen: NetworkPartInfo) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
+  const subnet = requireOwned(lab, await lab.account.network.subnets.get()).find(is)
   if (subnet) return subnet.id
   throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} is not there yet`)
 }
@@ -62,7 +62,7 @@ export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<
 /** Used for the real request and for the dry run. */
 export const vpcRequest = (lab: Identity & Pick<Ec2Lab, 'network'>): CreateVpcRequest => ({
   CidrBlock: lab.network.own,
-  TagSpecifications: tagged(nameTags(lab), 'vpc'),
+  TagSpecifications: toTagSpecifications(nameTags(lab), 'vpc'),
 })
 
 const vpc: NetworkPart = {
@@ -70,8 +70,8 @@ const vpc: NetworkPart = {
   what: 'network',
   call: 'createVpc',
   changes: ({ network }) => [{ attribute: 'addresses', before: null, after: network.own ?? null }],
-  reading: ({ account }) => account.network.vpcs,
-  make: async lab => {
+  cachedRead: ({ account }) => account.network.vpcs,
+  prepareCreate: async lab => {
     const spec = vpcRequest(lab)
     return api => api.createVpc(spec)
   },
@@ -82,17 +82,17 @@ const subnet: NetworkPart = {
   kind: 'ec2-subnet',
   what: 'subnet',
   call: 'createSubnet',
-  already: 'InvalidSubnet.Conflict',
-  is: isFirstSubnet,
-  reading: ({ account }) => account.network.subnets,
-  make: async lab => {
+  duplicateCode: 'InvalidSubnet.Conflict',
+  matches: isFirstSubnet,
+  cachedRead: ({ account }) => account.network.subnets,
+  prepareCreate: async lab => {
     const zone = await lab.zone()
     const place = {
       VpcId: await lab.vpc(),
       CidrBlock: lab.network.own,
       ...(zone === undefined ? {} : { AvailabilityZone: zone }),
     }
-    const spec = { ...place, TagSpecifications: tagged(nameTags(lab), 'subnet') }
+    const spec = { ...place, TagSpecifications: toTagSpecifications(nameTags(lab), 'subnet') }
     return api => api.createSubnet(spec)
   },
   remove: ({ account }, { id: SubnetId }) => account.call('deleteSubnet', api => api.deleteSubnet({ SubnetId })),
@@ -102,11 +102,11 @@ const gateway: NetworkPart = {
   kind: 'ec2-internet-gateway',
   what: 'internet gateway',
   call: 'createInternetGateway',
-  reading: ({ account }) => account.network.gateways,
+  cachedRead: ({ account }) => account.network.gateways,
   // If the default route has a gateway, that gateway exists.
-  inUse: async ({ account }) => (await account.network.routes.now())[0]?.gateway,
-  make: async lab => {
-    const spec = { TagSpecifications: tagged(nameTags(lab), 'internet-gateway') }
+  findIdInUse: async ({ account }) => (await account.network.routes.get())[0]?.gateway,
+  prepareCreate: async lab => {
+    const spec = { TagSpecifications: toTagSpecifications(nameTags(lab), 'internet-gateway') }
     return api => api.createInternetGateway(spec)
   },
   attach: async (lab, InternetGatewayId) => {
@@ -126,21 +126,22 @@ const gateway: NetworkPart = {
  * The first subnet fills the VPC and cannot shrink, so more subnets need a secondary CIDR block. AWS allows
  * 100.64.0.0/10 with any primary block, and other private networks rarely use it.
  */
-const addedPrefix = ({ network }: Ec2Lab): string => (network.own?.startsWith('100.64.') ? '100.65' : '100.64')
+const secondaryPrefix = ({ network }: Ec2Lab): string => (network.own?.startsWith('100.64.') ? '100.65' : '100.64')
 
-const addedSubnet = 'subnet in '
+const zoneSubnetLabel = 'subnet in '
 
 /** Its CIDR block derives from the zone's letter, so AWS refuses a duplicate. */
 function subnetIn(zone: string): NetworkPart {
-  const addresses = (lab: Ec2Lab) => `${addedPrefix(lab)}.${zone.charCodeAt(zone.length - 1) - 'a'.charCodeAt(0)}.0/24`
+  const addresses = (lab: Ec2Lab) =>
+    `${secondaryPrefix(lab)}.${zone.charCodeAt(zone.length - 1) - 'a'.charCodeAt(0)}.0/24`
   return {
     ...subnet,
     id: zone,
-    what: addedSubnet + zone,
-    is: seen => !isFirstSubnet(seen) && seen.zone === zone,
+    what: zoneSubnetLabel + zone,
+    matches: seen => !isFirstSubnet(seen) && seen.zone === zone,
     changes: lab => [{ attribute: 'addresses', before: null, after: addresses(lab) }],
-    make: async lab => {
-      const TagSpecifications = tagged(labTags(lab, { [zoneTag]: zone }), 'subnet')
+    prepareCreate: async lab => {
+      const TagSpecifications = toTagSpecifications(labTags(lab, { [zoneTag]: zone }), 'subnet')
       const spec = { VpcId: await lab.vpc(), CidrBlock: addresses(lab), AvailabilityZone: zone, TagSpecifications }
       return api => api.createSubnet(spec)
     },
@@ -151,28 +152,29 @@ function subnetIn(zone: string): NetworkPart {
 export const ownNetwork = (lab: Ec2Lab, zones: readonly string[]): readonly AnyResource[] => [
   ...[vpc, subnet, gateway].map(part => networkPart(lab, part)),
   internetRoute(lab),
-  ...(zones.length === 0 ? [] : [addedRange(lab)]),
+  ...(zones.length === 0 ? [] : [secondaryCidrBlock(lab)]),
   ...zones.map(zone => networkPart(lab, subnetIn(zone))),
 ]
 
 /** Subnets that were requested and may not be listed yet are awaited one by one; all others are removed together. */
 export function noOwnNetwork(lab: Ec2Lab): readonly AnyResource[] {
-  const awaited = lab.journal.awaited.flatMap(what =>
-    what.startsWith(addedSubnet) ? subnetIn(what.slice(addedSubnet.length)) : [],
+  const awaited = lab.journal.pendingResources.flatMap(what =>
+    what.startsWith(zoneSubnetLabel) ? subnetIn(what.slice(zoneSubnetLabel.length)) : [],
   )
-  const others = { ...subnet, is: (seen: SeenPart) => !awaited.some(({ is }) => is?.(seen)) }
+  const others = { ...subnet, matches: (seen: NetworkPartInfo) => !awaited.some(({ matches }) => matches?.(seen)) }
   return [gateway, ...awaited, others, vpc].map(part => noNetworkPart(lab, part))
 }
 
 /** The secondary CIDR block of the lab's VPC. It is deleted with the VPC. */
-function addedRange(lab: Ec2Lab): Resource<true, undefined> {
+function secondaryCidrBlock(lab: Ec2Lab): Resource<true, undefined> {
   const { account } = lab
-  const CidrBlock = `${addedPrefix(lab)}.0.0/19`
-  const has = (vpcs: readonly SeenPart[]) => requireOwned(lab, vpcs).some(({ ranges }) => ranges?.includes(CidrBlock))
+  const CidrBlock = `${secondaryPrefix(lab)}.0.0/19`
+  const has = (vpcs: readonly NetworkPartInfo[]) =>
+    requireOwned(lab, vpcs).some(({ ranges }) => ranges?.includes(CidrBlock))
   return {
     kind: 'ec2-vpc-range',
     id: CidrBlock,
-    probe: onOperator(async () => (has(await account.network.vpcs.now()) ? present(true) : absent)),
+    probe: onOperator(async () => (has(await account.network.vpcs.get()) ? present(true) : absent)),
     diff: current => (current.is === 'present' ? [] : [{ attribute: 'in the network', before: false, after: true }]),
     async apply() {
       const VpcId = await lab.vpc()
@@ -195,14 +197,14 @@ type PartState = { readonly ids: readonly string[]; readonly attached: boolean }
 
 /** A part of the lab's own network. */
 function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefined> {
-  const { kind, id = lab.name, what, is: matches = () => true } = part
-  const reading = part.reading(lab)
-  const find = async () => requireOwned(lab, await reading.now()).filter(matches)
+  const { kind, id = lab.name, what, matches = () => true } = part
+  const cachedRead = part.cachedRead(lab)
+  const find = async () => requireOwned(lab, await cachedRead.get()).filter(matches)
   return {
     kind,
     id,
     probe: onOperator(async (): Promise<Answer<PartState>> => {
-      const known = await part.inUse?.(lab)
+      const known = await part.findIdInUse?.(lab)
       if (known !== undefined) return present({ ids: [known], attached: true })
       const seen = await find()
       const [one, second] = seen
@@ -220,27 +222,27 @@ function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefi
     async apply() {
       const [existing] = await find()
       if (!existing && !(await waitForRequested(lab, part))) {
-        const send = await part.make(lab)
-        await make(lab, what, part.call, send, part.already)
+        const send = await part.prepareCreate(lab)
+        await createOnce(lab, what, part.call, send, part.duplicateCode)
       }
-      await waitUntilListed(lab, reading, seen => seen.some(matches), what)
+      await waitUntilListed(lab, cachedRead, seen => seen.some(matches), what)
       const [created] = await find()
       if (created?.vpc !== undefined || !part.attach) return
       await part.attach(lab, created?.id ?? '').catch(ignoreAlreadyAttached)
-      await waitUntilListed(lab, reading, seen => seen.some(({ vpc }) => vpc !== undefined), what)
+      await waitUntilListed(lab, cachedRead, seen => seen.some(({ vpc }) => vpc !== undefined), what)
     },
   }
 }
 
 function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefined> {
-  const { kind, id = lab.name, what, is: matches = () => true } = part
-  const reading = part.reading(lab)
+  const { kind, id = lab.name, what, matches = () => true } = part
+  const cachedRead = part.cachedRead(lab)
   return {
     kind,
     id,
     probe: onOperator(async () => {
-      const seen = filterOwned(lab, await reading.now()).filter(matches)
-      if (seen.length === 0 && !lab.journal.mayAppear(what)) return absent
+      const seen = filterOwned(lab, await cachedRead.get()).filter(matches)
+      if (seen.length === 0 && !lab.journal.isPending(what)) return absent
       return present({ ids: seen.map(({ id }) => id), attached: true })
     }),
     diff: current =>
@@ -248,15 +250,20 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
         ? []
         : [{ attribute: 'id', before: current.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     apply: () =>
-      removeAll(lab, { what, reading, is: matches, remove: seen => part.remove(lab, seen).catch(ignoreNotFound) }),
+      removeAll(lab, {
+        what,
+        cachedRead,
+        matches: matches,
+        remove: seen => part.remove(lab, seen).catch(ignoreNotFound),
+      }),
   }
 }
 
 /** Waits for a part that an earlier run has requested: AWS would make a second one. */
-async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<SeenPart | undefined> {
+async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<NetworkPartInfo | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
   const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
-  return lab.account.poll(part.reading(lab), seen => filterOwned(lab, seen).find(part.is ?? Boolean), wait)
+  return lab.account.poll(part.cachedRead(lab), seen => filterOwned(lab, seen).find(part.matches ?? Boolean), wait)
 }
 
 function ignoreAlreadyAttached(error: unknown): void {
@@ -274,9 +281,9 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
   const { network } = lab.account
   return {
     kind: 'ec2-route',
-    id: everywhere,
+    id: defaultRouteCidr,
     probe: onOperator(async () => {
-      const [routes] = await network.routes.now()
+      const [routes] = await network.routes.get()
       return routes ? present({ gateway: routes.gateway ?? null }) : absent
     }),
     diff: current =>
@@ -288,10 +295,10 @@ function internetRoute(lab: Ec2Lab): Resource<RouteState, undefined> {
       // A new resource may be in one EC2 response and missing from the next.
       await waitUntilListed(lab, network.gateways, seen => seen.length > 0, 'internet gateway')
       await waitUntilListed(lab, network.routes, seen => seen.length > 0, 'route table')
-      const [gateway] = requireOwned(lab, await network.gateways.now())
-      const [routes] = await network.routes.now()
+      const [gateway] = requireOwned(lab, await network.gateways.get())
+      const [routes] = await network.routes.get()
       if (!gateway || !routes) throw new Error('there is no internet gateway or no route table')
-      const spec = { RouteTableId: routes.table, DestinationCidrBlock: everywhere, GatewayId: gateway.id }
+      const spec = { RouteTableId: routes.table, DestinationCidrBlock: defaultRouteCidr, GatewayId: gateway.id }
       try {
         await account.call('createRoute', api => api.createRoute(spec))
       } catch (error) {

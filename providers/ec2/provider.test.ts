@@ -3,18 +3,18 @@ import type { Provider } from '../../engine/provider/provider.ts'
 import type { Change, Emit } from '../../engine/report/events.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
 import type { Ec2Api } from './api.ts'
 import { Journal } from './journal.ts'
 import { ec2Provider } from './provider.ts'
+import { diskTag, groupTag, hostTag, idTag, labTag, tagList } from './resource-info.ts'
 import { realClock } from './retry.ts'
-import { diskTag, groupTag, hostTag, idTag, labTag, tagList } from './seen.ts'
 
 const state = useEmptyFolder()
 let id: string
 beforeEach(() => {
   const journal = new Journal(state, realClock)
-  journal.begin()
+  journal.initialize()
   id = journal.id ?? ''
 })
 
@@ -63,7 +63,7 @@ function account({ groupsIn, own, cidr, zone = 'eu-west-1a', disk, lab = id, typ
 
 const provider = (there: There, settings: object = {}, size: object = {}, notices: string[] = []): Provider => {
   const hosts = { cp: { type: 't3.medium', ...size } }
-  const context = labHere('ec2', hosts, { region: 'eu-west-1', ...settings }, state)
+  const context = createTestContext('ec2', hosts, { region: 'eu-west-1', ...settings }, state)
   const emit: Emit = event => void (event.type === 'notice' && notices.push(event.text))
   return ec2Provider({ ...context, emit }, { table: [], open: () => account(there) })
 }
@@ -205,7 +205,7 @@ test('what cannot work on EC2 is refused for a new lab, and only a warning for o
   const unsupported = { code: 'ec2-no-metallb', message: 'No MetalLB', next: 'Remove it.' }
   const warnings: string[] = []
   const emit: Emit = event => void (event.type === 'notice' && warnings.push(event.text))
-  const context = { ...labHere('ec2', { cp: { type: 't3.medium' } }, { region: 'eu-west-1' }, state), emit }
+  const context = { ...createTestContext('ec2', { cp: { type: 't3.medium' } }, { region: 'eu-west-1' }, state), emit }
   const findBlockers = (there: There) =>
     ec2Provider(context, { table: [], open: () => account(there), unsupported }).findBlockers?.()
   expect(await findBlockers({})).toEqual([])

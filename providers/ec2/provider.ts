@@ -3,66 +3,73 @@ import { withTimeout } from '../../engine/connection/failures.ts'
 import { httpGet } from '../../engine/connection/http-get.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
-import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
-import { Account, placeOf } from './account.ts'
+import { Account, describeAccount } from './account.ts'
 import { type Ec2Api, openApi } from './api.ts'
 import {
   billableLeftovers,
-  billOf,
   type CostForecast,
   describeCost,
   describeExpiry,
+  describeNewSpending,
   forecastCost,
+  readBill,
   requireWithinBudget,
-  spending,
 } from './cost.ts'
-import { expiryTimer, isDue, noExpiryTimer, warnOfExpiry } from './expiry.ts'
+import { expiryTimer, needsExpiryUpdate, noExpiryTimer, warnOfExpiry } from './expiry.ts'
 import { keyPair, noKeyPair, ownHostKey } from './host-key.ts'
-import { architectureOf, imageToTake, labArchitecture, pinned, pinnedImage, pristineInstance } from './image.ts'
+import {
+  architectureOf,
+  findPinnedImage,
+  labArchitecture,
+  pinnedImage,
+  predictInstanceProbe,
+  resolveImage,
+} from './image.ts'
 import { instance, inventoryDifferences, noInstance } from './instance.ts'
 import { Journal } from './journal.ts'
 import {
+  type AllowedNetworks,
   type Ec2Lab,
   filterOwned,
   findNameConflict,
-  groupsOf,
   labId,
-  listNamed,
-  type Networks,
+  listByLabName,
+  listSecurityGroupNames,
   type OpenPort,
 } from './lab.ts'
 import { gibibytes, type HostSpec } from './launch.ts'
 import { findLockout } from './lockout.ts'
 import { findHosts, isReachable as isReachableBySsh, loginOf } from './login.ts'
-import { isPrivate } from './needs.ts'
 import { noOwnNetwork, ownNetwork } from './network.ts'
-import { refusals } from './refusals.ts'
-import { whatRemains } from './removal.ts'
+import { findPreflightErrors } from './preflight.ts'
+import { listLeftovers } from './removal.ts'
+import { isAlive, isStopped } from './resource-info.ts'
 import { type Clock, realClock } from './retry.ts'
-import { running } from './running.ts'
+import { runningInstance } from './running.ts'
 import { groupRules, noGroupRules, noSecurityGroup, securityGroup } from './security-group.ts'
-import { isAlive, isStopped } from './seen.ts'
 import { planZones, zonesWithoutSubnet } from './spread.ts'
 import { stoppedInstance, terminatedAtExpiry } from './stop.ts'
 import { checkAcademyLimits, dropIneligibleTypes, warnOfAcademyLimit } from './student-accounts.ts'
-import { vpcOf, zoneOf } from './vpc.ts'
+import { isPrivate } from './validate.ts'
+import { chooseFirstZone, resolveVpc } from './vpc.ts'
 
 /** Hosts on EC2, one instance each. Only tags decide what in an account belongs to the lab. */
-export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider {
+export function ec2Provider(context: ProviderContext, options: Ec2Options): Provider {
   const settings = context.lab.settings as SettingsOf<'ec2'>
-  const lab = openLab(context, parts)
+  const lab = openLab(context, options)
   const { account, layout } = lab
-  const groups = groupsOf(lab.table, lab.groups)
+  const groups = listSecurityGroupNames(lab.openPorts, lab.groups)
   const specs = context.lab.hosts.map(({ name, groups: own, size }): HostSpec => {
-    const { type, otherTypes = [], disk } = size as SizeOf<'ec2'>
-    const spread = parts.spread?.find(group => own.includes(group) && (lab.groups.get(group) ?? []).length > 1)
+    const { type, otherTypes = [], disk } = size as HostFieldsOf<'ec2'>
+    const spread = options.spread?.find(group => own.includes(group) && (lab.groups.get(group) ?? []).length > 1)
     return {
       name,
       type,
@@ -72,7 +79,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       disk: gibibytes(disk),
       groups: groups.filter(group => own.includes(group)),
       publicAddress: lab.login.jump.length === 0,
-      expiry: expiryOf(settings, own, parts.keepsData ?? []),
+      expiry: expiryOf(settings, own, options.keepsData ?? []),
     }
   })
   const names = specs.map(({ name }) => name)
@@ -81,29 +88,29 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
   const record = new ImageRecord(join(context.cacheFolder, 'ec2', 'images'))
   /** The image for new hosts, if it is known. */
   let newest: string | undefined
-  const imageNow = (): string | undefined =>
-    settings.image ?? (account.groups.last && pinned(lab, account.groups.last)) ?? newest
+  const currentImage = (): string | undefined =>
+    settings.image ?? (account.groups.last && findPinnedImage(lab, account.groups.last)) ?? newest
 
   /** Selected hosts that do not exist in the account. */
   const missingHosts = async (): Promise<readonly HostSpec[]> => {
-    const alive = new Set((await account.instances.now()).filter(isAlive).map(({ host }) => host))
+    const alive = new Set((await account.instances.get()).filter(isAlive).map(({ host }) => host))
     return specs.filter(spec => isSelected(spec) && !alive.has(spec.name))
   }
 
   /** Limits that EC2's dry runs do not show. */
   const checkLimits = async (): Promise<void> => {
-    const alive = filterOwned(lab, await account.instances.now()).filter(isAlive)
+    const alive = filterOwned(lab, await account.instances.get()).filter(isAlive)
     const starts = ({ name }: HostSpec) => alive.every(one => one.host !== name || isStopped(one))
     if (settings.academy) await checkAcademyLimits(lab, specs.filter(isSelected).filter(starts))
     if (settings.academy === undefined && alive.length < specs.length)
       for (const text of warnOfAcademyLimit(settings.region, specs.length)) warn(text)
-    if (parts.unsupported === undefined) return
-    if (alive.length === 0) throw new AndamioError(parts.unsupported)
-    warn(`${parts.unsupported.message}. ${parts.unsupported.next}`)
+    if (options.unsupported === undefined) return
+    if (alive.length === 0) throw new AndamioError(options.unsupported)
+    warn(`${options.unsupported.message}. ${options.unsupported.next}`)
   }
 
-  const findRefusals = (missing: readonly HostSpec[]): Promise<readonly AndamioError[]> =>
-    lab.once('refusals', () => refusals(lab, missing, checkLimits))
+  const preflightErrorsOnce = (missing: readonly HostSpec[]): Promise<readonly AndamioError[]> =>
+    lab.once('refusals', () => findPreflightErrors(lab, missing, checkLimits))
 
   /** Cost of the whole lab. Throws `ec2-too-dear`. */
   const checkedCost = (): CostForecast => {
@@ -120,12 +127,14 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     new Late(`end of ${host}`, () => {
       const seen = lastSeen(host)
       const spec = specs.find(({ name }) => name === host)
-      return seen && !isDue(seen.expires, seen.atEnd, spec?.expiry, lab.account.clock.now()) ? seen.expires : undefined
+      return seen && !needsExpiryUpdate(seen.expires, seen.atEnd, spec?.expiry, lab.account.clock.now())
+        ? seen.expires
+        : undefined
     })
 
   /** A new host gets its expiry at its first boot. */
   const hasCurrentTimer = (host: string): boolean =>
-    !lab.expiryChanged.has(host) && (lab.fresh.has(host) || lastSeen(host) === undefined)
+    !lab.expiryChanged.has(host) && (lab.createdHosts.has(host) || lastSeen(host) === undefined)
 
   const expiryResources = (host: string): readonly AnyResource[] => {
     if (!settings.hours) return noExpiryTimer()
@@ -138,11 +147,11 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
   let addedZones: readonly string[] = []
   let explained = false
   let announced = false
-  const known = knownImage({
+  const known = createProbePredictor({
     record,
-    image: imageNow,
-    fresh: lab.fresh,
-    sure: (host, kind, id) => pristineInstance(host, kind, id, settings.image !== undefined),
+    image: currentImage,
+    fresh: lab.createdHosts,
+    predict: (host, kind, id) => predictInstanceProbe(host, kind, id, settings.image !== undefined),
   })
 
   /** Hosts that exist in the account, have files on this machine, or may still appear. */
@@ -159,19 +168,19 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
     name: 'ec2',
     async preflight() {
       const missing = await missingHosts()
-      const [first] = await findRefusals(missing)
+      const [first] = await preflightErrorsOnce(missing)
       if (first) throw first
       if (missing.length === 0 || announced) return
       // If there is no prompt, this is the only message that names the account.
       announced = true
-      context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await placeOf(lab)}.` })
+      context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await describeAccount(lab)}.` })
     },
     // Several steps call this, and the notices must appear once.
     findBlockers: () =>
       lab.once('foreseen', async () => {
         for (const text of warnOfPrivateRanges(settings)) warn(text)
         const missing = await missingHosts()
-        const failures = (await findRefusals(missing)).map(({ failure }) => failure)
+        const failures = (await preflightErrorsOnce(missing)).map(({ failure }) => failure)
         if (missing.length === 0) return failures
         const cost = checkedCost()
         if (failures.length === 0) {
@@ -182,22 +191,22 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
           addedZones = await zonesWithoutSubnet(lab)
         }
         // If this image's probe results are cached, the plan has fewer unknowns.
-        if (record.some) newest = (await imageToTake(lab).catch(ignoreUnlessAborted(context.signal)))?.ImageId
-        const where = failures.length === 0 ? `In ${await placeOf(lab)}, this` : 'This'
+        if (record.hasEntries) newest = (await resolveImage(lab).catch(ignoreUnlessAborted(context.signal)))?.ImageId
+        const where = failures.length === 0 ? `In ${await describeAccount(lab)}, this` : 'This'
         const text = `${where} lab costs ${describePrice(cost)}`
         const data = { usdPerHour: cost.desired.hourly, usdPerHourAtMost: cost.upperBound }
         context.emit({ type: 'notice', level: 'info', text, data })
         return failures
       }),
-    async spends() {
+    async describeNewCosts() {
       if ((await missingHosts()).length > 0) checkedCost()
-      return spending(lab, specs.filter(isSelected))
+      return describeNewSpending(lab, specs.filter(isSelected))
     },
-    place: () => placeOf(lab),
-    isHere: async () => lab.journal.id !== undefined && filterOwned(lab, await listNamed(lab)).length > 0,
+    place: () => describeAccount(lab),
+    hasResources: async () => lab.journal.id !== undefined && filterOwned(lab, await listByLabName(lab)).length > 0,
     async recover() {
-      const id = (await listNamed(lab)).find(one => one.lab !== undefined)?.lab
-      if (id !== undefined) lab.journal.begin(id)
+      const id = (await listByLabName(lab)).find(one => one.lab !== undefined)?.lab
+      if (id !== undefined) lab.journal.initialize(id)
     },
     async unappliedDifferences() {
       return inventoryDifferences(lab, specs.filter(isSelected), commandFor(context.lab, 'up'))
@@ -208,16 +217,16 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       return existing ? architectureOf(existing.type) : labArchitecture(lab)
     },
     async find(also = []) {
-      const [seen] = await Promise.all([account.instances.now(), account.groups.now()])
+      const [seen] = await Promise.all([account.instances.get(), account.groups.get()])
       const up = commandFor(context.lab, 'up')
       return findHosts(lab, [...names, ...also], seen, () => findLockout(lab, settings.operators !== undefined, up))
     },
-    refresh: () => account.instances.outdated(),
+    refresh: () => account.instances.invalidate(),
     expiryWarning: () =>
       warnOfExpiry(
         filterOwned(lab, account.instances.last ?? []),
         context.lab,
-        parts.dataOn ?? {},
+        options.dataOn ?? {},
         account.clock.now(),
       ),
     operatorAddress: () => undefined,
@@ -232,7 +241,7 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
         pinnedImage(lab),
       ],
       hosts: new Map(
-        specs.map((spec): [string, AnyResource[]] => [spec.name, [instance(lab, spec), running(lab, spec)]]),
+        specs.map((spec): [string, AnyResource[]] => [spec.name, [instance(lab, spec), runningInstance(lab, spec)]]),
       ),
     }),
     stop: () => new Map(everyHost().map(host => [host, [stoppedInstance(lab, host)]])),
@@ -252,9 +261,9 @@ export function ec2Provider(context: ProviderContext, parts: Ec2Parts): Provider
       ],
     }),
     firstLogin: host => [ownHostKey(host, layout.host(host)), ...expiryResources(host)],
-    remains: () => whatRemains(lab),
+    findLeftovers: () => listLeftovers(lab),
     billableLeftovers: () => billableLeftovers(lab, specs, commandFor(context.lab, 'down')),
-    bill: () => billOf(account),
+    bill: () => readBill(account),
     ...known,
     pristine(host, kind, id) {
       const result = known.pristine(host, kind, id)
@@ -321,7 +330,7 @@ async function operatorNetwork(signal?: AbortSignal): Promise<string> {
   }
 }
 
-export interface Ec2Parts {
+export interface Ec2Options {
   /** All open ports of the lab's hosts. */
   readonly table: readonly OpenPort[]
   /** Groups whose hosts hold data: when the lab's time is over they are only stopped. */
@@ -338,9 +347,9 @@ export interface Ec2Parts {
 }
 
 /** The lab that an inventory describes, in its account. Sends no request yet. */
-function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2Parts): Ec2Lab {
+function openLab({ lab, stateFolder, emit, signal }: ProviderContext, options: Ec2Options): Ec2Lab {
   const settings = lab.settings as SettingsOf<'ec2'>
-  const { clock = realClock, open = openApi, isReachable = isReachableBySsh, table } = parts
+  const { clock = realClock, open = openApi, isReachable = isReachableBySsh, table } = options
   const requests = new Map<string, Promise<unknown>>()
   const once = <T>(what: string, send: () => Promise<T>): Promise<T> => {
     const result = (requests.get(what) as Promise<T> | undefined) ?? send()
@@ -360,10 +369,10 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
     layout: labLayout(stateFolder),
     emit,
     signal,
-    table,
+    openPorts: table,
     ineligibleTypes: new Set(),
-    zonesOf: new Map(),
-    fresh: new Set(),
+    zonesByHost: new Map(),
+    createdHosts: new Set(),
     expiryChanged: new Set(),
     groups: lab.groups,
     network,
@@ -372,11 +381,11 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
     login: loginOf(settings.user ?? 'ubuntu', settings.jump),
     isReachable,
     types: lab.hosts.map(({ size }) => {
-      const { type, otherTypes = [] } = size as SizeOf<'ec2'>
+      const { type, otherTypes = [] } = size as HostFieldsOf<'ec2'>
       return [type, ...otherTypes]
     }),
-    vpc: () => once('vpc', () => vpcOf(opened)),
-    zone: () => once('zone', () => zoneOf(opened)),
+    vpc: () => once('vpc', () => resolveVpc(opened)),
+    zone: () => once('zone', () => chooseFirstZone(opened)),
     networks: () => once('networks', () => networksOf(settings, signal)),
     once,
   }
@@ -387,7 +396,7 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, parts: Ec2
 async function networksOf(
   { operators, clients }: SettingsOf<'ec2'>,
   signal: AbortSignal | undefined,
-): Promise<Networks> {
+): Promise<AllowedNetworks> {
   const own = operators ?? (await operatorNetwork(signal))
   return { operators: own, clients: clients ?? own }
 }

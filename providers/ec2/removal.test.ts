@@ -3,9 +3,9 @@ import { expect, test } from 'vitest'
 import { Account } from './account.ts'
 import type { Ec2Api } from './api.ts'
 import type { Ec2Lab } from './lab.ts'
-import { whatRemains } from './removal.ts'
+import { listLeftovers } from './removal.ts'
+import { hostTag, idTag, labTag, tagList } from './resource-info.ts'
 import { realClock } from './retry.ts'
-import { hostTag, idTag, labTag, tagList } from './seen.ts'
 
 const Tags = tagList({ [labTag]: 'lab', [idTag]: 'aa', [hostTag]: 'cp' })
 
@@ -22,7 +22,7 @@ function labWith(Instances: Instance[], Volumes: Volume[], NetworkInterfaces: Ne
   } as unknown as Ec2Api
   const parts = { region: 'us-east-1', clock: realClock, emit: () => undefined, open: () => api }
   const account = new Account({ lab: 'lab', ...parts })
-  return { name: 'lab', account, journal: { id: 'aa', awaited: [] } } as unknown as Ec2Lab
+  return { name: 'lab', account, journal: { id: 'aa', pendingResources: [] } } as unknown as Ec2Lab
 }
 
 test('things that AWS removes by itself after the last instance are not reported as left over', async () => {
@@ -42,7 +42,7 @@ test('things that AWS removes by itself after the last instance are not reported
       { NetworkInterfaceId: 'eni-2', TagSet: Tags },
     ],
   )
-  expect(await whatRemains(lab)).toEqual({
+  expect(await listLeftovers(lab)).toEqual({
     ours: [
       'instance i-2 (cp, stopped)',
       'volume vol-3 (in-use)',

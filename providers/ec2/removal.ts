@@ -1,23 +1,23 @@
 import type { Tag } from '@aws-sdk/client-ec2'
 import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
-import type { Remains } from '../../engine/provider/provider.ts'
+import type { Leftovers } from '../../engine/provider/provider.ts'
 import type { CachedRead } from './account.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
-import { idTag, isAlive, isAutoDeleted, isGone, type OwnedResource, ofLab, readTags } from './seen.ts'
+import { idTag, isAlive, isAutoDeleted, isGone, labFilters, type OwnedResource, readTags } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 
 /** The lab's resources of one kind, and how to remove one. */
 interface Removal<T extends OwnedResource> {
   /** For messages, and the key in the journal. */
   readonly what: string
-  readonly reading: CachedRead<readonly T[]>
+  readonly cachedRead: CachedRead<readonly T[]>
   /** Selects some of them. Default: all that belong to the lab. */
-  is?(seen: T): boolean
+  matches?(seen: T): boolean
   remove(one: T): Promise<unknown>
 }
 
-const goneSeconds = 60
+const deletionLimitSeconds = 60
 
 /**
  * Removes all listed resources of this kind, and requested ones that appear late. Retries if they are still listed
@@ -25,19 +25,23 @@ const goneSeconds = 60
  */
 export async function removeAll<T extends OwnedResource>(lab: Ec2Lab, removal: Removal<T>): Promise<void> {
   const { account, journal, name: who } = lab
-  const { what, reading, is = () => true, remove } = removal
-  const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(is)
+  const { what, cachedRead, matches = () => true, remove } = removal
+  const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(matches)
   const some = (seen: readonly T[]) => (remaining(seen).length > 0 ? remaining(seen) : undefined)
   const none = (seen: readonly T[]) => (remaining(seen).length === 0 ? true : undefined)
   const pendingWait = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
   const deadline = account.clock.monotonic() + visibilitySeconds * 1000
-  let listed = await account.poll(reading, some, pendingWait)
+  let listed = await account.poll(cachedRead, some, pendingWait)
   while (listed) {
     for (const one of listed) await removeWhenFree(lab, what, () => remove(one))
-    const gone = await account.poll(reading, none, { who, what: `the ${what} to be gone`, limitSeconds: goneSeconds })
-    listed = gone || account.clock.monotonic() > deadline ? undefined : some(await reading.now())
+    const gone = await account.poll(cachedRead, none, {
+      who,
+      what: `the ${what} to be gone`,
+      limitSeconds: deletionLimitSeconds,
+    })
+    listed = gone || account.clock.monotonic() > deadline ? undefined : some(await cachedRead.get())
   }
-  journal.settled(what)
+  journal.clearRequest(what)
 }
 
 /** Network interfaces of just-terminated hosts may block removal for minutes. */
@@ -60,18 +64,18 @@ interface Leftover extends OwnedResource {
 }
 
 /** Lists all resources still tagged with the lab's name, ours or not. Bypasses the cache. */
-export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
+export async function listLeftovers(lab: Ec2Lab): Promise<Leftovers> {
   const { account, name, journal } = lab
   const { network } = account
-  for (const reading of [account.instances, account.groups, account.keys, network]) reading.outdated()
-  const Filters = ofLab(name)
+  for (const cachedRead of [account.instances, account.groups, account.keys, network]) cachedRead.invalidate()
+  const Filters = labFilters(name)
   const [instances, groups, keys, vpcs, subnets, gateways, volumes, interfaces] = await Promise.all([
-    account.instances.now(),
-    account.groups.now(),
-    account.keys.now(),
-    network.vpcs.now(),
-    network.subnets.now(),
-    network.gateways.now(),
+    account.instances.get(),
+    account.groups.get(),
+    account.keys.get(),
+    network.vpcs.get(),
+    network.subnets.get(),
+    network.gateways.get(),
     account.pages('describeVolumes', (api, next) => api.describeVolumes({ Filters, ...next })),
     account.pages('describeNetworkInterfaces', (api, next) => api.describeNetworkInterfaces({ Filters, ...next })),
   ])
@@ -107,7 +111,7 @@ export async function whatRemains(lab: Ec2Lab): Promise<Remains> {
   return {
     ours: [
       ...ours.map(({ description }) => description),
-      ...journal.awaited.map(what => `${what}, asked for and not seen yet`),
+      ...journal.pendingResources.map(what => `${what}, asked for and not seen yet`),
     ],
     others: remaining.filter(one => !ours.includes(one)).map(one => `${one.description}, ${describeOwner(one)}`),
   }

@@ -26,7 +26,7 @@ const parts = (time: Clock, reported: string[] = []) => ({
   clock: time,
   region: 'eu-west-1',
   random: () => 1,
-  waiting: (what: string, _limit: number, detail: string) => void reported.push(`${what}: ${detail}`),
+  onRetry: (what: string, _limit: number, detail: string) => void reported.push(`${what}: ${detail}`),
 })
 
 test.each([
@@ -137,15 +137,15 @@ test('concurrent callers share a reading; one that began before a change is neve
     await new Promise<void>(resolve => release.push(resolve))
     return mine
   })
-  const [one, other] = [reading.now(), reading.now()]
-  reading.outdated()
-  const later = reading.now()
+  const [one, other] = [reading.get(), reading.get()]
+  reading.invalidate()
+  const later = reading.get()
   for (const go of release.splice(0)) go()
   expect(await Promise.all([one, other])).toEqual([1, 1])
   for (const go of release.splice(0)) go()
   expect(await later).toBe(2)
-  expect(await reading.now()).toBe(2)
-  const waiters = [reading.after(2), reading.after(2)]
+  expect(await reading.get()).toBe(2)
+  const waiters = [reading.getNewerThan(2), reading.getNewerThan(2)]
   for (const go of release.splice(0)) go()
   expect((await Promise.all(waiters)).map(({ value }) => value)).toEqual([3, 3])
 })

@@ -16,11 +16,11 @@ interface RetryOptions {
   /** The call is not idempotent: repeat it only if it was certainly not carried out. */
   readonly once?: boolean
   /** The call changes nothing. It is sent once even after an interrupt, to see what was done until then. */
-  readonly reads?: boolean
+  readonly isReadOnly?: boolean
   /** EC2's "not found" codes for resources that the lab itself created. */
-  readonly made?: RegExp | undefined
+  readonly notFoundCodes?: RegExp | undefined
   /** Reports each retry with its reason. */
-  waiting(what: string, limitSeconds: number, detail: string): void
+  onRetry(what: string, limitSeconds: number, detail: string): void
   /** 0 to 1, for the jitter. */
   random?(): number
 }
@@ -78,33 +78,34 @@ export function retryReason(error: unknown): string | undefined {
  * yet. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
  */
 export async function withRetries<T>(call: CallName, work: () => Promise<T>, options: RetryOptions): Promise<T> {
-  const { clock, signal, region, once = false, reads = false, made, random = Math.random } = options
-  if (!reads) signal?.throwIfAborted()
+  const { clock, signal, region, once = false, isReadOnly = false, notFoundCodes, random = Math.random } = options
+  if (!isReadOnly) signal?.throwIfAborted()
   const action = actionOf(call)
-  const polling: Polling<Failed> = {
+  const polling: Polling<FailedAttempt> = {
     limitSeconds,
     everySeconds: ({ index }) => Math.min(longestPauseSeconds, 2 ** index * 0.5) * (0.5 + random() / 2),
-    onWait: ({ why }) => options.waiting(`EC2 to answer ${action}`, limitSeconds, why),
+    onWait: ({ why }) => options.onRetry(`EC2 to answer ${action}`, limitSeconds, why),
     signal,
     timer: clock,
   }
-  const giveUp = ({ why, error, unknown }: Failed) =>
-    (unknown ? notFoundError : timeoutError)(action, region, why, error)
-  return pollUntil<T, Failed>({ ...polling, timeoutError: giveUp }, async () => {
+  const giveUp = ({ why, error, notFoundCode }: FailedAttempt) =>
+    (notFoundCode ? notFoundError : timeoutError)(action, region, why, error)
+  return pollUntil<T, FailedAttempt>({ ...polling, timeoutError: giveUp }, async () => {
     try {
       return await work()
     } catch (error) {
-      const unknown = made && codesOf(error).find(code => made.test(code))
-      const why = unknown === undefined ? retryReason(error) : `not all EC2 servers know yet what was made (${unknown})`
+      const notFoundCode = notFoundCodes && codesOf(error).find(code => notFoundCodes.test(code))
+      const why =
+        notFoundCode === undefined ? retryReason(error) : `not all EC2 servers know yet what was made (${notFoundCode})`
       if (why === undefined) throw error
-      if (once && unknown === undefined && !codesOf(error).some(code => throttled.test(code)))
+      if (once && notFoundCode === undefined && !codesOf(error).some(code => throttled.test(code)))
         throw noResponseError(action, region, why, error)
-      return notYet({ why, error, unknown })
+      return notYet({ why, error, notFoundCode })
     }
   })
 }
 
-type Failed = { readonly why: string; readonly error: unknown; readonly unknown: string | undefined }
+type FailedAttempt = { readonly why: string; readonly error: unknown; readonly notFoundCode: string | undefined }
 
 const timeoutError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
   new AndamioError(

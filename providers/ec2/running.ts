@@ -1,14 +1,14 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { Change } from '../../engine/report/events.ts'
 import { type Answer, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { expiryFrom, isDue } from './expiry.ts'
-import { isKnown, pinKeyFromConsole } from './host-key.ts'
-import { alive, probeInstance } from './instance.ts'
+import { expiryFrom, needsExpiryUpdate } from './expiry.ts'
+import { isHostKeyKnown, pinKeyFromConsole } from './host-key.ts'
+import { liveInstancesOf, probeInstance } from './instance.ts'
 import { visibilitySeconds } from './journal.ts'
 import { type Ec2Lab, requireOwned, waitUntilListed } from './lab.ts'
 import { describeInstance, type HostSpec } from './launch.ts'
 import { waitForInstanceSsh } from './login.ts'
-import { atEndTag, expiresTag, isGone, type SeenInstance, tagList } from './seen.ts'
+import { atEndTag, expiresTag, type InstanceInfo, isGone, tagList } from './resource-info.ts'
 import { isServiceError, type ServiceError } from './service-error.ts'
 import { setShutdownBehavior } from './stop.ts'
 
@@ -31,7 +31,7 @@ type RunningState = {
 const stateLimitSeconds = 600
 
 /** A host's instance runs and accepts SSH connections. A stopped instance is started, never replaced. */
-export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, undefined> {
+export function runningInstance(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, undefined> {
   return {
     kind: 'ec2-running',
     id: spec.name,
@@ -60,9 +60,9 @@ export function running(lab: Ec2Lab, spec: HostSpec): Resource<RunningState, und
 }
 
 /** The host's instance. Throws if it was terminated after launch. */
-async function requireInstance(lab: Ec2Lab, spec: HostSpec): Promise<SeenInstance> {
-  const seen = await lab.account.instances.now()
-  const [existing] = alive(lab, seen, spec.name)
+async function requireInstance(lab: Ec2Lab, spec: HostSpec): Promise<InstanceInfo> {
+  const seen = await lab.account.instances.get()
+  const [existing] = liveInstancesOf(lab, seen, spec.name)
   if (existing) return existing
   const ended = seen.findLast(({ lab: id, host }) => id === lab.journal.id && host === spec.name)
   throw notRunningError(lab, spec, ended?.id ?? 'that was made', ended)
@@ -79,9 +79,9 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
       wait,
     )
     // The ended instance is listed, so the next run requests a new one.
-    if (settled && isGone(settled)) lab.journal.settled(describeInstance(spec.name))
+    if (settled && isGone(settled)) lab.journal.clearRequest(describeInstance(spec.name))
     if (!settled || isGone(settled)) throw notRunningError(lab, spec, id, settled)
-    if (settled.state === 'running') return lab.journal.settled(describeInstance(spec.name))
+    if (settled.state === 'running') return lab.journal.clearRequest(describeInstance(spec.name))
     // Its old timer must not terminate it before this run has renewed the timer.
     if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
     await account
@@ -89,7 +89,7 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
       .catch(error => {
         throw isServiceError(error, /Capacity/) ? noCapacityToStart(error, id) : error
       })
-    const started = (seen: readonly SeenInstance[]) => seen.find(one => one.id === id && one.state !== 'stopped')
+    const started = (seen: readonly InstanceInfo[]) => seen.find(one => one.id === id && one.state !== 'stopped')
     await account.poll(account.instances, started, wait)
   }
 }
@@ -101,10 +101,10 @@ const noCapacityToStart = ({ failure }: ServiceError, id: string): AndamioError 
     next: `Run the same command again later; or give ${id} another type while it is stopped: aws ec2 modify-instance-attribute.`,
   })
 
-const isSettled = (seen: SeenInstance): boolean =>
+const isSettled = (seen: InstanceInfo): boolean =>
   (seen.state === 'running' && seen.address !== undefined) || seen.state === 'stopped' || isGone(seen)
 
-const notRunningError = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: SeenInstance | undefined): AndamioError =>
+const notRunningError = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: InstanceInfo | undefined): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-ended',
     message: `Instance ${id} of ${name} does not run`,
@@ -114,7 +114,7 @@ const notRunningError = (lab: Ec2Lab, { name }: HostSpec, id: string, seen: Seen
   })
 
 async function readState(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answer<RunningState>> {
-  const groups = await lab.account.groups.now()
+  const groups = await lab.account.groups.get()
   const nameOf = (id: string) => groups.find(group => group.id === id)?.group ?? id
   return probeInstance(lab, name, ({ id, state, groups, metadata, expires, atEnd }) =>
     present({
@@ -123,8 +123,8 @@ async function readState(lab: Ec2Lab, { name, expiry }: HostSpec): Promise<Answe
       groups: groups.map(nameOf).sort(),
       expires: expires ?? null,
       metadata: `tokens ${metadata.tokens}, hops ${metadata.hops}`,
-      expiryDue: isDue(expires, atEnd, expiry, lab.account.clock.now()),
-      known: isKnown(lab, name),
+      expiryDue: needsExpiryUpdate(expires, atEnd, expiry, lab.account.clock.now()),
+      known: isHostKeyKnown(lab, name),
     }),
   )
 }
@@ -146,7 +146,7 @@ const diffSecuritySettings = ({ groups }: HostSpec, current: RunningState): read
 
 async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
   const { account } = lab
-  const [instances, known] = await Promise.all([account.instances.now(), account.groups.now()])
+  const [instances, known] = await Promise.all([account.instances.get(), account.groups.get()])
   const seen = instances.find(one => one.id === id)
   if (!seen) return
   const Groups = spec.groups.flatMap(group => requireOwned(lab, known).find(one => one.group === group)?.id ?? [])
@@ -170,8 +170,8 @@ async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string):
 /** Extends a host's time when it is due; removes the expiry if the inventory has none. */
 async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: string): Promise<void> {
   const { account } = lab
-  const seen = (await account.instances.now()).find(one => one.id === id)
-  if (!seen || !isDue(seen.expires, seen.atEnd, expiry, account.clock.now())) return
+  const seen = (await account.instances.get()).find(one => one.id === id)
+  if (!seen || !needsExpiryUpdate(seen.expires, seen.atEnd, expiry, account.clock.now())) return
   lab.expiryChanged.add(host)
   if (seen.atEnd !== expiry?.atEnd && seen.atEnd !== 'stop') await setShutdownBehavior(lab, id, 'stop')
   const expires = expiry && expiryFrom(account.clock.now(), expiry.hours)

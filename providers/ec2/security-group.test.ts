@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { groupsOf, type OpenPort } from './lab.ts'
-import { problemOfNetwork } from './needs.ts'
-import { desiredRules, permissionOf, seenRules } from './security-group.ts'
+import { listSecurityGroupNames, type OpenPort } from './lab.ts'
+import { desiredRules, parseRules, permissionOf } from './security-group.ts'
+import { findCidrProblem } from './validate.ts'
 
 const groups = new Map([
   ['all', ['a', 'b']],
@@ -32,13 +32,13 @@ const line: fc.Arbitrary<OpenPort> = fc.record({
 test('rules are read back exactly as they were written, for any table', () => {
   fc.assert(
     fc.property(fc.array(line, { maxLength: 12 }), table => {
-      for (const group of groupsOf(table, groups)) {
+      for (const group of listSecurityGroupNames(table, groups)) {
         const desired = desiredRules(group, table, groups, networks)
         const opened = [...desired].map(([rule, what]) => permissionOf(rule, what, idOf))
-        expect([...seenRules(opened, nameOf).keys()].sort()).toEqual([...desired.keys()].sort())
+        expect([...parseRules(opened, nameOf).keys()].sort()).toEqual([...desired.keys()].sort())
         // Existing rules can be revoked in the form in which they are read.
-        const taken = [...seenRules(opened, nameOf).values()]
-        expect([...seenRules(taken, nameOf).keys()].sort()).toEqual([...desired.keys()].sort())
+        const taken = [...parseRules(opened, nameOf).values()]
+        expect([...parseRules(taken, nameOf).keys()].sort()).toEqual([...desired.keys()].sort())
       }
     }),
   )
@@ -49,12 +49,12 @@ test('a group without hosts has no security group, and no rules in other groups'
     { to: 'web', from: { group: 'empty' }, protocol: 'tcp', ports: [80, 80], what: 'it' },
     { to: 'web', from: { group: 'data' }, protocol: 'tcp', ports: [80, 90], what: 'it' },
   ]
-  expect(groupsOf(table, groups)).toEqual(['all', 'web', 'data'])
+  expect(listSecurityGroupNames(table, groups)).toEqual(['all', 'web', 'data'])
   expect([...desiredRules('web', table, groups, networks).keys()]).toEqual(['tcp 80-90 group data'])
 })
 
 test('rules added from outside are seen, in every form that exists', () => {
-  const seen = seenRules(
+  const seen = parseRules(
     [
       { IpProtocol: '-1', UserIdGroupPairs: [{ GroupId: 'sg-stranger', UserId: '1' }] },
       {
@@ -83,14 +83,14 @@ test.each([
   ['128.0.0.0/1', /large part/],
   ['10.0.0.1/24', /not a network/],
 ])('a network may be allowed: %s', (network, problem) => {
-  const found = problemOfNetwork(network, false)
+  const found = findCidrProblem(network, false)
   if (problem) expect(found?.message).toMatch(problem)
   else expect(found).toBeUndefined()
 })
 
 test('an address in place of a network gives a hint how to write it', () => {
-  expect(problemOfNetwork('10.1.2.3/24', false)?.next).toBe(
+  expect(findCidrProblem('10.1.2.3/24', false)?.next).toBe(
     'write 10.1.2.3/32 for this address, or 10.1.2.0/24 for its network',
   )
-  expect(problemOfNetwork('0.0.0.0/0', true)).toBeUndefined()
+  expect(findCidrProblem('0.0.0.0/0', true)).toBeUndefined()
 })

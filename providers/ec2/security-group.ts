@@ -1,20 +1,20 @@
 import type { CreateSecurityGroupRequest, IpPermission } from '@aws-sdk/client-ec2'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import {
+  type AllowedNetworks,
+  createOnce,
   type Ec2Lab,
   filterOwned,
-  groupsOf,
   type Identity,
   labTags,
-  make,
-  type Networks,
+  listSecurityGroupNames,
+  namePrefix,
   type OpenPort,
-  prefix,
   requireOwned,
   waitUntilListed,
 } from './lab.ts'
 import { removeAll } from './removal.ts'
-import { groupTag, type SeenGroup, tagged } from './seen.ts'
+import { groupTag, type SecurityGroupInfo, toTagSpecifications } from './resource-info.ts'
 import { isServiceError } from './service-error.ts'
 
 /** One rule as text: `tcp 22 203.0.113.7/32`, `udp 8472 group workers`. Rules are equal if their texts are. */
@@ -25,9 +25,9 @@ export function desiredRules(
   group: string,
   table: readonly OpenPort[],
   hosts: ReadonlyMap<string, readonly string[]>,
-  networks: Networks,
+  networks: AllowedNetworks,
 ): ReadonlyMap<RuleLine, string> {
-  const existing = new Set(groupsOf(table, hosts))
+  const existing = new Set(listSecurityGroupNames(table, hosts))
   return new Map(
     table
       .filter(({ to, from }) => to === group && (typeof from === 'string' || existing.has(from.group)))
@@ -42,7 +42,7 @@ const formatPorts = ([first, last]: readonly [number, number]): string =>
   first === last ? String(first) : `${first}-${last}`
 
 /** Existing rules. `nameOf` maps ids of the lab's own security groups to their names. */
-export function seenRules(
+export function parseRules(
   permissions: readonly IpPermission[],
   nameOf: (id: string) => string | undefined,
 ): ReadonlyMap<RuleLine, IpPermission> {
@@ -76,43 +76,46 @@ export function permissionOf(line: RuleLine, what: string, idOf: (group: string)
 
 type GroupState = { readonly ids: readonly string[] }
 
-const whatOf = (group: string): string => `security group ${group}`
+const describeGroup = (group: string): string => `security group ${group}`
 
 /** Used for the real request and for the dry run. */
 export const groupRequest = (lab: Identity, group: string, VpcId: string): CreateSecurityGroupRequest => ({
-  GroupName: `${prefix(lab)}-${group}`,
+  GroupName: `${namePrefix(lab)}-${group}`,
   Description: `Hosts of group ${group} in lab ${lab.name}`,
   VpcId,
-  TagSpecifications: tagged(labTags(lab, { Name: `${lab.name}-${group}`, [groupTag]: group }), 'security-group'),
+  TagSpecifications: toTagSpecifications(
+    labTags(lab, { Name: `${lab.name}-${group}`, [groupTag]: group }),
+    'security-group',
+  ),
 })
 
 /**
  * The security group for the hosts of a group. Its rules are a separate resource, because they refer to other groups.
  */
 export function securityGroup(lab: Ec2Lab, group: string): Resource<GroupState, undefined> {
-  const what = whatOf(group)
+  const what = describeGroup(group)
   return {
     kind: 'ec2-security-group',
     id: group,
-    probe: onOperator(async () => readState(requireOwned(lab, await lab.account.groups.now()), group)),
+    probe: onOperator(async () => readState(requireOwned(lab, await lab.account.groups.get()), group)),
     diff: current =>
       current.is === 'present' ? [] : [{ attribute: 'id', before: null, after: { late: 'given by AWS' } }],
     async apply() {
       const { account } = lab
       const spec = groupRequest(lab, group, await lab.vpc())
-      await make(lab, what, 'createSecurityGroup', api => api.createSecurityGroup(spec), 'InvalidGroup.Duplicate')
+      await createOnce(lab, what, 'createSecurityGroup', api => api.createSecurityGroup(spec), 'InvalidGroup.Duplicate')
       await waitUntilListed(lab, account.groups, groups => groups.some(seen => seen.group === group), what)
     },
   }
 }
 
 export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState, undefined> {
-  const what = whatOf(group)
+  const what = describeGroup(group)
   return {
     kind: 'ec2-security-group',
     id: group,
     probe: onOperator(async () =>
-      readState(filterOwned(lab, await lab.account.groups.now()), group, lab.journal.mayAppear(what)),
+      readState(filterOwned(lab, await lab.account.groups.get()), group, lab.journal.isPending(what)),
     ),
     diff: current =>
       current.is === 'absent'
@@ -121,22 +124,22 @@ export function noSecurityGroup(lab: Ec2Lab, group: string): Resource<GroupState
     apply: () =>
       removeAll(lab, {
         what,
-        reading: lab.account.groups,
-        is: seen => seen.group === group,
+        cachedRead: lab.account.groups,
+        matches: seen => seen.group === group,
         remove: ({ id: GroupId }) =>
           lab.account.call('deleteSecurityGroup', api => api.deleteSecurityGroup({ GroupId })).catch(ignoreNotFound),
       }),
   }
 }
 
-const idsOf = (groups: readonly SeenGroup[], group: string): readonly string[] | undefined => {
+const idsOf = (groups: readonly SecurityGroupInfo[], group: string): readonly string[] | undefined => {
   const ids = groups.filter(seen => seen.group === group).map(({ id }) => id)
   return ids.length > 0 ? ids : undefined
 }
 
-function readState(groups: readonly SeenGroup[], group: string, mayAppear = false): Answer<GroupState> {
+function readState(groups: readonly SecurityGroupInfo[], group: string, isPending = false): Answer<GroupState> {
   const ids = idsOf(groups, group)
-  if (!ids && !mayAppear) return absent
+  if (!ids && !isPending) return absent
   return present({ ids: ids ?? [] })
 }
 
@@ -152,7 +155,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
     kind: 'ec2-rules',
     id: group,
     probe: onOperator(async () => {
-      const groups = requireOwned(lab, await lab.account.groups.now())
+      const groups = requireOwned(lab, await lab.account.groups.get())
       const desired = [...(await loadDesiredRules(lab, group)).keys()]
       return present({ open: [...listRules(groups, group).keys()], desired })
     }),
@@ -166,7 +169,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
     },
     async apply() {
       const { account } = lab
-      const groups = requireOwned(lab, await account.groups.now())
+      const groups = requireOwned(lab, await account.groups.get())
       const GroupId = idOf(groups, group)
       const open = listRules(groups, group)
       const desired = await loadDesiredRules(lab, group)
@@ -186,7 +189,7 @@ export function groupRules(lab: Ec2Lab, group: string): Resource<RulesState, und
         GroupId,
         [...open].flatMap(([line, permission]) => (desired.has(line) ? [] : [permission])),
       )
-      const asDesired = (seen: readonly SeenGroup[]): boolean => {
+      const asDesired = (seen: readonly SecurityGroupInfo[]): boolean => {
         const now = listRules(seen, group)
         return now.size === desired.size && [...desired.keys()].every(line => now.has(line))
       }
@@ -200,11 +203,11 @@ export function noGroupRules(lab: Ec2Lab, group: string): Resource<RulesState, u
   return {
     ...groupRules(lab, group),
     probe: onOperator(async (): Promise<Answer<RulesState>> => {
-      const open = [...listRules(filterOwned(lab, await lab.account.groups.now()), group).keys()]
+      const open = [...listRules(filterOwned(lab, await lab.account.groups.get()), group).keys()]
       return open.length === 0 ? absent : present({ open, desired: [] })
     }),
     async apply() {
-      const groups = filterOwned(lab, await lab.account.groups.now())
+      const groups = filterOwned(lab, await lab.account.groups.get())
       for (const { id } of groups.filter(seen => seen.group === group))
         await revoke(lab, id, [...listRules(groups, group).values()])
       await waitUntilListed(
@@ -227,17 +230,17 @@ async function revoke(lab: Ec2Lab, GroupId: string, IpPermissions: IpPermission[
 }
 
 const loadDesiredRules = async (lab: Ec2Lab, group: string): Promise<ReadonlyMap<string, string>> =>
-  desiredRules(group, lab.table, lab.groups, await lab.networks())
+  desiredRules(group, lab.openPorts, lab.groups, await lab.networks())
 
-function listRules(groups: readonly SeenGroup[], group: string) {
+function listRules(groups: readonly SecurityGroupInfo[], group: string) {
   const nameOf = (id: string) => groups.find(seen => seen.id === id)?.group
-  return seenRules(
+  return parseRules(
     groups.filter(seen => seen.group === group).flatMap(seen => seen.permissions),
     nameOf,
   )
 }
 
-function idOf(groups: readonly SeenGroup[], group: string): string {
+function idOf(groups: readonly SecurityGroupInfo[], group: string): string {
   const found = groups.find(seen => seen.group === group)
   if (!found) throw new Error(`there is no security group ${group}`)
   return found.id

@@ -26,7 +26,7 @@ export const isServiceError = (error: unknown, ...codes: readonly (string | RegE
   codes.some(code => (typeof code === 'string' ? code === error.service : code.test(error.service)))
 
 /** The account is on AWS's free plan, which does not allow the instance type. */
-export const isIneligible = (error: unknown): boolean =>
+export const isFreePlanError = (error: unknown): boolean =>
   error instanceof ServiceError && error.failure.code === 'ec2-free-plan'
 
 export const academyRegions = ['us-east-1', 'us-west-2']

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { absent } from '../../engine/resource/resource.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
 import type { Ec2Api } from './api.ts'
 import { Journal } from './journal.ts'
 import { describeInstance } from './launch.ts'
 import { ec2Provider } from './provider.ts'
 import { realClock } from './retry.ts'
-import { refused } from './testing/answers.ts'
+import { sdkError } from './testing/error-responses.ts'
 
 const state = useEmptyFolder()
 
@@ -18,7 +18,7 @@ const offered = {
   'us-east-1d': ['t3.medium'],
   'us-east-1-bos-1a': ['t3.medium', 't3a.medium'],
 }
-const would = () => Promise.reject(refused('DryRunOperation'))
+const would = () => Promise.reject(sdkError('DryRunOperation'))
 
 /** Plans a new lab whose hosts are all in the group that is spread. Returns its subnets and the zones of its hosts. */
 async function plan(names: readonly string[], settings: object = {}) {
@@ -41,7 +41,7 @@ async function plan(names: readonly string[], settings: object = {}) {
     runInstances: would,
   }
   const sizes = Object.fromEntries(names.map(name => [name, { type: 't3.medium', otherTypes: ['t3a.medium'] }]))
-  const context = labHere('ec2', sizes, { region: 'us-east-1', ...settings }, state)
+  const context = createTestContext('ec2', sizes, { region: 'us-east-1', ...settings }, state)
   const provider = ec2Provider(context, { table: [], spread: ['all'], open: () => api as unknown as Ec2Api })
   expect(await provider.findBlockers?.()).toEqual([])
   const { shared, hosts } = provider.create()
@@ -73,7 +73,7 @@ test('a group of one host is not spread', async () => {
 
 test('a host that a killed run has requested keeps its zone, although EC2 does not list it yet', async () => {
   const journal = new Journal(state, realClock)
-  journal.begin()
-  journal.next(describeInstance('c'), 0, 'us-east-1c')
+  journal.initialize()
+  journal.recordAttempt(describeInstance('c'), 0, 'us-east-1c')
   expect((await plan(['a', 'b', 'c'])).zones).toEqual(['us-east-1a', 'us-east-1d', 'us-east-1c'])
 })

@@ -3,8 +3,8 @@ import { AndamioError } from '../../engine/errors.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
 import { describeInstance, type HostSpec } from './launch.ts'
 import { isFirstSubnet } from './network.ts'
-import { isAlive } from './seen.ts'
-import { isStandardZone, type Offers, offersOf } from './vpc.ts'
+import { isAlive } from './resource-info.ts'
+import { isStandardZone, readTypeOfferings, type TypeOfferings } from './vpc.ts'
 
 /**
  * Chooses the zones of the missing hosts that are to be spread, and keeps them in `lab.zonesOf`. Existing hosts never
@@ -24,7 +24,7 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
   const members = lab.groups.get(group) ?? []
   const notSpread = `The hosts of ${group} are not spread over zones`
   if (lab.network.subnet !== undefined) return `${notSpread}: \`subnet\` under \`ec2\` lies in one.`
-  const offers = await offersOf(lab)
+  const offers = await readTypeOfferings(lab)
   const { usable, ready } = await listZones(lab, offers)
   if (usable.length === 0) return `${notSpread}, because none is known. Name them: \`zones\` under \`ec2\`.`
 
@@ -42,7 +42,7 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
     const zone = taken.get(spec.name)
     // No subnet is made for a zone that is only a fallback.
     const others = rankZones(spec).filter(other => other !== zone && (ready.includes(other) || countIn(other) > 0))
-    if (zone !== undefined) lab.zonesOf.set(spec.name, [zone, ...others])
+    if (zone !== undefined) lab.zonesByHost.set(spec.name, [zone, ...others])
   }
 
   const crowded = [...taken.values()].find(zone => countIn(zone) > members.length / 2)
@@ -55,11 +55,11 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
  */
 async function findOccupiedZones(lab: Ec2Lab, members: readonly string[]): Promise<Map<string, string>> {
   const { account, journal } = lab
-  const instances = filterOwned(lab, await account.instances.now()).filter(isAlive)
+  const instances = filterOwned(lab, await account.instances.get()).filter(isAlive)
   return new Map(
     members.flatMap(name => {
-      const requested = journal.mayAppear(describeInstance(name))
-        ? journal.pending(describeInstance(name))?.zone
+      const requested = journal.isPending(describeInstance(name))
+        ? journal.findRequest(describeInstance(name))?.zone
         : undefined
       const zone = instances.find(({ host }) => host === name)?.zone ?? requested
       return zone === undefined ? [] : [[name, zone] as const]
@@ -74,7 +74,7 @@ interface Zones {
   readonly ready: readonly string[]
 }
 
-async function listZones(lab: Ec2Lab, offers: Offers | undefined): Promise<Zones> {
+async function listZones(lab: Ec2Lab, offers: TypeOfferings | undefined): Promise<Zones> {
   const { account, network } = lab
   const typesIn = (zone: string): number => offers?.get(zone)?.size ?? 0
   const chooseCandidates = (zones: readonly string[]): readonly string[] =>
@@ -87,7 +87,7 @@ async function listZones(lab: Ec2Lab, offers: Offers | undefined): Promise<Zones
     const usable = chooseCandidates(network.zones.length > 0 ? [] : await listDefaultVpcZones(lab))
     return { usable, ready: usable }
   }
-  const subnets = filterOwned(lab, await account.network.subnets.now())
+  const subnets = filterOwned(lab, await account.network.subnets.get())
   const first = subnets.find(isFirstSubnet)?.zone ?? (await lab.zone())
   const others = chooseCandidates([...(offers?.keys() ?? [])]).filter(zone => zone !== first)
   if (first === undefined || (offers === undefined && others.length === 0)) return { usable: [], ready: [] }
@@ -107,7 +107,7 @@ async function listDefaultVpcZones({ account }: Ec2Lab): Promise<readonly string
 }
 
 /** Zones that offer the host's first available type, because the cost estimate uses that type. */
-function filterByOffers(zones: readonly string[], { type, otherTypes }: HostSpec, offers: Offers | undefined) {
+function filterByOffers(zones: readonly string[], { type, otherTypes }: HostSpec, offers: TypeOfferings | undefined) {
   if (offers === undefined) return zones
   const byType = [type, ...otherTypes].map(one => zones.filter(zone => offers.get(zone)?.has(one)))
   return byType.find(some => some.length > 0) ?? []
@@ -115,7 +115,7 @@ function filterByOffers(zones: readonly string[], { type, otherTypes }: HostSpec
 
 /** The planned zones of the lab's own network that have no subnet yet. */
 export async function zonesWithoutSubnet(lab: Ec2Lab): Promise<readonly string[]> {
-  if (lab.network.own === undefined || lab.zonesOf.size === 0) return []
-  const { ready } = await listZones(lab, await offersOf(lab))
-  return [...new Set([...lab.zonesOf.values()].flat())].filter(zone => !ready.includes(zone)).sort()
+  if (lab.network.own === undefined || lab.zonesByHost.size === 0) return []
+  const { ready } = await listZones(lab, await readTypeOfferings(lab))
+  return [...new Set([...lab.zonesByHost.values()].flat())].filter(zone => !ready.includes(zone)).sort()
 }

@@ -3,7 +3,7 @@ import { onOperator, present, type Resource } from '../../engine/resource/resour
 import type { ExpirySpec } from './expiry.ts'
 import { ownInstancesOf, probeInstance } from './instance.ts'
 import { type Ec2Lab, waitUntilListed } from './lab.ts'
-import { atEndTag, isAlive, isStopped, type SeenInstance, tagList } from './seen.ts'
+import { atEndTag, type InstanceInfo, isAlive, isStopped, tagList } from './resource-info.ts'
 
 const stopLimitSeconds = 600
 
@@ -13,11 +13,11 @@ const stopLimitSeconds = 600
  */
 export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly string[], undefined> {
   const { account } = lab
-  const active = (seen: readonly SeenInstance[]) =>
+  const active = (seen: readonly InstanceInfo[]) =>
     ownInstancesOf(lab, seen, host).filter(one => isAlive(one) && one.state !== 'stopped')
 
   async function waitUntilNone(what: string, states: readonly string[]): Promise<void> {
-    const none = (seen: readonly SeenInstance[]) =>
+    const none = (seen: readonly InstanceInfo[]) =>
       !active(seen).some(({ state }) => states.includes(state)) || undefined
     const wait = { who: host, what: `its instance to ${what}`, limitSeconds: stopLimitSeconds }
     if (await account.poll(account.instances, none, wait)) return
@@ -32,7 +32,7 @@ export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly st
   return {
     kind: 'ec2-running',
     id: host,
-    probe: onOperator(async () => present(active(await account.instances.now()).map(({ id }) => id))),
+    probe: onOperator(async () => present(active(await account.instances.get()).map(({ id }) => id))),
     diff: current =>
       current.is === 'present' && current.state.length > 0
         ? [{ attribute: 'running', before: true, after: false }]
@@ -40,7 +40,7 @@ export function stoppedInstance(lab: Ec2Lab, host: string): Resource<readonly st
     async apply() {
       // EC2 refuses to stop an instance that is still starting.
       await waitUntilNone('finish starting', ['pending'])
-      const InstanceIds = active(await account.instances.now()).flatMap(one => (isStopped(one) ? [] : one.id))
+      const InstanceIds = active(await account.instances.get()).flatMap(one => (isStopped(one) ? [] : one.id))
       if (InstanceIds.length > 0) await account.call('stopInstances', api => api.stopInstances({ InstanceIds }))
       await waitUntilNone('stop', ['pending', 'running', 'stopping'])
     },
@@ -54,7 +54,7 @@ export async function setShutdownBehavior(lab: Ec2Lab, id: string, Value: Expiry
     api.modifyInstanceAttribute({ InstanceId: id, InstanceInitiatedShutdownBehavior: { Value } }),
   )
   await account.call('createTags', api => api.createTags({ Resources: [id], Tags: tagList({ [atEndTag]: Value }) }))
-  const isListed = (seen: readonly SeenInstance[]) => seen.some(one => one.id === id && one.atEnd === Value)
+  const isListed = (seen: readonly InstanceInfo[]) => seen.some(one => one.id === id && one.atEnd === Value)
   await waitUntilListed(lab, account.instances, isListed, `shutdown behavior of ${id}`)
 }
 

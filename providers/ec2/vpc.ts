@@ -15,7 +15,7 @@ const readNamedSubnet = ({ account, network, once }: VpcContext): Promise<Subnet
   })
 
 /** The hosts' VPC: the lab's own, the subnet's, the one in the inventory, or the region's default. */
-export async function vpcOf(lab: VpcContext): Promise<string> {
+export async function resolveVpc(lab: VpcContext): Promise<string> {
   const { account, network } = lab
   const { vpc, subnet, own } = network
   if (own !== undefined) return ownVpc(lab)
@@ -58,10 +58,10 @@ export async function refuseFullSubnet(lab: Ec2Lab, missing: readonly HostSpec[]
 }
 
 /** Zones of the region, each with the types of the lab that it offers. */
-export type Offers = ReadonlyMap<string, ReadonlySet<string>>
+export type TypeOfferings = ReadonlyMap<string, ReadonlySet<string>>
 
 /** Undefined if these credentials do not permit the request. */
-export const offersOf = ({ account, once, types }: Ec2Lab): Promise<Offers | undefined> =>
+export const readTypeOfferings = ({ account, once, types }: Ec2Lab): Promise<TypeOfferings | undefined> =>
   once('offers', async () => {
     const Filters = [{ Name: 'instance-type', Values: [...new Set(types.flat())] }]
     const spec = { LocationType: 'availability-zone', Filters } as const
@@ -87,10 +87,10 @@ export const isStandardZone = (region: string, zone: string): boolean => /^[a-z]
  * allowed type for every host, and of these the one with the most preferred types. AWS might choose a zone that has
  * none of the types.
  */
-export async function zoneOf(lab: Ec2Lab): Promise<string | undefined> {
+export async function chooseFirstZone(lab: Ec2Lab): Promise<string | undefined> {
   const { account, emit, network, types } = lab
   if (network.zones.length > 0) return network.zones[0]
-  const offers = await offersOf(lab)
+  const offers = await readTypeOfferings(lab)
   if (offers === undefined) {
     const text =
       'These credentials do not permit ec2:DescribeInstanceTypeOfferings, so AWS chooses the zone of the network. ' +
@@ -117,12 +117,12 @@ export async function refuseUnofferedTypes(lab: Ec2Lab, missing: readonly HostSp
   const { account, network } = lab
   if ((network.own ?? network.subnet) === undefined) return
   const existing =
-    network.own === undefined ? [] : filterOwned(lab, await account.network.subnets.now()).filter(isFirstSubnet)
+    network.own === undefined ? [] : filterOwned(lab, await account.network.subnets.get()).filter(isFirstSubnet)
   const zone =
     network.own === undefined
       ? (await readNamedSubnet(lab))?.AvailabilityZone
       : (existing[0]?.zone ?? (await lab.zone()))
-  const offers = zone === undefined ? undefined : await offersOf(lab)
+  const offers = zone === undefined ? undefined : await readTypeOfferings(lab)
   if (zone === undefined || offers === undefined) return
   const host = missing.find(({ type, otherTypes }) => !offersAny(offers, zone, [type, ...otherTypes]))
   if (host === undefined) return
@@ -136,10 +136,10 @@ export async function refuseUnofferedTypes(lab: Ec2Lab, missing: readonly HostSp
   })
 }
 
-const offersAny = (offers: Offers, zone: string, types: readonly string[]): boolean =>
+const offersAny = (offers: TypeOfferings, zone: string, types: readonly string[]): boolean =>
   types.some(type => offers.get(zone)?.has(type))
 
-const describeOffers = (offers: Offers): string =>
+const describeOffers = (offers: TypeOfferings): string =>
   offers.size === 0
     ? 'AWS has none of these types in this region'
     : [...offers].map(([zone, types]) => `${zone} has ${[...types].sort().join(', ')}`).join('; ')
@@ -150,13 +150,13 @@ const describeOffers = (offers: Offers): string =>
  */
 export async function refuseNetworkChange(lab: Ec2Lab): Promise<void> {
   const { account, network } = lab
-  const groups = filterOwned(lab, await account.groups.now())
-  const vpcs = network.own === undefined ? [] : filterOwned(lab, await account.network.vpcs.now())
+  const groups = filterOwned(lab, await account.groups.get())
+  const vpcs = network.own === undefined ? [] : filterOwned(lab, await account.network.vpcs.get())
   const other = vpcs.find(({ cidr }) => cidr !== undefined && cidr !== network.own)
   if (other) throw mismatch(lab, `The lab's network is ${other.cidr}, and the inventory wants ${network.own}`)
   const [wanted] = network.zones
   if (network.own !== undefined && wanted !== undefined) {
-    const zone = filterOwned(lab, await account.network.subnets.now()).find(isFirstSubnet)?.zone
+    const zone = filterOwned(lab, await account.network.subnets.get()).find(isFirstSubnet)?.zone
     if (zone && zone !== wanted)
       throw mismatch(lab, `The lab's subnet is in ${zone}, and the inventory wants ${wanted}`)
   }

@@ -4,15 +4,15 @@ import { expect, it, vi } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { runHere } from './command.ts'
+import { runLocalScript } from './command.ts'
 
 suiteNeeds('linux')
 
 const folder = useEmptyFolder()
 
 it('returns the output of a script, and reports a failure with its last output', async () => {
-  expect(await runHere('saying', 'echo said')).toBe('said\n')
-  await expect(runHere('failing', 'echo why >&2; exit 3')).rejects.toMatchObject({
+  expect(await runLocalScript('saying', 'echo said')).toBe('said\n')
+  await expect(runLocalScript('failing', 'echo why >&2; exit 3')).rejects.toMatchObject({
     failure: { code: 'command-failed', cause: 'exit status 3', stderr: ['why'] },
   })
 })
@@ -20,7 +20,7 @@ it('returns the output of a script, and reports a failure with its last output',
 it('is killed at its limit with all its children, even those that ignore TERM', async () => {
   const pid = join(folder, 'pid')
   const script = sh`sh -c 'trap "" TERM; echo $$ >"$1.new"; mv "$1.new" "$1"; sleep 60; sleep 60' sh ${pid}`
-  await expect(runHere('something without end', script, { timeoutSeconds: 3 })).rejects.toMatchObject({
+  await expect(runLocalScript('something without end', script, { timeoutSeconds: 3 })).rejects.toMatchObject({
     failure: { code: 'command-timeout', place: 'this machine: something without end' },
   })
   const child = readFileSync(pid, 'utf8').trim()
@@ -32,7 +32,7 @@ const zombie = (pid: string): boolean => /\) Z /.test(readFileSync(`/proc/${pid}
 
 it('ends when the run is interrupted', async () => {
   const interrupt = new AbortController()
-  const running = runHere('waiting', 'sleep 60', { signal: interrupt.signal })
+  const running = runLocalScript('waiting', 'sleep 60', { signal: interrupt.signal })
   interrupt.abort(new Error('interrupted'))
   await expect(running).rejects.toThrow('interrupted')
 })

@@ -1,5 +1,5 @@
 import { commandTimeout, lastLines, unreachable } from '../../engine/connection/failures.ts'
-import { exitOf } from '../../engine/connection/local.ts'
+import { toExitStatus } from '../../engine/connection/local.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { runProgram, withSbin } from '../../engine/process/run.ts'
 
@@ -16,7 +16,7 @@ const here = 'this machine'
  * not appear in the process list. `what` names it in errors. Throws `command-failed` with the last lines of stderr; on
  * timeout, kills it with all its children and throws `command-timeout`.
  */
-export async function runHere(what: string, script: string, options: ScriptOptions = {}): Promise<string> {
+export async function runLocalScript(what: string, script: string, options: ScriptOptions = {}): Promise<string> {
   const { timeoutSeconds = 120, signal } = options
   const { stopped, startError, ...result } = await runProgram('sh', ['-eu', '-s'], {
     env: { ...process.env, LC_ALL: 'C', PATH: withSbin() },
@@ -36,7 +36,7 @@ export async function runHere(what: string, script: string, options: ScriptOptio
     code: 'command-failed',
     message: `Failed on this machine: ${what}`,
     place: here,
-    cause: result.signal ? `it was ended by ${exitOf(result).signal}` : `exit status ${result.code}`,
+    cause: result.signal ? `it was ended by ${toExitStatus(result).signal}` : `exit status ${result.code}`,
     stderr: lastLines(result.stderr),
     next: 'Fix the error above, then run the same command again: it continues where it stopped.',
   })

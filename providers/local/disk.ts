@@ -2,9 +2,9 @@ import { mkdir, stat, truncate } from 'node:fs/promises'
 import { type Eventual, Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { type HostLayout, inBytes } from '../../engine/state/layout.ts'
-import { runHere } from './command.ts'
-import { hostRuns } from './host-process.ts'
+import { type HostLayout, sizeToBytes } from '../../engine/state/layout.ts'
+import { runLocalScript } from './command.ts'
+import { isHostRunning } from './host-process.ts'
 
 /** Size that the host sees. The file is sparse. */
 export type DiskState = { readonly bytes: number; readonly isInUse: boolean }
@@ -27,13 +27,13 @@ export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<Disk
       if (current.is === 'absent')
         return [{ attribute: 'content', before: null, after: { late: 'a copy of the base image' } }]
       const { bytes, isInUse } = current.state
-      return size && bytes < inBytes(size) && !isInUse
-        ? [{ attribute: 'bytes', before: bytes, after: inBytes(size) }]
+      return size && bytes < sizeToBytes(size) && !isInUse
+        ? [{ attribute: 'bytes', before: bytes, after: sizeToBytes(size) }]
         : []
     },
     async apply(_, current) {
       // The host resizes its file system at each boot.
-      if (size && current.is === 'present') return truncate(layout.disk, inBytes(size))
+      if (size && current.is === 'present') return truncate(layout.disk, sizeToBytes(size))
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
       const from = image instanceof Late ? image.now() : image
       const script = sh`umask 077
@@ -44,7 +44,7 @@ copy=${layout.disk}.new.$$
 cp --sparse=always --reflink=auto ${from} "$copy"
 ${raw(size ? sh`truncate --size=${`>${size}`} "$copy"` : '')}
 mv "$copy" ${layout.disk}`
-      await runHere(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + lockWaitSeconds })
+      await runLocalScript(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + lockWaitSeconds })
     },
   }
 }
@@ -59,7 +59,7 @@ export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState
     async apply() {
       const script = sh`${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk} ${layout.disk}.new*`
-      await runHere(`removing the disk of ${host}`, script, { timeoutSeconds: 60 + lockWaitSeconds })
+      await runLocalScript(`removing the disk of ${host}`, script, { timeoutSeconds: 60 + lockWaitSeconds })
     },
   }
 }
@@ -77,7 +77,7 @@ flock -w ${lockWaitSeconds} 9 || { echo ${`an earlier copy in ${folder} has not 
 
 async function readState(layout: HostLayout): Promise<Answer<DiskState>> {
   try {
-    return present({ bytes: (await stat(layout.disk)).size, isInUse: await hostRuns(layout) })
+    return present({ bytes: (await stat(layout.disk)).size, isInUse: await isHostRunning(layout) })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return absent
     throw error

@@ -8,9 +8,9 @@ import { write, writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labPorts } from '../../lab/inventory/lab-ports.ts'
-import { parseFirewall, removeFirewall, showFirewall } from './firewall.ts'
+import { parseFirewall, removeFirewallScript, showFirewallScript } from './firewall.ts'
 import { labNames } from './names.ts'
-import { makeNetwork, removeNetwork } from './network.ts'
+import { createNetworkScript, removeNetworkScript } from './network.ts'
 
 suiteNeeds('linux')
 
@@ -21,7 +21,7 @@ const subnet = '10.77.0.0/24'
 it('does not mistake a held lock of iptables for a missing rule', async () => {
   writeProgram(folder, 'iptables', 'exit 4')
   const env = { PATH: `${folder}:${process.env.PATH}` }
-  const { code, stderr } = await runProgram('sh', ['-euc', removeFirewall(names)], { env })
+  const { code, stderr } = await runProgram('sh', ['-euc', removeFirewallScript(names)], { env })
   expect([code, stderr]).toEqual([4, 'another program holds the lock of iptables\n'])
 })
 
@@ -116,7 +116,7 @@ ${inside('neighbour')} neighbour ${hostTcp} ${hostUdp} ${mirror} ${vpn}`
   ]
 
   it.each(firewalls)('beside %s, a neighbour reaches the lab only as a client, and nothing else', async (_, other) => {
-    const make = (clients: string[]) => makeNetwork(names, subnet, { clients, ownsForwarding: true })
+    const make = (clients: string[]) => createNetworkScript(names, subnet, { clients, ownsForwarding: true })
     const printed = await runOnLaptop(`${other}
 nft --stateless list ruleset >before
 ${make([])}
@@ -124,21 +124,21 @@ ${serve}
 ${tryPaths}
 ${make(['192.0.2.0/24'])}
 ${tryPaths}
-${removeNetwork(names)}
+${removeNetworkScript(names)}
 nft --stateless list ruleset | diff before -`)
     expect(printed).toBe(`${ownPaths}neighbour\n${ownPaths}neighbour ${hostTcp} ${hostUdp} ${mirror}\n`)
   })
 
   it('a machine that forwarded before goes on doing so', async () => {
-    const printed = await runOnLaptop(`${makeNetwork(names, subnet)}\n${serve}\n${tryPaths}`)
+    const printed = await runOnLaptop(`${createNetworkScript(names, subnet)}\n${serve}\n${tryPaths}`)
     expect(printed).toBe(`${ownPaths}neighbour ${vpn}\n`)
   })
 
   it('notices its clients, a firewall that was turned on later, and a deleted table', async () => {
-    const make = makeNetwork(names, subnet, { clients: ['192.0.2.7/32'], ownsForwarding: false })
+    const make = createNetworkScript(names, subnet, { clients: ['192.0.2.7/32'], ownsForwarding: false })
     const steps = [make, 'iptables -P INPUT DROP', make, `nft delete table ip ${names.firewallTable}`]
     const printed = await runOnLaptop(
-      steps.map(step => `${step}\n(${showFirewall(names, subnet)}\n); echo ---`).join('\n'),
+      steps.map(step => `${step}\n(${showFirewallScript(names, subnet)}\n); echo ---`).join('\n'),
     )
     const clients = ['192.0.2.7/32']
     expect(printed.split('---\n').slice(0, -1).map(parseFirewall)).toEqual([

@@ -1,6 +1,6 @@
 // Who may reach a lab through this machine, and the rules that let the lab's own traffic pass other firewalls.
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { addressIn, type Cidr, operatorNumber, operatorPorts } from '../../engine/state/subnet.ts'
+import { addressIn, type Cidr, operatorAddressIndex, operatorPorts } from '../../engine/state/subnet.ts'
 import { type LabNames, uplinkPrefix } from './names.ts'
 
 export interface Access {
@@ -18,14 +18,14 @@ export type FirewallState = {
 }
 
 /** Replaces the lab's nftables table atomically, and adds the missing rules to other firewalls. */
-export const makeFirewall = (names: LabNames, subnet: Cidr, access: Access): string => sh`
+export const createFirewallScript = (names: LabNames, subnet: Cidr, access: Access): string => sh`
 nft -f - <<'rules'
 ${raw(renderTable(names, subnet, access))}
 rules
 ${raw(forEachMissingRule(names, subnet, '"$@"'))}`
 
 /** A script that only reads, for `parseFirewall`. */
-export const showFirewall = (names: LabNames, subnet: Cidr): string => sh`
+export const showFirewallScript = (names: LabNames, subnet: Cidr): string => sh`
 nft list table ip ${names.firewallTable} 2>/dev/null || exit 0
 ${raw(forEachMissingRule(names, subnet, 'echo "missing: $*"'))}`
 
@@ -59,7 +59,7 @@ table ip ${firewallTable} {
   }
   chain to_mirror {
     type filter hook input priority filter; policy accept;
-    ip daddr ${addressIn(subnet, operatorNumber)} jump admit
+    ip daddr ${addressIn(subnet, operatorAddressIndex)} jump admit
   }
   chain to_hosts {
     type filter hook forward priority filter; policy accept;
@@ -88,7 +88,7 @@ if command -v iptables >/dev/null; then rules=$(iptables -w 10 -S 2>/dev/null) |
 
 /** The rules that the lab needs in other firewalls: the hook, then the match in iptables and in nft syntax. */
 function listRequiredRules({ uplink }: LabNames, subnet: Cidr): readonly (readonly [string, string, string])[] {
-  const [mirror, ports] = [addressIn(subnet, operatorNumber), Object.values(operatorPorts).sort().join(',')]
+  const [mirror, ports] = [addressIn(subnet, operatorAddressIndex), Object.values(operatorPorts).sort().join(',')]
   return [
     ['forward', `-i ${uplink}`, `iifname ${uplink}`],
     ['forward', `-o ${uplink}`, `oifname ${uplink}`],
@@ -131,7 +131,7 @@ ${raw(
 }
 
 /** Removes the lab's rules from other firewalls, then its table. */
-export const removeFirewall = ({ firewallTable, tag }: LabNames): string => sh`
+export const removeFirewallScript = ({ firewallTable, tag }: LabNames): string => sh`
 ${readIptables}
 printf '%s\n' "$rules" | sed -n ${`/--comment "\\?${tag}"\\? /s/^-A/-D/p`} | xargs -r -L 1 iptables -w 10
 if command -v nft >/dev/null; then

@@ -9,7 +9,7 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { describeExit, endHost, hostRuns, kernelArguments, recordedProcess, startHost } from './host-process.ts'
+import { describeExit, isHostRunning, kernelArguments, killHost, recordedProcess, startHost } from './host-process.ts'
 
 suiteNeeds('linux')
 
@@ -34,12 +34,12 @@ async function helperOf(): Promise<number> {
 it('kills the recorded process and its child', async () => {
   const helper = await helperOf()
   await writeFile(layout.process, JSON.stringify(await identify(child.pid ?? 0)))
-  expect(await hostRuns(layout)).toBe(true)
+  expect(await isHostRunning(layout)).toBe(true)
   const ended = once(child, 'exit')
-  await endHost('no-such-lab', 'cp', layout)
+  await killHost('no-such-lab', 'cp', layout)
   expect(await ended).toEqual([null, 'SIGKILL'])
   await expect.poll(() => identify(helper)).toBeUndefined()
-  expect(await hostRuns(layout)).toBe(false)
+  expect(await isHostRunning(layout)).toBe(false)
   await expect(stat(layout.process)).rejects.toThrow('ENOENT')
 })
 
@@ -47,10 +47,10 @@ it('cleans up only after the host has ended, and keeps its record until then', a
   await helperOf()
   await writeFile(layout.process, JSON.stringify(await identify(child.pid ?? 0)))
   const cutOff = async () => {
-    await expect.poll(() => hostRuns(layout)).toBe(false)
+    await expect.poll(() => isHostRunning(layout)).toBe(false)
     throw new Error('cut off')
   }
-  await expect(endHost('no-such-lab', 'cp', layout, cutOff)).rejects.toThrow('cut off')
+  await expect(killHost('no-such-lab', 'cp', layout, cutOff)).rejects.toThrow('cut off')
   expect(await recordedProcess(layout)).toBeDefined()
 })
 
@@ -60,15 +60,15 @@ it.each([
 ])('leaves %s alone', async (_, other) => {
   const helper = await helperOf()
   await writeFile(layout.process, JSON.stringify({ ...(await identify(child.pid ?? 0)), ...other }))
-  expect(await hostRuns(layout)).toBe(false)
-  await endHost('no-such-lab', 'cp', layout)
+  expect(await isHostRunning(layout)).toBe(false)
+  await killHost('no-such-lab', 'cp', layout)
   expect(await identify(child.pid ?? 0)).toBeDefined()
   expect(await identify(helper)).toBeDefined()
 })
 
 it('has no record of a host that was never started', async () => {
   expect(await recordedProcess(layout)).toBeUndefined()
-  await endHost('no-such-lab', 'cp', layout)
+  await killHost('no-such-lab', 'cp', layout)
 })
 
 it('passes memory, processors, disks and network card to the kernel', () => {
@@ -93,9 +93,9 @@ async function started(urgent: boolean, kernel = 'exec sleep 60'): Promise<numbe
   writeProgram(folder, 'ip', 'shift 3\nexec "$@"')
   writeProgram(folder, 'linux', kernel)
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
-  startHost(join(folder, 'linux'), { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, urgent }, layout)
+  startHost(join(folder, 'linux'), { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, isHighPriority: urgent }, layout)
   vi.unstubAllEnvs()
-  await expect.poll(() => hostRuns(layout)).toBe(true)
+  await expect.poll(() => isHostRunning(layout)).toBe(true)
   return (await recordedProcess(layout))?.pid ?? 0
 }
 
@@ -107,7 +107,7 @@ it.runIf(needs('root'))('gives only an urgent host a larger share of the process
     const pid = await started(urgent)
     weights.push(await niceness(pid))
     process.kill(-pid, 'SIGKILL')
-    await expect.poll(() => hostRuns(layout)).toBe(false)
+    await expect.poll(() => isHostRunning(layout)).toBe(false)
     await rm(layout.process)
   }
   expect(weights).toEqual(['-5', own])
@@ -118,7 +118,7 @@ it.runIf(needs('root'))('keeps the exit status of a host that died, also after i
   await expect.poll(() => describeExit(layout)).toMatch(/with status 137 \(SIGKILL.*console\.log$/)
   await started(false)
   expect(await describeExit(layout)).toBeUndefined()
-  await endHost('no-such-lab', 'cp', layout)
+  await killHost('no-such-lab', 'cp', layout)
   expect(await readFile(layout.console, 'utf8'), 'the last line of its supervisor').toContain('exit status 137')
   expect(await readFile(layout.previousConsole, 'utf8')).toContain('exit status 137')
 })
@@ -139,7 +139,7 @@ it.runIf(needs('root'))('a shell in place of the kernel reaches nothing but its 
   }
   const lines = Object.entries(attempts).map(([what, command]) => `(${command}) >/dev/null 2>&1 && echo "can ${what}"`)
   const pid = await started(false, `${lines.join('\n')}\necho done\nexec sleep 60`)
-  onTestFinished(() => endHost('no-such-lab', 'cp', layout))
+  onTestFinished(() => killHost('no-such-lab', 'cp', layout))
   await expect.poll(() => readFile(layout.console, 'utf8')).toBe('can write its disk\ndone\n')
   expect(await readFile(layout.disk, 'utf8')).toBe('data\n')
   const status = await readFile(`/proc/${pid}/status`, 'utf8')

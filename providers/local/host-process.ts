@@ -2,26 +2,26 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { AndamioError } from '../../engine/errors.ts'
-import { fieldsFromState, findParent, identify, isAlive, type ProcessIdentity } from '../../engine/process/identity.ts'
+import { findParent, identify, isAlive, type ProcessIdentity, parseStatFields } from '../../engine/process/identity.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { type HostLayout, inBytes } from '../../engine/state/layout.ts'
-import { hardwareAddress, hostLinks, labNames } from './names.ts'
-import { machineSite, type Site } from './namespaces.ts'
+import { type HostLayout, sizeToBytes } from '../../engine/state/layout.ts'
+import { hostLinks, labNames, macAddress } from './names.ts'
+import { type NetworkContext, rootNetworkContext } from './namespaces.ts'
 import { renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
  * Three times the CPU time of other processes. With autogroup, Linux only counts the value of the session's
  * group; without it, that of the process. A container may permit neither: then the host runs without it.
  */
-const moreWeight = `
+const raisePriorityScript = `
 { echo -5 >/proc/self/autogroup; } 2>/dev/null || :
 renice -n -5 -p $$ >/dev/null 2>&1 || :
 `
 
 /** Stays outside the host's session, which a crashing kernel kills as a whole, and logs how the host has ended. */
-const supervise = `setsid sh -eu -c "$BOOT"
+const supervisorScript = `setsid sh -eu -c "$BOOT"
 status=$?
 printf '\\nandamio: exit status %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
 
@@ -45,14 +45,19 @@ export async function describeExit(layout: HostLayout): Promise<string | undefin
  * Starts a host that survives this run: in its own session, in the lab's namespace. The program records its identity
  * before it becomes the host, so that no running host is ever unrecorded. The host cannot reach that record.
  */
-export function startHost(kernel: string, machine: Machine, layout: HostLayout, site: Site = machineSite): void {
+export function startHost(
+  kernel: string,
+  machine: Machine,
+  layout: HostLayout,
+  netContext: NetworkContext = rootNetworkContext,
+): void {
   const { namespace } = labNames(machine.lab)
-  const sandbox = renderSandbox(kernel, inBytes(machine.memory))
+  const sandbox = renderSandbox(kernel, sizeToBytes(machine.memory))
   const script = sh`
 unset BOOT
 cd ${layout.folder}
 umask 077
-${raw(machine.urgent ? moreWeight : '')}
+${raw(machine.isHighPriority ? raisePriorityScript : '')}
 read -r boot </proc/sys/kernel/random/boot_id
 read -r stat </proc/$$/stat
 set -- \${stat##*) }
@@ -63,7 +68,7 @@ exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${sandbox} sandbox
 `
   if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
   const console = openSync(layout.console, 'a', 0o600)
-  const [program = '', ...args] = [...site.enter, 'sh', '-c', supervise]
+  const [program = '', ...args] = [...netContext.enter, 'sh', '-c', supervisorScript]
   const child = spawn(program, args, {
     cwd: layout.folder,
     detached: true,
@@ -84,22 +89,22 @@ export async function recordedProcess(layout: HostLayout): Promise<ProcessIdenti
   }
 }
 
-export async function hostRuns(layout: HostLayout): Promise<boolean> {
+export async function isHostRunning(layout: HostLayout): Promise<boolean> {
   const recorded = await recordedProcess(layout)
   return recorded !== undefined && (await isAlive(recorded))
 }
 
 /**
  * Kills the host's process and its children at once, like a power failure: its disk is not needed any more. Only the
- * recorded process and its session are affected. `clear` removes things that only a running host needs. The record is
- * deleted last, so that after an interruption the next run does all of it again. `site` is null if no namespace is left.
+ * recorded process and its session are affected. `cleanUp` removes things that only a running host needs. The record is
+ * deleted last, so that after an interruption the next run does all of it again. `netContext` is null if no namespace is left.
  */
-export async function endHost(
+export async function killHost(
   lab: string,
   host: string,
   layout: HostLayout,
-  clear: () => Promise<unknown> = async () => undefined,
-  site: Site | null = machineSite,
+  cleanUp: () => Promise<unknown> = async () => undefined,
+  netContext: NetworkContext | null = rootNetworkContext,
 ): Promise<void> {
   const recorded = await recordedProcess(layout)
   if (recorded) {
@@ -107,17 +112,17 @@ export async function endHost(
     if (await isAlive(recorded)) process.kill(-recorded.pid, 'SIGKILL')
     const { namespace } = labNames(lab)
     await pollUntil(
-      { limitSeconds: 60, everySeconds: 0.02, timeoutError: left => wouldNotEnd(host, left) },
+      { limitSeconds: 60, everySeconds: 0.02, timeoutError: left => killTimeoutError(host, left) },
       async () => {
-        const left = site ? await membersOf(recorded, namespace, site) : []
-        for (const pid of left) killIfThere(pid)
+        const left = netContext ? await listHostProcesses(recorded, namespace, netContext) : []
+        for (const pid of left) killIfRunning(pid)
         // A kernel leaves the namespace before its memory is freed, and its supervisor ends after that.
         if (supervisor && (await isAlive(supervisor))) left.push(supervisor.pid)
         return left.length > 0 ? notYet(left) : undefined
       },
     )
   }
-  await clear()
+  await cleanUp()
   await rm(layout.process, { force: true })
 }
 
@@ -125,30 +130,34 @@ async function findSupervisor(host: ProcessIdentity): Promise<ProcessIdentity | 
   const parent = await findParent(host.pid)
   if (!parent || !(await isAlive(host))) return undefined
   const command = await readFile(`/proc/${parent}/cmdline`, 'utf8').catch(() => '')
-  return command.includes(supervise) ? identify(parent) : undefined
+  return command.includes(supervisorScript) ? identify(parent) : undefined
 }
 
 /**
  * Living processes with the session or the user of the host's process. They must also be in the lab's namespace: once all
  * have ended, Linux may reuse the session's number.
  */
-async function membersOf({ pid: session, bootId }: ProcessIdentity, namespace: string, site: Site): Promise<number[]> {
+async function listHostProcesses(
+  { pid: session, bootId }: ProcessIdentity,
+  namespace: string,
+  netContext: NetworkContext,
+): Promise<number[]> {
   if ((await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() !== bootId) return []
-  const all = await listProcesses(namespace, site)
+  const all = await listProcesses(namespace, netContext)
   return all.filter(one => one.session === session || one.uid === uidOfHost(session)).map(({ pid }) => pid)
 }
 
 /** Living processes in a network namespace. */
 export async function listProcesses(
   namespace: string,
-  site: Site = machineSite,
+  netContext: NetworkContext = rootNetworkContext,
 ): Promise<{ pid: number; session: number; uid: number }[]> {
-  const inside = await stat(`${site.namespaces}/${namespace}`).catch(() => undefined)
+  const inside = await stat(`${netContext.namespaces}/${namespace}`).catch(() => undefined)
   if (!inside) return []
   const pids = (await readdir('/proc')).filter(name => /^\d+$/.test(name))
   const members = pids.map(async pid => {
     const line = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
-    const [state = 'X', , , session] = fieldsFromState(line)
+    const [state = 'X', , , session] = parseStatFields(line)
     if ('ZX'.includes(state)) return []
     const own = await stat(`/proc/${pid}/ns/net`).catch(() => undefined)
     if (own?.ino !== inside.ino || own.dev !== inside.dev) return []
@@ -158,7 +167,7 @@ export async function listProcesses(
   return (await Promise.all(members)).flat()
 }
 
-function killIfThere(pid: number): void {
+function killIfRunning(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL')
   } catch (error) {
@@ -166,7 +175,7 @@ function killIfThere(pid: number): void {
   }
 }
 
-const wouldNotEnd = (host: string, pids: readonly number[]): AndamioError =>
+const killTimeoutError = (host: string, pids: readonly number[]): AndamioError =>
   new AndamioError({
     code: 'host-would-not-end',
     message: `Processes of host ${host} did not end within 60 s of SIGKILL`,
@@ -182,7 +191,7 @@ export interface Machine {
   readonly memory: string
   readonly cpus: number
   /** Other hosts wait for this one: on a busy machine it gets a larger share of the CPUs. */
-  readonly urgent?: boolean
+  readonly isHighPriority?: boolean
   /** Its disk may have been enlarged since its last boot. */
   readonly mayGrow?: boolean
 }
@@ -207,7 +216,7 @@ export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): 
     'root=/dev/ubda',
     'rw',
     // Use a raw socket on one end of the veth pair: the tap transport panics a kernel with several CPUs.
-    `vec0:transport=raw,ifname=${hostLinks(host).nic},depth=64,mac=${hardwareAddress(lab, host)}`,
+    `vec0:transport=raw,ifname=${hostLinks(host).nic},depth=64,mac=${macAddress(lab, host)}`,
     // Several times faster than the older way to intercept system calls. Fails if it is not available.
     'seccomp=on',
     'con=null',

@@ -12,11 +12,11 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
-import { runHere } from './command.ts'
-import { describeExit, endHost, hostRuns, type Machine, recordedProcess, startHost } from './host-process.ts'
+import { runLocalScript } from './command.ts'
+import { describeExit, isHostRunning, killHost, type Machine, recordedProcess, startHost } from './host-process.ts'
 import { hostLinks, labNames } from './names.ts'
-import { findSite } from './namespaces.ts'
-import { offloadsOff } from './network.ts'
+import { findNetworkContext } from './namespaces.ts'
+import { disableOffloadsScript } from './network.ts'
 import { loginUser, makeSeed } from './seed.ts'
 import { findPublished } from './uplink.ts'
 
@@ -53,10 +53,10 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
       const kernel = typeof spec.kernel === 'string' ? spec.kernel : await spec.kernel()
       const network = readRecord(lab.network)
       const address = network?.addresses[spec.host]
-      const site = await findSite(lab)
-      if (!network || !address || !site) throw new Error(`${spec.host} must not start before its network exists`)
+      const netContext = await findNetworkContext(lab)
+      if (!network || !address || !netContext) throw new Error(`${spec.host} must not start before its network exists`)
       // Clean up after an interrupted start.
-      await endHost(spec.lab, spec.host, layout, undefined, site)
+      await killHost(spec.lab, spec.host, layout, undefined, netContext)
       writeFileAtomically(
         layout.seed,
         await makeSeed({
@@ -70,8 +70,8 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
           ...(spec.userData ? { userData: await spec.userData() } : {}),
         }),
       )
-      await runHere(`plugging in ${spec.host}`, sh`${site.enter} sh -euc ${addVethScript(spec)}`)
-      startHost(kernel, spec, layout, site)
+      await runLocalScript(`plugging in ${spec.host}`, sh`${netContext.enter} sh -euc ${addVethScript(spec)}`)
+      startHost(kernel, spec, layout, netContext)
       await waitForBoot(spec, address, lab)
     },
   }
@@ -101,7 +101,7 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
         signal?.throwIfAborted()
         emit({ type: 'notice', level: 'warning', text: `Cutting the power of ${host}: ${error.message}` })
       })
-      await cutPower(options, lab)
+      await forcePowerOff(options, lab)
     },
   }
 }
@@ -118,7 +118,7 @@ async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Pr
   emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
   const timeoutError = () => new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
   await pollUntil({ limitSeconds: shutdownLimitSeconds, everySeconds: 0.25, signal, timeoutError }, async () =>
-    (await hostRuns(lab.host(host))) ? notYet() : undefined,
+    (await isHostRunning(lab.host(host))) ? notYet() : undefined,
   )
 }
 
@@ -131,23 +131,24 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
     probe: onOperator(() => readState(lab, spec.host)),
     diff: current =>
       current.is === 'absent' ? [] : [{ attribute: 'running', before: current.state.running, after: null }],
-    apply: () => cutPower(spec, lab),
+    apply: () => forcePowerOff(spec, lab),
   }
 }
 
-async function cutPower(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout): Promise<void> {
+async function forcePowerOff(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout): Promise<void> {
   // Runs only after the host has exited: without its veth pair, a running host would seem alive but be unreachable.
-  async function clear(): Promise<void> {
-    const site = await findSite(lab)
-    if (site) await runHere(`unplugging ${spec.host}`, sh`${site.enter} sh -euc ${deleteVethScript(spec)}`)
+  async function deleteVeth(): Promise<void> {
+    const netContext = await findNetworkContext(lab)
+    if (netContext)
+      await runLocalScript(`unplugging ${spec.host}`, sh`${netContext.enter} sh -euc ${deleteVethScript(spec)}`)
   }
-  await endHost(spec.lab, spec.host, lab.host(spec.host), clear, (await findSite(lab)) ?? null)
+  await killHost(spec.lab, spec.host, lab.host(spec.host), deleteVeth, (await findNetworkContext(lab)) ?? null)
 }
 
 async function readState(lab: LabLayout, host: string): Promise<Answer<HostState>> {
   const layout = lab.host(host)
   if (!(await recordedProcess(layout))) return absent
-  return present({ running: await hostRuns(layout) })
+  return present({ running: await isHostRunning(layout) })
 }
 
 /** Connects the host to the lab's bridge with a new veth pair. An old pair is deleted first. */
@@ -157,7 +158,7 @@ function addVethScript({ lab, host }: Machine): string {
   return sh`
 ${raw(deleteVethScript({ lab, host }))}
 ip -n ${namespace} link add ${nic} type veth peer name ${port}
-${offloadsOff([nic, port], namespace)}
+${disableOffloadsScript([nic, port], namespace)}
 ip -n ${namespace} link set ${port} master switch up
 ip -n ${namespace} link set ${nic} up
 `
@@ -179,7 +180,7 @@ async function waitForBoot(spec: HostSpec, labAddress: string, lab: LabLayout): 
   emit({ type: 'wait', ...wait, seconds: 0 })
   const throwIfHostFailed = async () => {
     // The host writes its own record within milliseconds. Until then its state is unknown.
-    if (seconds() > 2 && !(await hostRuns(layout)))
+    if (seconds() > 2 && !(await isHostRunning(layout)))
       throw await bootFailure(spec, layout.console, 'its process has ended')
   }
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
@@ -212,7 +213,7 @@ export async function findHost(name: string, lab: LabLayout): Promise<Found> {
   const layout = lab.host(name)
   try {
     const address = readRecord(lab.network)?.addresses[name]
-    if (address && (await hostRuns(layout))) {
+    if (address && (await isHostRunning(layout))) {
       const { published, ...ssh } = await findSshPort(address, lab)
       const login = labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] })
       return { is: 'running', address, endpoint: { ...login, ...ssh }, ...(published && { published }) }

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { withMachineLock } from './machine-setting.ts'
+import { withMachineLock } from './shared-sysctl.ts'
 
 const folder = useEmptyFolder()
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { hardwareAddress, hostLinks, labNames, linkName } from './names.ts'
+import { hostLinks, labNames, linkName, macAddress } from './names.ts'
 
 describe('link names', () => {
   it('are the plain name if it fits', () => {
@@ -31,7 +31,7 @@ it('gives each lab a namespace and a table of its own', () => {
 })
 
 it('gives a host a constant MAC address, another one in another lab, and never a multicast one', () => {
-  expect(hardwareAddress('lab', 'cp')).toBe(hardwareAddress('lab', 'cp'))
-  expect(hardwareAddress('lab', 'cp')).not.toBe(hardwareAddress('other', 'cp'))
-  expect(hardwareAddress('lab', 'cp')).toMatch(/^02(:[0-9a-f]{2}){5}$/)
+  expect(macAddress('lab', 'cp')).toBe(macAddress('lab', 'cp'))
+  expect(macAddress('lab', 'cp')).not.toBe(macAddress('other', 'cp'))
+  expect(macAddress('lab', 'cp')).toMatch(/^02(:[0-9a-f]{2}){5}$/)
 })

@@ -41,7 +41,7 @@ export function linkName(prefix: string, name: string): string {
  * A host's MAC address. It stays the same when the host is recreated, so that neighbours' ARP caches remain valid, and
  * differs between labs. `02` marks it as locally administered.
  */
-export function hardwareAddress(lab: string, host: string): string {
+export function macAddress(lab: string, host: string): string {
   const bytes = digest(`${lab}/${host}`).match(/../g) ?? []
   return ['02', ...bytes.slice(0, 5)].join(':')
 }

@@ -7,7 +7,7 @@ import type { Namespace } from '../../engine/provider/provider.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
-import { runHere } from './command.ts'
+import { runLocalScript } from './command.ts'
 
 /** A rootless lab counts as rootless even when root inspects it. */
 export const isRootless = (lab: LabLayout): boolean => !isRoot() || existsSync(lab.uplink)
@@ -55,7 +55,7 @@ ip link set lo up
 setsid sleep infinity </dev/null >/dev/null 2>&1 &
 echo $!`
     const script = sh`rootlesskit --propagation=rslave unshare --net --mount --propagation slave sh -euc ${inside}`
-    const keeper = await identify(Number(await runHere('creating the namespaces of the lab', script)))
+    const keeper = await identify(Number(await runLocalScript('creating the namespaces of the lab', script)))
     writeFileAtomically(keeperFile(lab), JSON.stringify(keeper ?? null))
   }
   const namespace = await findNamespace(lab)
@@ -71,18 +71,18 @@ export async function closeNamespace(lab: LabLayout): Promise<void> {
 }
 
 /** Where the lab's bridge is: on this machine, or in a user's namespaces. */
-export interface Site {
+export interface NetworkContext {
   /** Prefix of a command that runs there as root. */
   readonly enter: readonly string[]
   /** The folder with its named network namespaces, as this process sees it. */
   readonly namespaces: string
 }
 
-export const machineSite: Site = { enter: [], namespaces: '/run/netns' }
+export const rootNetworkContext: NetworkContext = { enter: [], namespaces: '/run/netns' }
 
 /** Undefined for a rootless lab without running processes. */
-export async function findSite(lab: LabLayout): Promise<Site | undefined> {
-  if (!isRootless(lab)) return machineSite
+export async function findNetworkContext(lab: LabLayout): Promise<NetworkContext | undefined> {
+  if (!isRootless(lab)) return rootNetworkContext
   const namespace = await findNamespace(lab)
   return namespace && { enter: namespace.enter, namespaces: `/proc/${namespace.pid}/root/run/netns` }
 }

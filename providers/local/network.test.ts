@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
-import { forgetAddress, readRecord, subnetsOfOthers, writeRecord } from '../../engine/state/subnet.ts'
+import { forgetAddress, readRecord, subnetsOfOtherLabs, writeRecord } from '../../engine/state/subnet.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labNetwork, type NetworkState, noLabNetwork } from './network.ts'
 
@@ -60,5 +60,5 @@ it("remembers addresses, frees those of removed hosts, and knows the other labs'
   forgetAddress(one, 'a')
   forgetAddress(one, 'never-there')
   expect(readRecord(one)?.addresses).toEqual({ b: '10.55.0.11' })
-  expect(await subnetsOfOthers(one)).toEqual(['10.55.7.0/24'])
+  expect(await subnetsOfOtherLabs(one)).toEqual(['10.55.7.0/24'])
 })

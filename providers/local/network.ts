@@ -11,33 +11,26 @@ import {
   findSubnetConflict,
   freeSubnet,
   type NetworkRecord,
-  operatorNumber,
+  operatorAddressIndex,
   overlaps,
   readRecord,
   removeRecord,
-  subnetsOfOthers,
-  switchNumber,
+  subnetsOfOtherLabs,
+  switchAddressIndex,
   writeRecord,
 } from '../../engine/state/subnet.ts'
-import { runHere } from './command.ts'
+import { runLocalScript } from './command.ts'
+import { findNameConflict, findNetworkObjects } from './discovery.ts'
 import {
   type Access,
+  createFirewallScript,
   type FirewallState,
-  makeFirewall,
   parseFirewall,
-  removeFirewall,
-  showFirewall,
+  removeFirewallScript,
+  showFirewallScript,
 } from './firewall.ts'
-import { findNameConflict, visibleParts } from './lab-of-another.ts'
-import {
-  currentValue,
-  forwarding,
-  originalValue,
-  raiseSetting,
-  releaseSetting,
-  withMachineLock,
-} from './machine-setting.ts'
 import { type LabNames, labNames, type NetworkSpec } from './names.ts'
+import { currentValue, ipForward, originalValue, raiseSysctl, releaseSysctl, withMachineLock } from './shared-sysctl.ts'
 
 export type NetworkState = FirewallState & {
   readonly subnet: string
@@ -48,7 +41,7 @@ export type NetworkState = FirewallState & {
 }
 
 /** Reads, makes and removes a lab's network: on this machine for root, in namespaces for other users. */
-export interface Wiring {
+export interface NetworkDriver {
   read(): Promise<Answer<NetworkState>>
   make(record: NetworkRecord): Promise<void>
   remove(): Promise<void>
@@ -56,17 +49,20 @@ export interface Wiring {
   lock(work: () => Promise<void>): Promise<void>
 }
 
-export const machineWiring = (spec: NetworkSpec): Wiring => ({
+export const rootNetworkDriver = (spec: NetworkSpec): NetworkDriver => ({
   read: () => readState(spec),
   async make({ subnet }) {
-    const access = { clients: spec.clients ?? [], ownsForwarding: (await originalValue(forwarding)) === 0 }
-    await runHere(`making the network of lab ${spec.lab}`, makeNetwork(labNames(spec.lab), subnet, access))
+    const access = { clients: spec.clients ?? [], ownsForwarding: (await originalValue(ipForward)) === 0 }
+    await runLocalScript(
+      `making the network of lab ${spec.lab}`,
+      createNetworkScript(labNames(spec.lab), subnet, access),
+    )
     // Last, so that this machine never forwards without the firewall.
-    await raiseSetting(spec.lab, 1, forwarding)
+    await raiseSysctl(spec.lab, 1, ipForward)
   },
   async remove() {
-    await releaseSetting(spec.lab, forwarding)
-    await runHere(`removing the network of lab ${spec.lab}`, removeNetwork(labNames(spec.lab)))
+    await releaseSysctl(spec.lab, ipForward)
+    await runLocalScript(`removing the network of lab ${spec.lab}`, removeNetworkScript(labNames(spec.lab)))
   },
   lock: work => withMachineLock(work, spec),
 })
@@ -77,12 +73,12 @@ const parts = ['namespace', 'uplink', 'firewall', 'forwarding'] as const
  * The lab's network: a bridge in its own namespace, a veth pair to the operator, a route to other networks, and an
  * address for each host.
  */
-export function labNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Resource<NetworkState, undefined> {
+export function labNetwork(spec: NetworkSpec, driver = rootNetworkDriver(spec)): Resource<NetworkState, undefined> {
   const { clients = [] } = spec
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(wiring.read),
+    probe: onOperator(driver.read),
     diff(current) {
       const late = spec.subnet ?? { late: 'a free subnet, chosen at creation' }
       if (current.is === 'absent') return [{ attribute: 'subnet', before: null, after: late }]
@@ -107,11 +103,11 @@ export function labNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Res
     },
     refuse: current => (current.is === 'present' ? findSubnetConflict(current.state.subnet, spec.subnet) : undefined),
     apply: () =>
-      wiring.lock(async () => {
+      driver.lock(async () => {
         const subnet = await subnetFor(spec)
         const addresses = assignAddresses(subnet, spec.hosts, readRecord(spec.record)?.addresses ?? {})
         writeRecord(spec.record, { subnet, addresses })
-        await wiring.make({ subnet, addresses })
+        await driver.make({ subnet, addresses })
       }),
   }
 }
@@ -120,19 +116,19 @@ const describeClients = (clients: readonly Cidr[] | null): string =>
   clients === null ? 'any network' : ['this machine', ...clients].join(', ')
 
 /** Removes the network. */
-export function noLabNetwork(spec: NetworkSpec, wiring = machineWiring(spec)): Resource<NetworkState, undefined> {
+export function noLabNetwork(spec: NetworkSpec, driver = rootNetworkDriver(spec)): Resource<NetworkState, undefined> {
   return {
     kind: 'lab-network',
     id: spec.lab,
-    probe: onOperator(wiring.read),
+    probe: onOperator(driver.read),
     // Without our record it belongs to another operator's lab of the same name and must stay.
     diff: current =>
       current.is === 'absent' || current.state.subnet === ''
         ? []
         : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
     apply: () =>
-      wiring.lock(async () => {
-        await wiring.remove()
+      driver.lock(async () => {
+        await driver.remove()
         removeRecord(spec.record)
       }),
   }
@@ -169,14 +165,16 @@ export async function findNetworkBlocker(spec: NetworkSpec): Promise<Failure | u
 
 async function readState({ lab, record }: NetworkSpec): Promise<Answer<NetworkState>> {
   const known = readRecord(record)
-  const seen = await visibleParts(lab)
+  const seen = await findNetworkObjects(lab)
   if (!known && !seen.namespace && !seen.uplink) return absent
   return present({
     subnet: known?.subnet ?? '',
     addresses: known?.addresses ?? {},
     ...seen,
-    ...parseFirewall(known ? await runHere('reading the firewall', showFirewall(labNames(lab), known.subnet)) : ''),
-    forwarding: (await currentValue(forwarding)) > 0,
+    ...parseFirewall(
+      known ? await runLocalScript('reading the firewall', showFirewallScript(labNames(lab), known.subnet)) : '',
+    ),
+    forwarding: (await currentValue(ipForward)) > 0,
   })
 }
 
@@ -184,7 +182,7 @@ async function readState({ lab, record }: NetworkSpec): Promise<Answer<NetworkSt
 export async function chooseSubnet(spec: NetworkSpec): Promise<Cidr> {
   validateSpec(spec)
   const { lab, record, subnet } = spec
-  const taken = [...(await listForeignRoutes(lab)), ...(await subnetsOfOthers(record))]
+  const taken = [...(await listForeignRoutes(lab)), ...(await subnetsOfOtherLabs(record))]
   const chosen = subnet ?? freeSubnet(taken)
   if (!chosen) throw subnetTaken(lab, 'every subnet that a lab may take')
   if (taken.some(other => overlaps(chosen, other))) throw subnetTaken(lab, chosen)
@@ -224,7 +222,7 @@ async function listForeignRoutes(lab: string): Promise<Cidr[]> {
   const { uplink } = labNames(lab)
   // A machine without `ip` has no lab. A run that creates one installs it first.
   const script = 'if command -v ip >/dev/null; then ip -j -4 route show table all; fi'
-  const list = JSON.parse((await runHere('reading the routes', script)) || '[]') as Route[]
+  const list = JSON.parse((await runLocalScript('reading the routes', script)) || '[]') as Route[]
   return list.filter(({ dev, dst }) => dev !== uplink && /^[0-9.]+(\/[1-9]\d*)?$/.test(dst)).map(({ dst }) => dst)
 }
 
@@ -241,42 +239,42 @@ const subnetTaken = (lab: string, subnet: string): AndamioError =>
     next: '`ip route` shows what uses it. Set another one with local: { subnet: ... }, after `down` if the lab has hosts.',
   })
 
-const closed: Access = { clients: [], ownsForwarding: false }
+const noOutsideAccess: Access = { clients: [], ownsForwarding: false }
 
 /**
  * Creates the lab's network; idempotent. The lab's namespace holds a bridge (`switch`) and one veth pair per host.
  * Another pair leads to the operator, whose end is the gateway. So the lab is one hop away from this machine, and none
  * of it is visible in other namespaces.
  */
-export function makeNetwork(names: LabNames, subnet: string, access: Access = closed): string {
+export function createNetworkScript(names: LabNames, subnet: string, access: Access = noOutsideAccess): string {
   const { namespace, uplink, tag } = names
   return sh`
-${raw(makeFirewall(names, subnet, access))}
+${raw(createFirewallScript(names, subnet, access))}
 [ -e ${`/run/netns/${namespace}`} ] || ip netns add ${namespace}
 ip netns exec ${namespace} sysctl -qw net.ipv6.conf.all.disable_ipv6=1 net.ipv6.conf.default.disable_ipv6=1
 ip -n ${namespace} link set lo up
 ip -n ${namespace} link show switch >/dev/null 2>&1 || ip -n ${namespace} link add switch type bridge forward_delay 0
-ip -n ${namespace} addr replace ${withPrefix(subnet, switchNumber)} dev switch
+ip -n ${namespace} addr replace ${withPrefix(subnet, switchAddressIndex)} dev switch
 ip -n ${namespace} link set switch up
 ip link show ${uplink} >/dev/null 2>&1 || ip link add ${uplink} type veth peer name uplink netns ${namespace}
 ip link set ${uplink} alias ${tag}
 sysctl -qw ${`net.ipv6.conf.${uplink}.disable_ipv6=1`}
-ip addr replace ${withPrefix(subnet, operatorNumber)} dev ${uplink}
+ip addr replace ${withPrefix(subnet, operatorAddressIndex)} dev ${uplink}
 ip link set ${uplink} up
 ip -n ${namespace} link set uplink master switch up
-ip -n ${namespace} route replace default via ${addressIn(subnet, operatorNumber)}
-${offloadsOff([uplink])}
-${offloadsOff(['uplink', 'switch'], namespace)}
+ip -n ${namespace} route replace default via ${addressIn(subnet, operatorAddressIndex)}
+${disableOffloadsScript([uplink])}
+${disableOffloadsScript(['uplink', 'switch'], namespace)}
 `
 }
 
 /** Removes the network, in an order that allows a second run to continue after an interruption. */
-export function removeNetwork(names: LabNames): string {
+export function removeNetworkScript(names: LabNames): string {
   const { namespace, uplink, tag } = names
   return sh`
 if ip link show ${uplink} 2>/dev/null | grep -qx ${`    alias ${tag}`}; then ip link delete ${uplink}; fi
 if [ -e ${`/run/netns/${namespace}`} ]; then ip netns delete ${namespace}; fi
-${raw(removeFirewall(names))}
+${raw(removeFirewallScript(names))}
 `
 }
 
@@ -284,7 +282,7 @@ ${raw(removeFirewall(names))}
  * Turns off checksum and segmentation offload: a host reads raw frames from its veth and cannot handle partial
  * checksums or oversized segments.
  */
-export function offloadsOff(links: readonly string[], namespace?: string) {
+export function disableOffloadsScript(links: readonly string[], namespace?: string) {
   const inside = namespace ? sh`ip netns exec ${namespace} ` : ''
   return raw(
     links.map(link => `${inside}${sh`ethtool -K ${link} tx off rx off tso off gso off gro off >/dev/null`}`).join('\n'),

@@ -4,10 +4,10 @@ import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { identify } from '../../engine/process/identity.ts'
-import { formatGiB, inBytes, labLayout } from '../../engine/state/layout.ts'
+import { formatGiB, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { lackOfRoom, shortOf, sizeDiffers, whyUnsupported } from './preflight.ts'
+import { describeSizeDifferences, findCapacityBlocker, listShortages, whyUnsupported } from './preflight.ts'
 
 suiteNeeds('linux')
 
@@ -23,29 +23,29 @@ it('accepts Linux x86-64', () => {
 const gib = 2 ** 30
 
 it('reads sizes as the kernel does', () => {
-  expect(inBytes('512M')).toBe(gib / 2)
-  expect(inBytes('3G')).toBe(3 * gib)
+  expect(sizeToBytes('512M')).toBe(gib / 2)
+  expect(sizeToBytes('3G')).toBe(3 * gib)
   expect(formatGiB(1.5 * gib)).toBe('1.5 GiB')
 })
 
 it('finds room for five hosts on a machine with 8 GiB, and for none if one resource is short', () => {
-  const hosts = ['3G', '2G', '2G', '2G', '1G'].map(inBytes)
+  const hosts = ['3G', '2G', '2G', '2G', '1G'].map(sizeToBytes)
   const room = { memory: 7 * gib, disk: 20 * gib }
-  expect(shortOf(hosts, room)).toEqual([])
-  expect(shortOf(hosts, { ...room, memory: gib, disk: gib }).map(({ what }) => what)).toEqual(['memory', 'disk'])
+  expect(listShortages(hosts, room)).toEqual([])
+  expect(listShortages(hosts, { ...room, memory: gib, disk: gib }).map(({ what }) => what)).toEqual(['memory', 'disk'])
 })
 
 it('works on this machine before the folders exist', async () => {
   const nowhere = '/nowhere/of/this/lab'
-  expect(await lackOfRoom([{ memory: '1M' }], nowhere)).toBeUndefined()
-  expect(await lackOfRoom([{ memory: '999999G' }], nowhere)).toMatchObject({
+  expect(await findCapacityBlocker([{ memory: '1M' }], nowhere)).toBeUndefined()
+  expect(await findCapacityBlocker([{ memory: '999999G' }], nowhere)).toMatchObject({
     code: 'no-room',
     cause: expect.stringMatching(/^memory: .* needed/),
   })
 })
 
 it('requires nothing if every host exists already', () => {
-  expect(shortOf([], { memory: 0, disk: 0 })).toEqual([])
+  expect(listShortages([], { memory: 0, disk: 0 })).toEqual([])
 })
 
 const folder = useEmptyFolder()
@@ -72,7 +72,7 @@ async function starts(...words: readonly string[]): Promise<void> {
 }
 
 const differs = (memory: string, cpus: number, disk?: string, release: 'bookworm' | 'trixie' = 'bookworm') =>
-  sizeDiffers({ name: 'w', memory, cpus, disk, release, restart: 'off, up', recreate: 'down, up' }, layout)
+  describeSizeDifferences({ name: 'w', memory, cpus, disk, release, restart: 'off, up', recreate: 'down, up' }, layout)
 
 it('reports nothing if a host matches the inventory, in any spelling', async () => {
   await starts('mem=2G', 'ncpus=1', 'root=/dev/ubda')
@@ -115,6 +115,6 @@ it('reports nothing for a stopped host, which will start with the new size', asy
 
 it('hosts that have their disks start with little free space', () => {
   const [hosts, room] = [[1, 1, 1, 1, 1], { memory: 9, disk: 2 ** 30 }]
-  expect(shortOf(hosts, room, 5)).toEqual([])
-  expect(shortOf(hosts, room, 4)).toEqual([{ what: 'disk', has: 2 ** 30, needs: 2.9e9 }])
+  expect(listShortages(hosts, room, 5)).toEqual([])
+  expect(listShortages(hosts, room, 4)).toEqual([{ what: 'disk', has: 2 ** 30, needs: 2.9e9 }])
 })

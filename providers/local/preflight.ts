@@ -6,9 +6,9 @@ import { type DebianRelease, debianReleases } from '../../engine/provider/apt-so
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../engine/state/free-space.ts'
-import { formatGiB, type HostLayout, inBytes } from '../../engine/state/layout.ts'
-import { runHere } from './command.ts'
-import { hostRuns, recordedProcess } from './host-process.ts'
+import { formatGiB, type HostLayout, sizeToBytes } from '../../engine/state/layout.ts'
+import { runLocalScript } from './command.ts'
+import { isHostRunning, recordedProcess } from './host-process.ts'
 
 interface PreflightSpec {
   readonly stateFolder: string
@@ -24,7 +24,7 @@ const programs: Readonly<Record<string, string>> = {
   flock: 'util-linux',
 }
 
-const programsOfUsers = {
+const rootlessPrograms = {
   rootlesskit: 'rootlesskit',
   slirp4netns: 'slirp4netns',
   newuidmap: 'uidmap',
@@ -36,7 +36,7 @@ export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<v
   const why = whyUnsupported()
   if (why) throw new AndamioError(unsupportedMachine(why))
   await mkdir(stateFolder, { recursive: true, mode: 0o700 })
-  if (isRoot()) await installHere(await missingPackages(), emit)
+  if (isRoot()) await installLocalPackages(await missingPackages(), emit)
 }
 
 /** Explains why this machine cannot run local hosts at all; undefined if it can. */
@@ -52,7 +52,7 @@ export async function missingPackages(): Promise<string[]> {
     access(path, constants.X_OK)
       .then(() => true)
       .catch(() => false)
-  const missing = Object.entries({ ...programs, ...(!isRoot() && programsOfUsers) }).map(async ([program, name]) => {
+  const missing = Object.entries({ ...programs, ...(!isRoot() && rootlessPrograms) }).map(async ([program, name]) => {
     const found = await Promise.all(folders.map(folder => isExecutable(join(folder, program))))
     return found.includes(true) ? [] : [name]
   })
@@ -70,7 +70,7 @@ export const unsupportedMachine = (cause: string): Failure => ({
 const lockLimitSeconds = 300
 
 /** Installs Debian packages on this machine, and reports it. Does nothing for an empty list. Needs root. */
-export async function installHere(packages: readonly string[], emit: Emit): Promise<void> {
+export async function installLocalPackages(packages: readonly string[], emit: Emit): Promise<void> {
   if (packages.length === 0) return
   const startedAt = performance.now()
   const task = `Installing on this machine: ${packages.join(', ')}`
@@ -81,7 +81,7 @@ export async function installHere(packages: readonly string[], emit: Emit): Prom
     const script = sh`export DEBIAN_FRONTEND=noninteractive
 install() { apt-get install -y -qq --no-install-recommends --no-remove -o DPkg::Lock::Timeout=${lockLimitSeconds} ${packages}; }
 install || { apt-get update -qq || :; install; }`
-    await runHere(task, script, { timeoutSeconds: 3 * lockLimitSeconds })
+    await runLocalScript(task, script, { timeoutSeconds: 3 * lockLimitSeconds })
     progress('ok')
   } catch (error) {
     progress('failed')
@@ -109,14 +109,14 @@ const diskPerHost = 2.5e9
 const diskPerStart = 1e8
 
 /** Free space that hosts of these sizes need, all in bytes. */
-export const neededFor = (hosts: readonly number[]): { readonly memory: number; readonly disk: number } => ({
+export const requiredCapacity = (hosts: readonly number[]): { readonly memory: number; readonly disk: number } => ({
   memory: hosts.reduce((sum, bytes) => sum + bytes, 0) * usedShare,
   disk: hosts.length * diskPerHost,
 })
 
 /** Lists the resources that are too low. `hosts` are memory sizes in bytes; `withDisk` of them have a disk already. */
-export function shortOf(hosts: readonly number[], { memory, disk }: Capacity, withDisk = 0): Shortage[] {
-  const needed = { ...neededFor(hosts), disk: (hosts.length - withDisk) * diskPerHost + withDisk * diskPerStart }
+export function listShortages(hosts: readonly number[], { memory, disk }: Capacity, withDisk = 0): Shortage[] {
+  const needed = { ...requiredCapacity(hosts), disk: (hosts.length - withDisk) * diskPerHost + withDisk * diskPerStart }
   const requirements: Shortage[] = [
     { what: 'memory', has: memory, needs: needed.memory },
     { what: 'disk', has: disk, needs: needed.disk },
@@ -125,21 +125,21 @@ export function shortOf(hosts: readonly number[], { memory, disk }: Capacity, wi
 }
 
 /** Returns `no-room` if this machine has too little space for hosts of these sizes. Reads only. */
-export async function lackOfRoom(
+export async function findCapacityBlocker(
   hosts: readonly { readonly memory: string; readonly hasDisk?: boolean }[],
   stateFolder: string,
 ): Promise<Failure | undefined> {
   // Other systems than Linux cannot run them at all. Another check reports that.
   if (hosts.length === 0 || process.platform !== 'linux') return undefined
-  const lacking = shortOf(
-    hosts.map(({ memory }) => inBytes(memory)),
+  const lacking = listShortages(
+    hosts.map(({ memory }) => sizeToBytes(memory)),
     {
       memory: await availableMemory(),
       disk: await freeBytesAt(stateFolder),
     },
     hosts.filter(({ hasDisk }) => hasDisk).length,
   )
-  return lacking.length > 0 ? noRoom(lacking, stateFolder) : undefined
+  return lacking.length > 0 ? capacityFailure(lacking, stateFolder) : undefined
 }
 
 async function availableMemory(): Promise<number> {
@@ -147,7 +147,7 @@ async function availableMemory(): Promise<number> {
   return Number(text.match(/^MemAvailable:\s+(\d+) kB$/m)?.[1] ?? 0) * 1024
 }
 
-const noRoom = (lacking: readonly Shortage[], stateFolder: string): Failure => ({
+const capacityFailure = (lacking: readonly Shortage[], stateFolder: string): Failure => ({
   code: 'no-room',
   message: "This machine has no room for the lab's hosts",
   place: 'this machine',
@@ -177,7 +177,7 @@ interface SizeSpec {
  * Describes how a host's size differs from the inventory, and how to change it: one sentence each. Memory and CPUs are
  * those of the running kernel; a stopped host gets the new ones at its next start, and a larger disk too.
  */
-export async function sizeDiffers(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
+export async function describeSizeDifferences(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
   return [...(await describeRuntimeDrift(spec, layout)), ...(await describeDiskDrift(spec, layout))]
 }
 
@@ -186,12 +186,12 @@ async function describeRuntimeDrift(
   layout: HostLayout,
 ): Promise<readonly string[]> {
   const recorded = await recordedProcess(layout)
-  if (recorded === undefined || !(await hostRuns(layout))) return []
+  if (recorded === undefined || !(await isHostRunning(layout))) return []
   const args = (await readFile(`/proc/${recorded.pid}/cmdline`, 'utf8').catch(() => '')).split('\0')
   const given = (key: string) => args.find(arg => arg.startsWith(`${key}=`))?.slice(key.length + 1)
   const [actualMemory, actualCpus] = [given('mem'), given('ncpus')]
   if (actualMemory === undefined || actualCpus === undefined) return []
-  if (inBytes(actualMemory) === inBytes(memory) && Number(actualCpus) === cpus) return []
+  if (sizeToBytes(actualMemory) === sizeToBytes(memory) && Number(actualCpus) === cpus) return []
   const has = `memory: ${actualMemory}, cpus: ${actualCpus}`
   return [
     `${name} was started with ${has}; the inventory's memory: ${memory}, cpus: ${cpus} apply from its next start. ` +
@@ -204,13 +204,13 @@ async function describeDiskDrift(spec: SizeSpec, layout: HostLayout): Promise<re
   const stats = await stat(layout.disk).catch(() => undefined)
   if (stats === undefined) return []
   const has = await releaseOf(layout.disk)
-  const [size, growth] = [formatGiB(stats.size), disk === undefined ? 0 : inBytes(disk) - stats.size]
+  const [size, growth] = [formatGiB(stats.size), disk === undefined ? 0 : sizeToBytes(disk) - stats.size]
   const fixed = [
     ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory's is ${disk}`] : []),
     ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
   ]
   return [
-    ...(growth > 0 && (await hostRuns(layout))
+    ...(growth > 0 && (await isHostRunning(layout))
       ? [`${name} has a disk of ${size}, which grows to ${disk} at its next start and keeps its files: ${restart}`]
       : []),
     ...fixed.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`),

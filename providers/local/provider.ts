@@ -1,7 +1,7 @@
 import { sudoAdvice } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import type { Found, Provider, ProviderContext, Setup } from '../../engine/provider/provider.ts'
@@ -9,30 +9,37 @@ import type { Failure } from '../../engine/report/events.ts'
 import type { Eventual } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, labLayout } from '../../engine/state/layout.ts'
-import { addressIn, operatorNumber, readRecord } from '../../engine/state/subnet.ts'
+import { addressIn, operatorAddressIndex, readRecord } from '../../engine/state/subnet.ts'
 import { once } from '../shared/call-tool.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
+import { findNameConflict, isOrphaned, recoverRecords } from './discovery.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 import { findHost, type HostSpec, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
-import { findNameConflict, isOrphaned, recoverRecords } from './lab-of-another.ts'
-import {
-  findSettingBlocker,
-  forwarding,
-  machineSetting,
-  mappings,
-  mappingsFor,
-  noMachineSetting,
-} from './machine-setting.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
-import { findNetworkBlocker, labNetwork, machineWiring, noLabNetwork } from './network.ts'
-import { lackOfRoom, missingPackages, preflight, sizeDiffers, unsupportedMachine, whyUnsupported } from './preflight.ts'
-import { pristineAnswer, type RecordedImage } from './pristine.ts'
+import { findNetworkBlocker, labNetwork, noLabNetwork, rootNetworkDriver } from './network.ts'
+import {
+  describeSizeDifferences,
+  findCapacityBlocker,
+  missingPackages,
+  preflight,
+  unsupportedMachine,
+  whyUnsupported,
+} from './preflight.ts'
+import { predictFirstBootProbe, type RecordedImage } from './pristine.ts'
 import { readUserData } from './seed.ts'
 import { describeSetup, findSetup } from './setup.ts'
-import { userWiring } from './user-network.ts'
+import {
+  findSysctlBlocker,
+  ipForward,
+  maxMapCount,
+  noSharedSysctl,
+  requiredMapCount,
+  sharedSysctl,
+} from './shared-sysctl.ts'
+import { rootlessNetworkDriver } from './user-network.ts'
 
 /** Files that hosts boot from. The mirror makes them, so they may not be known yet. */
-export interface Boots {
+export interface BootFiles {
   /** Path of the kernel program. `modules/<release>` beside it becomes the hosts' /lib/modules. */
   readonly kernel: HostSpec['kernel']
   /** First disk of each host. */
@@ -46,9 +53,9 @@ export interface HostImage {
   readonly flavour: RecordedImage | 'cloud'
 }
 
-interface Needs {
+interface LocalOptions {
   /** Groups whose hosts get a larger CPU share on a busy machine. */
-  readonly urgent?: readonly string[]
+  readonly highPriorityGroups?: readonly string[]
   /** For each group, the ports beside SSH that a lab without root publishes on loopback. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
   /** Debian packages that this machine lacks for building the mirror. */
@@ -60,20 +67,20 @@ interface Needs {
  * in the lab's own network. They survive the run that starts them. Needs Linux on x86-64. Root's lab has
  * addresses on this machine; another user's lives in namespaces, and is reached through ports on loopback.
  */
-export function localProvider(context: ProviderContext, boots: Boots, needs: Needs = {}): Provider {
-  const { urgent = [], ports = {} } = needs
+export function localProvider(context: ProviderContext, bootFiles: BootFiles, options: LocalOptions = {}): Provider {
+  const { highPriorityGroups = [], ports = {} } = options
   const { lab, stateFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const { subnet, clients = [] } = lab.settings as SettingsOf<'local'>
   const hosts = lab.hosts.map(host => ({
-    ...(host.size as SizeOf<'local'>),
+    ...(host.size as HostFieldsOf<'local'>),
     name: host.name,
     release: releaseOf(lab, host),
-    urgent: urgent.some(group => host.groups.includes(group)),
+    isHighPriority: highPriorityGroups.some(group => host.groups.includes(group)),
   }))
   const names = hosts.map(({ name }) => name)
   const imageOf = (host: string): HostImage => {
-    const image = boots.images.get(host)
+    const image = bootFiles.images.get(host)
     if (image === undefined) throw new Error(`there is no image for ${host}`)
     return image
   }
@@ -91,17 +98,17 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
   const rootless = isRootless(layout)
   const portsOf = (host: string) =>
     lab.hosts.find(({ name }) => name === host)?.groups.flatMap(group => ports[group] ?? []) ?? []
-  const wiring = rootless ? userWiring(network, layout, portsOf) : machineWiring(network)
+  const driver = rootless ? rootlessNetworkDriver(network, layout, portsOf) : rootNetworkDriver(network)
 
   const reconnect = once(async () => {
     const record = readRecord(layout.network)
-    if (record && rootless) await wiring.make(record)
+    if (record && rootless) await driver.make(record)
   })
 
-  async function findOwnSetup(): Promise<Setup | undefined> {
+  async function findRequiredSetup(): Promise<Setup | undefined> {
     if (isRoot() || whyUnsupported()) return undefined
-    const packages = new Set([...(await missingPackages()), ...((await needs.listBuildPackages?.()) ?? [])])
-    return findSetup({ packages: [...packages].sort(), mappings: mappingsFor(hosts) })
+    const packages = new Set([...(await missingPackages()), ...((await options.listBuildPackages?.()) ?? [])])
+    return findSetup({ packages: [...packages].sort(), mappings: requiredMapCount(hosts) })
   }
 
   async function find(also: readonly string[] = []): Promise<Map<string, Found>> {
@@ -114,22 +121,22 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
   return {
     name: 'local',
     preflight: () => preflight({ stateFolder, emit }),
-    findSetup: findOwnSetup,
+    findSetup: findRequiredSetup,
     async findBlockers() {
       const why = whyUnsupported()
-      const setup = await findOwnSetup()
+      const setup = await findRequiredSetup()
       const found = await find()
       await Promise.all(hosts.map(({ name, userData }) => readUserData(name, userData, lab.file)))
       // Running hosts have their memory already, and unselected ones are not started.
       const needsStart = (name: string) => ['absent', 'stopped'].includes(found.get(name)?.is ?? 'absent')
       const starting = hosts.filter(({ name }) => lab.selected.includes(name) && needsStart(name))
       const blockers = [
-        await findSettingBlocker(1, forwarding),
-        await findSettingBlocker(mappingsFor(hosts), mappings),
+        await findSysctlBlocker(1, ipForward),
+        await findSysctlBlocker(requiredMapCount(hosts), maxMapCount),
         await findNetworkBlocker(network),
         rootless ? findRootlessBlocker(clients) : undefined,
         setup && describeSetup(setup),
-        await lackOfRoom(
+        await findCapacityBlocker(
           starting.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
           stateFolder,
         ),
@@ -139,7 +146,7 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => lab.selected.includes(name))
       const differs = selected.map(host =>
-        sizeDiffers({ ...host, ...commands(lab, host.name) }, layout.host(host.name)),
+        describeSizeDifferences({ ...host, ...commands(lab, host.name) }, layout.host(host.name)),
       )
       return (await Promise.all(differs)).flat()
     },
@@ -149,17 +156,17 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
     find,
     operatorAddress() {
       const known = readRecord(layout.network)
-      return known && addressIn(known.subnet, operatorNumber)
+      return known && addressIn(known.subnet, operatorAddressIndex)
     },
     findOperatorNamespace: () => findNamespace(layout),
     create: () => ({
       shared: [
         loginKey(lab.name, stateFolder),
-        ...(rootless ? [] : [machineSetting(network, mappingsFor(hosts), mappings)]),
-        labNetwork(network, wiring),
+        ...(rootless ? [] : [sharedSysctl(network, requiredMapCount(hosts), maxMapCount)]),
+        labNetwork(network, driver),
       ],
       hosts: new Map(
-        hosts.map(({ name, memory, cpus, disk, release, userData, urgent }): [string, AnyResource[]] => [
+        hosts.map(({ name, memory, cpus, disk, release, userData, isHighPriority }): [string, AnyResource[]] => [
           name,
           [
             hostKey(name, layout.host(name)),
@@ -174,13 +181,13 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
               host: name,
               memory,
               cpus,
-              urgent,
+              isHighPriority,
               mayGrow: disk !== undefined,
               release,
               stateFolder,
               emit,
               signal,
-              kernel: boots.kernel,
+              kernel: bootFiles.kernel,
               recreate: commands(lab, name).recreate,
               ...(imageOf(name).flavour === 'cloud' ? { userData: () => readUserData(name, userData, lab.file) } : {}),
             }),
@@ -207,14 +214,14 @@ export function localProvider(context: ProviderContext, boots: Boots, needs: Nee
         ]),
       ),
       shared: [
-        noLabNetwork(network, wiring),
-        ...(rootless ? [] : [noMachineSetting(network, mappings)]),
+        noLabNetwork(network, driver),
+        ...(rootless ? [] : [noSharedSysctl(network, maxMapCount)]),
         noLoginKey(lab.name, stateFolder),
       ],
     }),
     pristine(host, kind, id) {
       const { flavour } = imageOf(host)
-      return flavour === 'cloud' ? undefined : pristineAnswer(host, kind, id, flavour)
+      return flavour === 'cloud' ? undefined : predictFirstBootProbe(host, kind, id, flavour)
     },
   }
 }

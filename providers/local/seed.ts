@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path'
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { usageError } from '../../engine/errors.ts'
 import { type DebianRelease, machineArchives, seedDate, sourcesFor } from '../../engine/provider/apt-sources.ts'
-import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
+import { addressIn, operatorAddressIndex } from '../../engine/state/subnet.ts'
 import { hostResolver } from './resolver.ts'
 
 interface SeedSpec {
@@ -35,7 +35,7 @@ export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
   const proxy = aptProxy()
   // A proxy cannot reach the mirror on this machine.
   const direct = ['http', 'https'].map(
-    scheme => `Acquire::${scheme}::Proxy::${addressIn(spec.subnet, operatorNumber)} "DIRECT";\n`,
+    scheme => `Acquire::${scheme}::Proxy::${addressIn(spec.subnet, operatorAddressIndex)} "DIRECT";\n`,
   )
   return tar(
     [
@@ -74,7 +74,7 @@ Name=vec0
 
 [Network]
 Address=${address}/${subnet.split('/')[1]}
-Gateway=${addressIn(subnet, operatorNumber)}
+Gateway=${addressIn(subnet, operatorAddressIndex)}
 LinkLocalAddressing=no
 IPv6AcceptRA=no
 `

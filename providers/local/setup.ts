@@ -5,7 +5,7 @@ import type { Setup } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 
-export interface SetupNeeds {
+export interface SetupRequirements {
   /** Debian packages that are not installed. */
   readonly packages: readonly string[]
   /** Minimum value of vm.max_map_count. */
@@ -28,7 +28,10 @@ const profileFile = '/etc/apparmor.d/rootlesskit'
 const profile = 'abi <abi/4.0>, profile rootlesskit /usr/bin/rootlesskit flags=(unconfined) { userns, }'
 
 /** Undefined if nothing is missing. */
-export function findSetup({ packages, mappings }: SetupNeeds, machine: UserMachine = thisMachine()): Setup | undefined {
+export function findSetup(
+  { packages, mappings }: SetupRequirements,
+  machine: UserMachine = thisMachine(),
+): Setup | undefined {
   const readSysctl = (name: string) => Number(machine.read(`/proc/sys/${name.replaceAll('.', '/')}`) ?? Number.NaN)
   const minima = { 'vm.max_map_count': mappings, 'user.max_user_namespaces': 1, 'kernel.unprivileged_userns_clone': 1 }
   const settings = Object.entries(minima)

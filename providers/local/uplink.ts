@@ -12,7 +12,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
 import { addressIn } from '../../engine/state/subnet.ts'
-import { runHere } from './command.ts'
+import { runLocalScript } from './command.ts'
 import type { UserNamespace } from './namespaces.ts'
 
 /** Reserved for benchmarks (RFC 2544). The usual 10.0.2.0/24 is the network of a laptop that is a VirtualBox guest. */
@@ -84,7 +84,7 @@ export async function startUplink(
   // this machine's loopback.
   const script = sh`${namespace.enter} sysctl -qw net.ipv4.conf.tap0.proxy_arp=1
 ${namespace.enter} ip route replace prohibit ${addressIn(uplinkSubnet, 3)}`
-  await runHere('routing the uplink', script)
+  await runLocalScript('routing the uplink', script)
   const [listed, recorded] = [await listPorts(lab), readPorts(lab)]
   for (const target of targets.filter(target => !(target in listed))) await publish(lab, target, recorded[target])
   writeFileAtomically(portsFile(lab), JSON.stringify({ ...recorded, ...(await listPorts(lab)) }))

@@ -3,14 +3,18 @@ import { absent, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
 import { type NetworkRecord, readRecord } from '../../engine/state/subnet.ts'
-import { runHere } from './command.ts'
+import { runLocalScript } from './command.ts'
 import { labNames, type NetworkSpec } from './names.ts'
 import { closeNamespace, findNamespace, openNamespace } from './namespaces.ts'
-import { makeNetwork, type Wiring } from './network.ts'
+import { createNetworkScript, type NetworkDriver } from './network.ts'
 import { hasUplink, startUplink, stopUplink, uplinkGateway } from './uplink.ts'
 
 /** `portsOf` gives the ports of a host that this machine reaches without SSH. */
-export function userWiring(spec: NetworkSpec, lab: LabLayout, portsOf: (host: string) => readonly number[]): Wiring {
+export function rootlessNetworkDriver(
+  spec: NetworkSpec,
+  lab: LabLayout,
+  portsOf: (host: string) => readonly number[],
+): NetworkDriver {
   const listTargets = ({ addresses }: NetworkRecord): readonly string[] =>
     Object.entries(addresses).flatMap(([host, address]) => [22, ...portsOf(host)].map(port => `${address}:${port}`))
   return {
@@ -25,8 +29,8 @@ export function userWiring(spec: NetworkSpec, lab: LabLayout, portsOf: (host: st
     async make(record) {
       const namespace = await openNamespace(lab)
       const access = { clients: [`${uplinkGateway}/32`], ownsForwarding: false }
-      const script = `${makeNetwork(labNames(spec.lab), record.subnet, access)}\nsysctl -qw net.ipv4.ip_forward=1`
-      await runHere(`making the network of lab ${spec.lab}`, sh`${namespace.enter} sh -euc ${script}`)
+      const script = `${createNetworkScript(labNames(spec.lab), record.subnet, access)}\nsysctl -qw net.ipv4.ip_forward=1`
+      await runLocalScript(`making the network of lab ${spec.lab}`, sh`${namespace.enter} sh -euc ${script}`)
       await startUplink(lab, namespace, listTargets(record), spec.signal ?? new AbortController().signal)
     },
     async remove() {

@@ -1,5 +1,12 @@
 import * as z from 'zod'
-import { type CallTool, callTool, inFlight, parseToolOutput, readToolOutput, toolFailed } from '../shared/call-tool.ts'
+import {
+  type CallTool,
+  callTool,
+  parseToolOutput,
+  readToolOutput,
+  singleFlight,
+  toolFailed,
+} from '../shared/call-tool.ts'
 import { type Instance, readInstances } from './instances.ts'
 import { multipass } from './tool.ts'
 
@@ -37,7 +44,7 @@ export class MultipassClient {
   constructor(signal?: AbortSignal, call: CallTool = callTool) {
     this.#signal = signal
     this.#call = call
-    this.#fetchInstances = inFlight(async () =>
+    this.#fetchInstances = singleFlight(async () =>
       readInstances(await this.#run(['list', '--format', 'json'], limits.query)),
     )
   }
@@ -63,7 +70,7 @@ export class MultipassClient {
     // The client may print its version and still fail, because the daemon does not respond.
     const known = parseTableVersion(text) ?? (output.code === 0 ? undefined : parseJsonVersion(text))
     if (known !== undefined) return known
-    if (output.code === 0) return parseToolOutput(multipass, ['version'], text, versionShape).multipass
+    if (output.code === 0) return parseToolOutput(multipass, ['version'], text, versionSchema).multipass
     const table = parseTableVersion((await runVersion()).stdout.toString('utf8'))
     if (table === undefined) throw toolFailed(multipass, ['version'], output)
     return table
@@ -76,7 +83,7 @@ export class MultipassClient {
       multipass,
       ['info'],
       await this.#run(['info', '--format', 'json', ...names], limits.query),
-      infoShape,
+      infoSchema,
     )
     return new Map(
       Object.entries(info).map(([name, { cpu_count, memory, disks }]) => {
@@ -97,30 +104,30 @@ export class MultipassClient {
     const size = ['--cpus', String(cpus), '--memory', memory, '--disk', disk]
     const timeout = ['--timeout', String(limits.launch)]
     const args = ['launch', release, '--name', name, ...size, ...timeout, '--cloud-init', '-']
-    await this.#act(args, limits.launch + 60, userData)
+    await this.#runAndInvalidate(args, limits.launch + 60, userData)
   }
 
   async start(name: string): Promise<void> {
-    await this.#act(['start', '--timeout', String(limits.start), name], limits.start + 60)
+    await this.#runAndInvalidate(['start', '--timeout', String(limits.start), name], limits.start + 60)
   }
 
   async stop(name: string): Promise<void> {
-    await this.#act(['stop', name], limits.stop)
+    await this.#runAndInvalidate(['stop', name], limits.stop)
   }
 
   /** Recovers a deleted instance; it is stopped afterwards. */
   async recover(name: string): Promise<void> {
-    await this.#act(['recover', name], limits.query)
+    await this.#runAndInvalidate(['recover', name], limits.query)
   }
 
   /**
    * Deletes and purges this one instance in any state. `multipass purge` would also purge other users' deleted ones.
    */
   async purge(name: string): Promise<void> {
-    await this.#act(['delete', '--purge', name], limits.purge)
+    await this.#runAndInvalidate(['delete', '--purge', name], limits.purge)
   }
 
-  async #act(args: readonly string[], limitSeconds: number, stdin?: string): Promise<void> {
+  async #runAndInvalidate(args: readonly string[], limitSeconds: number, stdin?: string): Promise<void> {
     try {
       await this.#run(args, limitSeconds, stdin)
     } finally {
@@ -134,11 +141,11 @@ export class MultipassClient {
   }
 }
 
-const versionShape = z.object({ multipass: z.string() })
+const versionSchema = z.object({ multipass: z.string() })
 const parseTableVersion = (text: string): string | undefined => /^multipass\s+(\d\S*)/.exec(text)?.[1]
 function parseJsonVersion(text: string): string | undefined {
   try {
-    return versionShape.parse(JSON.parse(text)).multipass
+    return versionSchema.parse(JSON.parse(text)).multipass
   } catch {
     return undefined
   }
@@ -146,7 +153,7 @@ function parseJsonVersion(text: string): string | undefined {
 
 /** Some versions print numbers as text, some leave them out. */
 const count = z.union([z.number(), z.string()]).optional()
-const infoShape = z.object({
+const infoSchema = z.object({
   info: z.record(
     z.string(),
     z.object({

@@ -7,8 +7,8 @@ import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import type { Polling } from '../shared/call-tool.ts'
 import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { MultipassClient } from './client.ts'
-import { describe, generateInstanceName, recordedName, recordName, type Status, statusOf } from './instances.ts'
-import { noAddress } from './tool.ts'
+import { describeStatus, generateInstanceName, recordedName, recordName, type Status, statusOf } from './instances.ts'
+import { noAddressAdvice } from './tool.ts'
 
 /** Multipass's own state names: `running`, `suspended` ... */
 type InstanceState = { readonly state: string }
@@ -25,7 +25,7 @@ interface InstanceSpec {
   readonly network: string | undefined
   readonly client: MultipassClient
   /** Called when the instance was launched, not only started. */
-  readonly made?: () => void
+  readonly onCreated?: () => void
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
   readonly polling?: Polling | undefined
@@ -62,7 +62,7 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
           hostKey: { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) },
         })
       await ensureRunning(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
-      if (current.is === 'absent') spec.made?.()
+      if (current.is === 'absent') spec.onCreated?.()
     },
   }
 
@@ -79,7 +79,7 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
       emit({ type: 'wait', host, what: `instance ${name} to run`, detail, limitSeconds: limit, seconds })
     }
     const timeoutError = (status: Pending) =>
-      [...results.values()].find(Boolean) ?? didNotRun(host, name, status, limit)
+      [...results.values()].find(Boolean) ?? notRunningError(host, name, status, limit)
     const commands = { launch, recover: () => client.recover(name), start: () => client.start(name) }
     for (;;) {
       const status = await pollUntil(
@@ -93,7 +93,7 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
       if (status?.is === 'running') return
       const what = status === undefined ? 'launch' : status.is === 'deleted' ? 'recover' : 'start'
       if (results.has(what))
-        throw results.get(what) ?? (status ? didNotRun(host, name, status, limit) : vanished(host, name))
+        throw results.get(what) ?? (status ? notRunningError(host, name, status, limit) : notListedError(host, name))
       emit({ type: 'wait', host, what: `multipass ${what} of ${name}`, limitSeconds: 1800, seconds: 0 })
       results.set(what, await commands[what]().catch((error: unknown) => error))
       signal?.throwIfAborted()
@@ -151,7 +151,7 @@ async function readStatus({ host, network, client }: InstanceSpec, lab: LabLayou
 
 type Waiting = Exclude<Status, { is: 'running' }>
 
-const vanished = (host: string, name: string): AndamioError =>
+const notListedError = (host: string, name: string): AndamioError =>
   new AndamioError({
     code: 'instance-did-not-run',
     message: `Multipass launched ${host} but does not list it`,
@@ -160,13 +160,13 @@ const vanished = (host: string, name: string): AndamioError =>
     next: 'It may have been removed from outside. Run again.',
   })
 
-const didNotRun = (host: string, name: string, status: Waiting, limit: number): AndamioError =>
+const notRunningError = (host: string, name: string, status: Waiting, limit: number): AndamioError =>
   new AndamioError({
     code: 'instance-did-not-run',
     message: `The instance of ${host} did not run with an address within ${limit} s`,
     place: `instance ${name}`,
-    cause: describe(status),
-    next: `See \`multipass info ${name}\`. If it has no address after \`multipass restart ${name}\`, ${noAddress}`,
+    cause: describeStatus(status),
+    next: `See \`multipass info ${name}\`. If it has no address after \`multipass restart ${name}\`, ${noAddressAdvice}`,
   })
 
 interface CloudSpec {

@@ -19,13 +19,13 @@ export interface Instance {
   readonly addresses: readonly string[]
 }
 
-const shape = z.object({
+const listSchema = z.object({
   list: z.array(z.object({ name: z.string(), state: z.string(), ipv4: z.array(z.string()).default([]) })),
 })
 
 /** Parses `multipass list --format json`, by name. Throws `tool-answer-odd`. */
 export function readInstances(text: string): ReadonlyMap<string, Instance> {
-  const { list } = parseToolOutput(multipass, ['list'], text, shape)
+  const { list } = parseToolOutput(multipass, ['list'], text, listSchema)
   return new Map(
     list.map(({ name, state, ipv4 }) => [
       name,
@@ -52,7 +52,7 @@ export function findInstance(host: string, lab: LabLayout, list: Instances, netw
   const status = statusOf(instance, network)
   if (status.is === 'unclear') return { is: 'unknown', why: status.why }
   if (status.is !== 'running')
-    return { is: 'stopped', why: describe(status), ...(status.is === 'transitioning' && { isChanging: true }) }
+    return { is: 'stopped', why: describeStatus(status), ...(status.is === 'transitioning' && { isChanging: true }) }
   const { address } = status
   return {
     is: 'running',
@@ -92,7 +92,7 @@ export function statusOf({ state, addresses }: Instance, network?: string): Stat
 }
 
 /** Describes an instance that is not running. */
-export function describe(status: Exclude<Status, { is: 'running' }>): string {
+export function describeStatus(status: Exclude<Status, { is: 'running' }>): string {
   if (status.is === 'startable') return `it is ${status.state}`
   return status.is === 'deleted' ? 'it is deleted but not purged yet' : status.why
 }
@@ -109,7 +109,7 @@ export const generateInstanceName = (lab: string, host: string): string =>
 const maxHostLength = 30
 
 /** Whether a name has this form for this host, ours or not. Ignores case, as DNS and some file systems do. */
-export function looksLike(lab: string, host: string, name: string): boolean {
+export function matchesInstanceName(lab: string, host: string, name: string): boolean {
   const start = `${lab}-${host.slice(0, maxHostLength)}-`
   const lower = name.toLowerCase()
   return lower.startsWith(start) && /^[0-9a-f]{8}$/.test(lower.slice(start.length))

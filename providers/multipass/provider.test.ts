@@ -7,31 +7,31 @@ import type { Emit } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { type CallTool, toolMissing } from '../shared/call-tool.ts'
-import { convergeHere } from '../testing/converge-here.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
+import { convergePlan } from '../testing/converge-plan.ts'
 import { MultipassClient } from './client.ts'
 import { recordName } from './instances.ts'
 import { multipassProvider } from './provider.ts'
-import { comesUp, multipassHere, size } from './testing/multipass-here.ts'
+import { gradualLaunch, size, useFakeMultipass } from './testing/setup.ts'
 import { multipass } from './tool.ts'
 
-const here = multipassHere()
-const { provider, simulate, calls, ours } = here
+const here = useFakeMultipass()
+const { provider, simulate, calls, instanceNameOf } = here
 const failed = (stderr: string) => ({ code: 2, stdout: '', stderr: `${stderr}\n` })
 
 it('launches an instance with our key and host key, waits for its address, and changes nothing the second time', async () => {
-  simulate({}, comesUp())
-  expect(await convergeHere(provider().create())).toEqual(['login-key test', 'host-key cp', 'multipass-instance cp'])
+  simulate({}, gradualLaunch())
+  expect(await convergePlan(provider().create())).toEqual(['login-key test', 'host-key cp', 'multipass-instance cp'])
   const found = (await provider().find()).get('cp')
   expect(found).toMatchObject({ is: 'running', address: '192.0.2.7', endpoint: { user: 'ubuntu', hostKeyAlias: 'cp' } })
-  expect(await convergeHere(provider().create())).toEqual([])
+  expect(await convergePlan(provider().create())).toEqual([])
 
   const [launch = ''] = calls('launch')
   expect(launch).toMatch(/^launch 24\.04 --name test-cp-[0-9a-f]{8} --cpus 2 --memory 2G --disk 16G .*--cloud-init -$/)
   const { hostKey, knownHosts } = labLayout(here.state).host('cp')
   const secret = readFileSync(hostKey, 'utf8')
   expect(launch).not.toContain(secret.split('\n')[1])
-  const { userData = '' } = here.standIn.remembered.instances[ours('cp')] ?? {}
+  const { userData = '' } = here.standIn.fakeState.instances[instanceNameOf('cp')] ?? {}
   expect(parse(userData)).toEqual({
     hostname: 'cp',
     manage_etc_hosts: false,
@@ -51,13 +51,13 @@ it('predicts some answers of a missing instance, unless it has another release',
 })
 
 it('records the answers of the first instance of a release', async () => {
-  simulate({}, comesUp())
+  simulate({}, gradualLaunch())
   const swap = ['swap', 'off'] as const
   const result = new Map([[{ kind: 'swap', id: 'off' }, present({ active: [], atBoot: true })]])
   provider().onProbed?.('cp', result)
   expect(provider().pristine('cp', ...swap)).toBeUndefined()
   const first = provider()
-  await convergeHere(first.create())
+  await convergePlan(first.create())
   first.onProbed?.('cp', result)
   expect(provider().pristine('cp', ...swap)).toEqual(present({ active: [], atBoot: true }))
   expect(provider({ cp: size }, { release: 'lts' }).pristine('cp', ...swap)).toBeUndefined()
@@ -80,8 +80,8 @@ it('shows a missing instance with its size in the plan, without calling Multipas
 
 it('continues with an instance of an earlier run, and launches no second one', async () => {
   recordName(labLayout(here.state).host('cp'), 'test-cp-00c0ffee')
-  simulate({ 'test-cp-00c0ffee': { state: 'Starting', ipv4: [], later: comesUp().guest.later } })
-  expect(await convergeHere(provider().create())).toContain('multipass-instance cp')
+  simulate({ 'test-cp-00c0ffee': { state: 'Starting', ipv4: [], later: gradualLaunch().guest.later } })
+  expect(await convergePlan(provider().create())).toContain('multipass-instance cp')
   expect(calls('launch')).toEqual([])
 })
 
@@ -89,7 +89,7 @@ it.each(['Stopped', 'Suspended', 'Delayed Shutdown', 'STOPPED', 'Deleted'])('sta
   recordName(labLayout(here.state).host('cp'), 'test-cp-00c0ffee')
   simulate({ 'test-cp-00c0ffee': { state: was, ipv4: [] } })
   expect((await provider().find()).get('cp')).toMatchObject({ is: 'stopped' })
-  expect(await convergeHere(provider().create())).toContain('multipass-instance cp')
+  expect(await convergePlan(provider().create())).toContain('multipass-instance cp')
   expect((await provider().find()).get('cp')).toMatchObject({ is: 'running' })
   expect(calls('recover').length).toBe(was === 'Deleted' ? 1 : 0)
   expect(calls('launch')).toEqual([])
@@ -106,24 +106,24 @@ it.each([
     is: 'unknown',
     why: `Multipass reports its state as ${was.toLowerCase()}`,
   })
-  await expect(convergeHere(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
+  await expect(convergePlan(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
   expect(calls('start')).toEqual([])
-  expect(await convergeHere(provider().destroy())).toContain('multipass-instance cp')
+  expect(await convergePlan(provider().destroy())).toContain('multipass-instance cp')
 })
 
 it('removes its own instances, also those of hosts that left the inventory, and nothing else', async () => {
   simulate({})
-  await convergeHere(provider({ cp: size, worker1: size }).create())
-  const gone = ours('worker1')
+  await convergePlan(provider({ cp: size, worker1: size }).create())
+  const gone = instanceNameOf('worker1')
   const theirs = { state: 'Running', ipv4: ['192.0.2.8'] }
-  simulate({ ...here.standIn.remembered.instances, cp: theirs, 'test-cp': theirs, 'test-cp-deadbeef': theirs })
-  expect(await convergeHere(provider().destroy())).toEqual(
+  simulate({ ...here.standIn.fakeState.instances, cp: theirs, 'test-cp': theirs, 'test-cp-deadbeef': theirs })
+  expect(await convergePlan(provider().destroy())).toEqual(
     expect.arrayContaining(['multipass-instance cp', 'multipass-instance worker1', 'host-key cp', 'login-key test']),
   )
-  expect(Object.keys(here.standIn.remembered.instances)).toEqual(['cp', 'test-cp', 'test-cp-deadbeef'])
+  expect(Object.keys(here.standIn.fakeState.instances)).toEqual(['cp', 'test-cp', 'test-cp-deadbeef'])
   expect(calls(`delete --purge ${gone}`).length).toBe(1)
   expect(calls('purge')).toEqual([])
-  expect(await convergeHere(provider().destroy())).toEqual([])
+  expect(await convergePlan(provider().destroy())).toEqual([])
 })
 
 it('uses the address in the network from the inventory', async () => {
@@ -140,23 +140,23 @@ it('uses the address in the network from the inventory', async () => {
 })
 
 it('reports how the size of an instance differs', async () => {
-  simulate({}, comesUp())
-  await convergeHere(provider().create())
+  simulate({}, gradualLaunch())
+  await convergePlan(provider().create())
   expect(await provider().unappliedDifferences?.()).toEqual([])
   const [sentence = '', ...more] = (await provider({ cp: { memory: '4G', cpus: 1 } }).unappliedDifferences?.()) ?? []
   expect(more).toEqual([])
   expect(sentence).toContain('cp keeps its size (cpus: 2, not 1; memory: 1.9 GiB, not 4G)')
-  expect(sentence).toContain(`multipass set local.${ours('cp')}.memory=4G`)
+  expect(sentence).toContain(`multipass set local.${instanceNameOf('cp')}.memory=4G`)
 })
 
 it('continues after a reported launch failure, shows it, and succeeds if the instance runs', async () => {
   const result = failed(
     'launch failed: The following errors occurred:\ntimed out waiting for initialization to complete',
   )
-  simulate({}, { result, ...comesUp() })
+  simulate({}, { result, ...gradualLaunch() })
   const details: string[] = []
   const emit: Emit = event => event.type === 'wait' && event.detail && details.push(event.detail)
-  expect(await convergeHere(provider({ cp: size }, {}, emit).create())).toContain('multipass-instance cp')
+  expect(await convergePlan(provider({ cp: size }, {}, emit).create())).toContain('multipass-instance cp')
   expect(details).toContain(
     'it is starting; multipass launch: launch failed: The following errors occurred: timed out waiting for initialization to complete',
   )
@@ -165,7 +165,7 @@ it('continues after a reported launch failure, shows it, and succeeds if the ins
 it('reports why a launch failed, with advice; the next run uses the same name', async () => {
   const result = failed('launch failed: Unable to find an image matching "24.04" in remote "".')
   simulate({}, { result, guest: null })
-  await expect(convergeHere(provider().create())).rejects.toMatchObject({
+  await expect(convergePlan(provider().create())).rejects.toMatchObject({
     failure: {
       code: 'tool-failed',
       message: 'multipass launch failed',
@@ -173,10 +173,10 @@ it('reports why a launch failed, with advice; the next run uses the same name', 
       next: expect.stringContaining('multipass find'),
     },
   })
-  const name = ours('cp')
+  const name = instanceNameOf('cp')
   simulate({})
-  expect(await convergeHere(provider().create())).toEqual(['multipass-instance cp'])
-  expect(Object.keys(here.standIn.remembered.instances)).toEqual([name])
+  expect(await convergePlan(provider().create())).toEqual(['multipass-instance cp'])
+  expect(Object.keys(here.standIn.fakeState.instances)).toEqual([name])
 })
 
 it('refuses a lab name that others use, in upper or lower case', async () => {
@@ -189,17 +189,19 @@ it('refuses a lab name that others use, in upper or lower case', async () => {
 })
 
 it('refuses a version that is too old', async () => {
-  here.standIn.remembered.version = '1.10.1'
+  here.standIn.fakeState.version = '1.10.1'
   expect(await provider().findBlockers?.()).toMatchObject([
     { code: 'tool-too-old', message: 'multipass 1.10.1 is too old', cause: 'its option --memory came with 1.11' },
   ])
 })
 
 it('reports instances as unknown if Multipass is missing, and how to install it', async () => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   const gone: CallTool = () => Promise.reject(new AndamioError(toolMissing(multipass)))
   const client = new MultipassClient(undefined, gone)
-  const without = multipassProvider(labHere('multipass', { cp: size, worker1: size }, {}, here.state), { client })
+  const without = multipassProvider(createTestContext('multipass', { cp: size, worker1: size }, {}, here.state), {
+    client,
+  })
   const found = await without.find()
   expect(found.get('cp')).toEqual({ is: 'unknown', why: 'multipass is not installed on this machine' })
   expect(found.get('worker1')).toEqual({ is: 'absent' })
@@ -211,7 +213,7 @@ it('reports instances as unknown if Multipass is missing, and how to install it'
 it('gives up on an instance that gets no address, and says so', async () => {
   simulate({}, { guest: { later: [{ state: 'Running' }] } })
   const hasty = provider({ cp: size }, {}, undefined, { limit: 0.05, every: 0.01 })
-  await expect(convergeHere(hasty.create())).rejects.toMatchObject({
+  await expect(convergePlan(hasty.create())).rejects.toMatchObject({
     failure: {
       code: 'instance-did-not-run',
       cause: 'it runs, but Multipass shows no address of it',
@@ -223,12 +225,12 @@ it('gives up on an instance that gets no address, and says so', async () => {
 it('continues after a reported start failure if the instance runs, and fails if it does not', async () => {
   recordName(labLayout(here.state).host('cp'), 'test-cp-00c0ffee')
   simulate({ 'test-cp-00c0ffee': { state: 'Stopped', ipv4: [] } })
-  here.standIn.remembered.start = { state: 'Starting', later: comesUp().guest.later }
-  await convergeHere(provider().create())
+  here.standIn.fakeState.start = { state: 'Starting', later: gradualLaunch().guest.later }
+  await convergePlan(provider().create())
   expect((await provider().find()).get('cp')).toMatchObject({ is: 'running' })
   simulate({ 'test-cp-00c0ffee': { state: 'Stopped', ipv4: [] } })
-  here.standIn.remembered.start = { state: 'Stopped' }
-  await expect(convergeHere(provider().create())).rejects.toMatchObject({
+  here.standIn.fakeState.start = { state: 'Stopped' }
+  await expect(convergePlan(provider().create())).rejects.toMatchObject({
     failure: {
       code: 'tool-failed',
       cause: 'start failed: The following errors occurred: test-cp-00c0ffee: timed out waiting for response',
@@ -239,13 +241,13 @@ it('continues after a reported start failure if the instance runs, and fails if 
 
 it('stops running instances only, and starts the same ones again', async () => {
   const two = { cp: size, worker1: size }
-  const stop = () => convergeHere({ shared: [], hosts: provider(two).stop?.() ?? new Map() })
+  const stop = () => convergePlan({ shared: [], hosts: provider(two).stop?.() ?? new Map() })
   expect(await stop()).toEqual([])
-  await convergeHere(provider(two).create())
-  here.standIn.remembered.instances[ours('worker1')] = { state: 'Suspended', ipv4: [] }
+  await convergePlan(provider(two).create())
+  here.standIn.fakeState.instances[instanceNameOf('worker1')] = { state: 'Suspended', ipv4: [] }
   expect(await stop()).toEqual(['multipass-instance cp'])
   expect(await stop()).toEqual([])
-  expect(calls('stop')).toEqual([`stop ${ours('cp')}`])
-  expect(await convergeHere(provider(two).create())).toEqual(['multipass-instance cp', 'multipass-instance worker1'])
+  expect(calls('stop')).toEqual([`stop ${instanceNameOf('cp')}`])
+  expect(await convergePlan(provider(two).create())).toEqual(['multipass-instance cp', 'multipass-instance worker1'])
   expect(calls('launch')).toHaveLength(2)
 })

@@ -1,22 +1,27 @@
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { type Found, orphanAdvice, type Provider, type ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
-import { everyHost, formatGiB, inBytes, type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { everyHost, formatGiB, type LabLayout, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
-import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
+import {
+  clockAssertion,
+  predictCustomImageProbe,
+  predictStockImageProbe,
+  preflightChecks,
+} from '../shared/preflight.ts'
 import { MultipassClient } from './client.ts'
 import { multipassInstance, noMultipassInstance, stoppedMultipassInstance } from './instance.ts'
-import { findInstance, type Instances, looksLike, recordedName, recordName } from './instances.ts'
+import { findInstance, type Instances, matchesInstanceName, recordedName, recordName } from './instances.ts'
 import { multipass } from './tool.ts'
 
 /** Replaced in tests. */
-export interface MultipassParts {
+export interface MultipassOptions {
   readonly client?: MultipassClient
   readonly polling?: Polling
 }
@@ -28,12 +33,12 @@ const defaults = { release: '24.04', disk: '16G' }
  * Multipass instances on this machine: Ubuntu for this machine's architecture, set up by cloud-init with our login key
  * and host key. They survive the run that starts them.
  */
-export function multipassProvider(context: ProviderContext, parts: MultipassParts = {}): Provider {
+export function multipassProvider(context: ProviderContext, options: MultipassOptions = {}): Provider {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
-  const { client = new MultipassClient(signal), polling } = parts
+  const { client = new MultipassClient(signal), polling } = options
   const layout = labLayout(stateFolder)
   const { release = defaults.release, network } = lab.settings as SettingsOf<'multipass'>
-  const hosts = lab.hosts.map(({ name, size }) => ({ name, ...(size as SizeOf<'multipass'>) }))
+  const hosts = lab.hosts.map(({ name, size }) => ({ name, ...(size as HostFieldsOf<'multipass'>) }))
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
   const diskOf = new Map(hosts.map(({ name, disk }) => [name, disk]))
@@ -43,14 +48,14 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
     ...preflightChecks(stateFolder, () => findBlockers(client, lab.name, names, layout)),
     async recover() {
       for (const instance of (await client.list()).keys()) {
-        const host = names.find(name => looksLike(lab.name, name, instance))
+        const host = names.find(name => matchesInstanceName(lab.name, name, instance))
         if (host !== undefined) recordName(layout.host(host), instance)
       }
     },
     async unappliedDifferences() {
       const up = commandFor(lab, 'up')
       const candidates = hosts.filter(({ name }) => lab.selected.includes(name))
-      return sizeDiffers(
+      return describeSizeDifferences(
         client,
         candidates.flatMap(({ name, memory, cpus, disk = defaults.disk }) => {
           const instance = recordedName(layout.host(name))
@@ -72,8 +77,8 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
       hosts: new Map(
         hosts.map(({ name, memory, cpus, disk = defaults.disk }): [string, AnyResource[]] => {
           const spec = { lab: lab.name, host: name, stateFolder, release, memory, cpus, disk, network }
-          const made = () => fresh.add(name)
-          const instance = multipassInstance({ ...spec, made, client, emit, signal, polling })
+          const onCreated = () => fresh.add(name)
+          const instance = multipassInstance({ ...spec, onCreated, client, emit, signal, polling })
           return [name, [hostKey(name, layout.host(name)), instance]]
         }),
       ),
@@ -89,12 +94,12 @@ export function multipassProvider(context: ProviderContext, parts: MultipassPart
       ),
       shared: [noLoginKey(lab.name, stateFolder)],
     }),
-    ...knownImage({
+    ...createProbePredictor({
       record: new ImageRecord(join(cacheFolder, 'multipass', 'releases'), clockAssertion),
       // Images of a release are updated every few weeks, but the probe results stay the same.
       image: host => `${release} ${process.arch} ${diskOf.get(host) ?? defaults.disk}`,
       fresh,
-      sure: release === defaults.release ? pristineGuest : pristineCustomGuest,
+      predict: release === defaults.release ? predictStockImageProbe : predictCustomImageProbe,
     }),
   }
 }
@@ -108,9 +113,9 @@ export async function findBlockers(
 ): Promise<readonly Failure[]> {
   try {
     const version = await client.version()
-    if (isOlder(version, multipass.oldest.version)) return [toolTooOld(multipass, version)]
+    if (isOlder(version, multipass.minimum.version)) return [toolTooOld(multipass, version)]
     const foreign = [...(await client.list()).keys()].filter(name =>
-      hosts.some(host => looksLike(lab, host, name) && recordedName(layout.host(host)) !== name),
+      hosts.some(host => matchesInstanceName(lab, host, name) && recordedName(layout.host(host)) !== name),
     )
     return foreign.length > 0 ? [nameConflict(lab, foreign)] : []
   } catch (error) {
@@ -141,7 +146,10 @@ export interface SizeSpec {
 const tolerance = { least: 0.8, most: 1.02 }
 
 /** Describes how an instance's size differs from the inventory, and how to change it: one sentence each. */
-export async function sizeDiffers(client: MultipassClient, specs: readonly SizeSpec[]): Promise<readonly string[]> {
+export async function describeSizeDifferences(
+  client: MultipassClient,
+  specs: readonly SizeSpec[],
+): Promise<readonly string[]> {
   const listed = specs.length === 0 ? new Map() : await client.list()
   const candidates = specs.filter(({ instance }) => listed.get(instance)?.state === 'running')
   const sizes = await client.sizes(candidates.map(({ instance }) => instance))
@@ -162,6 +170,6 @@ export async function sizeDiffers(client: MultipassClient, specs: readonly SizeS
 
 function describeSizeDrift(what: string, actual: number | undefined, configured: string): string[] {
   if (actual === undefined) return []
-  const share = actual / inBytes(configured)
+  const share = actual / sizeToBytes(configured)
   return share >= tolerance.least && share <= tolerance.most ? [] : [`${what}: ${formatGiB(actual)}, not ${configured}`]
 }

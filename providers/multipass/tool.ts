@@ -1,25 +1,25 @@
 import type { Tool } from '../shared/call-tool.ts'
 
-const daemon =
+const daemonAdvice =
   'Check that its service runs and that you may use it: on Linux `snap services multipass` and the group that owns ' +
   '/var/snap/multipass/common/multipass_socket; on macOS and Windows start Multipass itself.'
 
 /** Instances get their addresses from a DHCP server on this machine (canonical/multipass#2387). */
-export const noAddress =
+export const noAddressAdvice =
   'a firewall or VPN of this machine may block DHCP. On macOS, allow /usr/libexec/bootpd in System Settings > Network > ' +
   'Firewall > Options, and turn off "Block all incoming connections".'
 
 export const multipass: Tool = {
   name: 'multipass',
-  elsewhere: ['/snap/bin', '/var/lib/snapd/snap/bin', '/usr/local/bin', '/opt/homebrew/bin'],
-  oldest: { version: '1.11', for: 'its option --memory' },
-  install:
+  extraSearchPaths: ['/snap/bin', '/var/lib/snapd/snap/bin', '/usr/local/bin', '/opt/homebrew/bin'],
+  minimum: { version: '1.11', for: 'its option --memory' },
+  installAdvice:
     'Install a current one: `sudo snap install multipass` on Linux, `brew install --cask multipass` on macOS; or take ' +
     'hosts from elsewhere (--inventory local, vagrant, static).',
-  whenSilent:
+  timeoutAdvice:
     'Its service hangs: restart it (`sudo snap restart multipass`, or quit and start Multipass), then run again.',
-  explains: [
-    { when: /socket access denied|cannot connect to the multipass socket|daemon/i, next: daemon },
+  errorAdvice: [
+    { when: /socket access denied|cannot connect to the multipass socket|daemon/i, next: daemonAdvice },
     {
       when: /not authenticated/i,
       next: 'Run `multipass authenticate` with the passphrase that was set at its installation (`multipass set local.passphrase`), then run again.',
@@ -42,7 +42,7 @@ export const multipass: Tool = {
     },
     {
       when: /timed out/i,
-      next: `Run again: the next run continues with the instance. If \`multipass info\` shows no address for it, ${noAddress}`,
+      next: `Run again: the next run continues with the instance. If \`multipass info\` shows no address for it, ${noAddressAdvice}`,
     },
   ],
 }

@@ -18,11 +18,11 @@ beforeEach(() => void vi.stubEnv('PATH', `${folder}${delimiter}${process.env.PAT
 
 const tool: Tool = {
   name: 'hypervisor',
-  elsewhere: [],
-  oldest: { version: '2.1', for: 'its option --json' },
-  install: 'Install it.',
-  whenSilent: 'Restart its service.',
-  explains: [
+  extraSearchPaths: [],
+  minimum: { version: '2.1', for: 'its option --json' },
+  installAdvice: 'Install it.',
+  timeoutAdvice: 'Restart its service.',
+  errorAdvice: [
     { when: /denied/i, next: 'Join its group.' },
     { when: /no space/i, next: 'Make room.' },
   ],

@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path'
 import type * as z from 'zod'
 import type { ExecResult } from '../../engine/connection/connection.ts'
 import { firstLine, lastLines } from '../../engine/connection/failures.ts'
-import { exitOf } from '../../engine/connection/local.ts'
+import { toExitStatus } from '../../engine/connection/local.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import type { Failure } from '../../engine/report/events.ts'
@@ -27,7 +27,7 @@ const here = 'this machine'
  * even be started, and `tool-silent` on timeout.
  */
 export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> {
-  const program = await findProgram(tool.name, tool.elsewhere)
+  const program = await findProgram(tool.name, tool.extraSearchPaths)
   if (program === undefined) throw new AndamioError(toolMissing(tool))
   const { args, limitSeconds, stdin, env, signal } = call
   const { stopped, startError, stdout, stderr, ...end } = await runProgram(program, args, {
@@ -43,7 +43,7 @@ export async function callTool(tool: Tool, call: ToolCall): Promise<ExecResult> 
   if (stopped === 'aborted') throw signal?.reason
   if (stopped === 'timeout') throw timeoutError(tool, call, lastLines(stderr))
   if (startError) throw startFailure(tool, program, startError)
-  return { ...exitOf(end), stdout, stderr }
+  return { ...toExitStatus(end), stdout, stderr }
 }
 
 /** Returns the tool's output. Also throws `tool-failed` on a bad exit status, with its last lines and advice. */
@@ -62,7 +62,7 @@ export function toolFailed(
 ): AndamioError {
   // Skip headings such as "The following errors occurred:", which do not name the cause.
   const lines = lastLines(output.replace(/^(.*:)[ \t]*\n\s*(?=\S)/, '$1 '))
-  const explained = tool.explains.find(({ when }) => when.test(output))
+  const explained = tool.errorAdvice.find(({ when }) => when.test(output))
   const status = result.signal ? `it was ended by ${result.signal}` : `it ended with status ${result.code}`
   const cause = lines.length > 0 ? firstLine(lines[0] ?? '', 200) : `${status}, without any output`
   return new AndamioError({
@@ -88,14 +88,14 @@ export function unexpectedOutput(tool: Tool, args: readonly string[], why: strin
 }
 
 /** Parses JSON of a known shape; further fields are ignored. Throws `tool-answer-odd`, which shows the output. */
-export function parseToolOutput<T>(tool: Tool, args: readonly string[], text: string, shape: z.ZodType<T>): T {
+export function parseToolOutput<T>(tool: Tool, args: readonly string[], text: string, schema: z.ZodType<T>): T {
   let value: unknown
   try {
     value = JSON.parse(text)
   } catch (error) {
     throw unexpectedOutput(tool, args, `it is not JSON: ${(error as Error).message}`, text)
   }
-  const result = shape.safeParse(value)
+  const result = schema.safeParse(value)
   if (result.success) return result.data
   const [issue] = result.error.issues
   const path = issue?.path.join('.') || 'the whole'
@@ -111,13 +111,13 @@ const errorTextOf = ({ stdout, stderr }: ExecResult): string =>
 const formatCommand = ({ name }: Tool, [command = '']: readonly string[]): string => `${name} ${command}`.trim()
 
 /** The program exists, but its interpreter does not, or it is for another architecture. */
-const startFailure = ({ name, install }: Tool, program: string, { message }: Error): AndamioError =>
+const startFailure = ({ name, installAdvice }: Tool, program: string, { message }: Error): AndamioError =>
   new AndamioError({
     code: 'tool-failed',
     message: `${name} cannot be started on this machine`,
     place: program,
     cause: `commands cannot be started: ${message}`,
-    next: `Check that file: its interpreter is missing, or it is for another architecture. ${install}`,
+    next: `Check that file: its interpreter is missing, or it is for another architecture. ${installAdvice}`,
   })
 
 function timeoutError(tool: Tool, { args, limitSeconds }: ToolCall, stderr: readonly string[]): AndamioError {
@@ -127,21 +127,21 @@ function timeoutError(tool: Tool, { args, limitSeconds }: ToolCall, stderr: read
     place: here,
     cause: 'it was killed, but what it started may continue',
     ...(stderr.length > 0 ? { stderr } : {}),
-    next: tool.whenSilent,
+    next: tool.timeoutAdvice,
   })
 }
 
 /**
- * Full path of a program, from PATH or `elsewhere`: sudo and graphical sessions omit folders that a shell has.
+ * Full path of a program, from PATH or `extraSearchPaths`: sudo and graphical sessions omit folders that a shell has.
  * In WSL2 it may be a Windows program, `NAME.exe`. Undefined if it is in none.
  */
 export async function findProgram(
   name: string,
-  elsewhere: readonly string[],
+  extraSearchPaths: readonly string[],
   path: string = process.env.PATH ?? '',
 ): Promise<string | undefined> {
   // An empty entry in PATH means the working directory. Skip it, so that nothing is run from there by accident.
-  const folders = [...path.split(delimiter), ...elsewhere].filter(Boolean)
+  const folders = [...path.split(delimiter), ...extraSearchPaths].filter(Boolean)
   for (const file of [name, `${name}.exe`].flatMap(each => folders.map(folder => join(folder, each))))
     if (await isExecutable(file)) return file
   return undefined
@@ -162,18 +162,18 @@ export interface Tool {
   /** Name of the program: `multipass`. */
   readonly name: string
   /** Folders outside PATH where its installers put it. */
-  readonly elsewhere: readonly string[]
+  readonly extraSearchPaths: readonly string[]
   /** The oldest version with a feature that we need, and that feature. */
-  readonly oldest: { readonly version: string; readonly for: string }
+  readonly minimum: { readonly version: string; readonly for: string }
   /** How to install it, as a sentence. */
-  readonly install: string
+  readonly installAdvice: string
   /** Advice after a timeout, as a sentence. */
-  readonly whenSilent: string
+  readonly timeoutAdvice: string
   /** Advice for its error messages; the first match wins. */
-  readonly explains: readonly Explanation[]
+  readonly errorAdvice: readonly ErrorAdvice[]
 }
 
-interface Explanation {
+interface ErrorAdvice {
   readonly when: RegExp
   readonly next: string
 }
@@ -189,20 +189,20 @@ export function isOlder(version: string, oldest: string): boolean {
   return false
 }
 
-export const toolMissing = ({ name, install }: Tool): Failure => ({
+export const toolMissing = ({ name, installAdvice }: Tool): Failure => ({
   code: 'tool-missing',
   message: `${name} is not installed on this machine`,
   place: 'this machine',
   cause: `${name} is neither in PATH nor in its usual folders`,
-  next: install,
+  next: installAdvice,
 })
 
-export const toolTooOld = ({ name, oldest, install }: Tool, version: string): Failure => ({
+export const toolTooOld = ({ name, minimum, installAdvice }: Tool, version: string): Failure => ({
   code: 'tool-too-old',
   message: `${name} ${version} is too old`,
   place: 'this machine',
-  cause: `${oldest.for} came with ${oldest.version}`,
-  next: install,
+  cause: `${minimum.for} came with ${minimum.version}`,
+  next: installAdvice,
 })
 
 /** All callers share one request. */
@@ -215,7 +215,7 @@ export function once<T>(request: () => Promise<T>): () => Promise<T> {
 }
 
 /** Concurrent callers share one request; later callers start a new one. */
-export function inFlight<T>(request: () => Promise<T>): () => Promise<T> {
+export function singleFlight<T>(request: () => Promise<T>): () => Promise<T> {
   let promise: Promise<T> | undefined
   return () => {
     promise ??= request().finally(() => {

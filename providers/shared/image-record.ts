@@ -32,31 +32,31 @@ export class ImageRecord {
   }
 
   /** Whether any image was recorded before. */
-  get some(): boolean {
+  get hasEntries(): boolean {
     return existsSync(this.#folder) && readdirSync(this.#folder).length > 0
   }
 
   /** Undefined if no answer was recorded. */
-  answer(image: string, host: string, kind: string, id: string): Answer<Json> | undefined {
-    const answer = this.#read(image)[withoutName(keyOf(kind, id), host)]
-    return answer ? withName(answer, host) : undefined
+  lookUp(image: string, host: string, kind: string, id: string): Answer<Json> | undefined {
+    const lookUp = this.#read(image)[insertHostPlaceholder(keyOf(kind, id), host)]
+    return lookUp ? fillHostPlaceholder(lookUp, host) : undefined
   }
 
   /** Records the first probe result of each resource, for a host created in this run. */
-  learn(
+  save(
     image: string,
     host: string,
     answers: Iterable<readonly [kind: string, id: string, answer: Answer<Json>]>,
   ): void {
     const record = this.#read(image)
     let changed = false
-    for (const [kind, id, answer] of answers) {
-      const key = withoutName(keyOf(kind, id), host)
+    for (const [kind, id, lookUp] of answers) {
+      const key = insertHostPlaceholder(keyOf(kind, id), host)
       const answerId = JSON.stringify([host, key])
-      if (this.#answered.has(answerId) || answer.is === 'unknown' || this.#machineSpecific.test(keyOf(kind, id)))
+      if (this.#answered.has(answerId) || lookUp.is === 'unknown' || this.#machineSpecific.test(keyOf(kind, id)))
         continue
       this.#answered.add(answerId)
-      const hostIndependent = withoutName(answer, host)
+      const hostIndependent = insertHostPlaceholder(lookUp, host)
       const before = record[key]
       if (before === null || JSON.stringify(before) === JSON.stringify(hostIndependent)) continue
       record[key] = before === undefined ? hostIndependent : mergeAnswers(before, hostIndependent)
@@ -91,7 +91,7 @@ const nameHash = (host: string): string => sha256(`${host}\n`)
  * Replaces the host's name in an answer by a placeholder, so that it fits any host. Replaces whole strings and final
  * words only.
  */
-export function withoutName<T>(value: T, host: string): T {
+export function insertHostPlaceholder<T>(value: T, host: string): T {
   return mapStrings(value, text =>
     text === nameHash(host)
       ? nameHashPlaceholder
@@ -101,7 +101,7 @@ export function withoutName<T>(value: T, host: string): T {
   )
 }
 
-export function withName<T>(value: T, host: string): T {
+export function fillHostPlaceholder<T>(value: T, host: string): T {
   return mapStrings(value, text =>
     text.replaceAll(nameHashPlaceholder, nameHash(host)).replaceAll(hostPlaceholder, host),
   )
@@ -120,38 +120,38 @@ function mapStrings<T>(value: T, map: (text: string) => string): T {
 /** Key of a resource's answer in the record. */
 export const keyOf = (kind: string, id: string): string => `${kind} ${id}`
 
-interface KnownImage {
+interface PredictorOptions {
   readonly record: ImageRecord
   /** Name of a host's image, different for each version; undefined if it is not known yet. */
   image(host: string): string | undefined
   /** Hosts created in this run. They are still unchanged. */
   readonly fresh: ReadonlySet<string>
   /** Probe results that hold for every such image, and need no recording. */
-  sure(host: string, kind: string, id: string): Answer<Json> | undefined
+  predict(host: string, kind: string, id: string): Answer<Json> | undefined
 }
 
 /**
- * Predicts probe results of hosts that do not exist yet, for `--check`: from `sure` if possible, otherwise from those
+ * Predicts probe results of hosts that do not exist yet, for `--check`: from `predict` if possible, otherwise from those
  * recorded on earlier hosts with the same image.
  */
-export const knownImage = ({
+export const createProbePredictor = ({
   record,
   image,
   fresh,
-  sure,
-}: KnownImage): Required<Pick<Provider, 'pristine' | 'onProbed'>> => ({
+  predict,
+}: PredictorOptions): Required<Pick<Provider, 'pristine' | 'onProbed'>> => ({
   pristine(host, kind, id) {
     const name = image(host)
-    return sure(host, kind, id) ?? (name === undefined ? undefined : record.answer(name, host, kind, id))
+    return predict(host, kind, id) ?? (name === undefined ? undefined : record.lookUp(name, host, kind, id))
   },
   onProbed(host, answers) {
     const name = fresh.has(host) ? image(host) : undefined
     if (name === undefined) return
     const rows = [...answers].map(([{ kind, id }, answer]) => [kind, id, answer] as const)
-    record.learn(
+    record.save(
       name,
       host,
-      rows.filter(([kind, id]) => !sure(host, kind, id)),
+      rows.filter(([kind, id]) => !predict(host, kind, id)),
     )
   },
 })

@@ -10,8 +10,8 @@ import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
 import { readJump } from '../../engine/connection/ssh-jump.ts'
 import type { Problem } from '../../engine/errors.ts'
 import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
-import type { RefuseHost } from '../../engine/inventory/parse.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Found, Provider, ProviderContext, ProviderPlan } from '../../engine/provider/provider.ts'
 
 const lookupSeconds = 5
@@ -41,31 +41,34 @@ export function staticProvider({ lab }: ProviderContext): Provider {
  */
 export function configOf({ settings, file }: LabHosts): SshConfig | undefined {
   const { sshConfig } = settings as SettingsOf<'static'>
-  return sshConfig === 'none' ? undefined : new SshConfig(sshConfig && besideInventory(sshConfig, file))
+  return sshConfig === 'none' ? undefined : new SshConfig(sshConfig && resolveInventoryPath(sshConfig, file))
 }
 
 /** How to log in to a host: settings from the inventory first, then from ssh's files for its address or its name. */
 export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: SshConfig | undefined): SshEndpoint {
-  const host = { ...(lab.settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
+  const host = { ...(lab.settings as SettingsOf<'static'>), ...(size as HostFieldsOf<'static'>) }
   const { port, user, agent } = host
   const request = {
     host: host.address ?? name,
     port,
     user,
     agent,
-    identityFiles: host.key === undefined ? undefined : [besideInventory(host.key, lab.file)],
+    identityFiles: host.key === undefined ? undefined : [resolveInventoryPath(host.key, lab.file)],
     // The inventory has validated them.
     jump: host.jump?.map(text => readJump(text) ?? { address: text }),
   }
   const endpoint = endpointOf(request, config, 'root')
   const { sudoPassword } = host
   if (sudoPassword === undefined || endpoint.user === 'root') return endpoint
-  return { ...endpoint, sudoPassword: sudoPassword === 'ask' ? sudoPassword : besideInventory(sudoPassword, lab.file) }
+  return {
+    ...endpoint,
+    sudoPassword: sudoPassword === 'ask' ? sudoPassword : resolveInventoryPath(sudoPassword, lab.file),
+  }
 }
 
 async function findHost(host: InventoryHost, lab: LabHosts, config: SshConfig | undefined): Promise<Found> {
   const endpoint = loginOf(host, lab, config)
-  const { internal } = host.size as SizeOf<'static'>
+  const { internal } = host.size as HostFieldsOf<'static'>
   return { is: 'running', endpoint, address: internal ?? (await resolveAddress(endpoint.address)) }
 }
 
@@ -80,15 +83,15 @@ async function resolveAddress(address: string): Promise<string> {
 }
 
 /** Paths in an inventory are relative to its file; `~` is the operator's home. */
-export const besideInventory = (path: string, file: string): string =>
+export const resolveInventoryPath = (path: string, file: string): string =>
   path.startsWith('~/') ? join(homedir(), path.slice(2)) : resolve(file, '..', path)
 
 /** Refuses unusable key files. Otherwise the only error would be that the host accepts none of our keys. */
-export function refuseMissingKeys({ provider, settings, hosts, file }: LabHosts, refuse: RefuseHost): void {
+export function refuseMissingKeys({ provider, settings, hosts, file }: LabHosts, refuse: ReportInventoryProblem): void {
   if (provider !== 'static') return
   for (const { name, size } of hosts) {
-    const { key } = { ...(settings as SettingsOf<'static'>), ...(size as SizeOf<'static'>) }
-    const problem = key === undefined ? undefined : findKeyProblem(besideInventory(key, file))
+    const { key } = { ...(settings as SettingsOf<'static'>), ...(size as HostFieldsOf<'static'>) }
+    const problem = key === undefined ? undefined : findKeyProblem(resolveInventoryPath(key, file))
     if (problem !== undefined) refuse(name, `the key file ${key} ${problem.message}`, problem.next, 'key')
   }
 }
@@ -118,7 +121,7 @@ function findKeyProblem(path: string): Problem | undefined {
  * otherwise a forgotten address would cause a lookup of the host's name on the internet. Also refuses two names for one
  * machine, which would get two roles at once.
  */
-export function validateStaticAddresses(lab: LabHosts, refuse: RefuseHost): void {
+export function validateStaticAddresses(lab: LabHosts, refuse: ReportInventoryProblem): void {
   if (lab.provider !== 'static') return
   const config = configOf(lab)
   const owners = new Map<string, InventoryHost>()

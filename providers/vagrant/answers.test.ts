@@ -50,7 +50,7 @@ const { stdout: guestOutput } = runInGuest(guestAt('192.168.56.10'), guestScript
 it.runIf(needs('root', 'ip'))('reads the keys, cards and default route of a machine', () => {
   const machine = guestAt('192.168.56.10')
   const bridge = { name: 'docker0', address: '172.17.0.1/16', virtual: true }
-  const { stdout } = runInGuest({ ...machine, cards: [...machine.cards, bridge] }, guestScript)
+  const { stdout } = runInGuest({ ...machine, nics: [...machine.nics, bridge] }, guestScript)
   expect(readGuest('cp', `${stdout}ssh-rsa AAAA broken\n`)).toEqual({
     hostKeys: [expect.stringMatching(/^ssh-ed25519 AAAAC3/)],
     addresses: [

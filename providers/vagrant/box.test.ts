@@ -6,7 +6,7 @@ import { parseInventory } from '../../engine/inventory/parse.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { boxOf, checkBox } from './box.ts'
-import { validateVagrantInventory } from './needs.ts'
+import { validateVagrantInventory } from './validate.ts'
 
 const folder = useSharedFolder()
 beforeEach(() => void vi.stubEnv('VAGRANT_HOME', folder))

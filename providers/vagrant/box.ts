@@ -9,7 +9,7 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { isOlder } from '../shared/call-tool.ts'
-import { besideInventory } from '../static/static.ts'
+import { resolveInventoryPath } from '../static/static.ts'
 
 export const defaultBox = 'debian/bookworm64'
 
@@ -29,7 +29,7 @@ export function boxOf({ settings, file }: Pick<LabHosts, 'settings' | 'file'>): 
   const { box = defaultBox, boxSha256 } = settings as SettingsOf<'vagrant'>
   if (boxSha256 === undefined) return { name: box }
   const sha256 = boxSha256.toLowerCase()
-  const url = isUrl(box) ? box : resolve(besideInventory(box, file))
+  const url = isUrl(box) ? box : resolve(resolveInventoryPath(box, file))
   return { name: `andamio-${sha256.slice(0, 16)}`, download: { url, sha256 } }
 }
 

@@ -3,17 +3,17 @@ import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
 import { VagrantClient } from './client.ts'
 import { findBlockers } from './provider.ts'
-import { exitsWith, VagrantStandIn } from './testing/stand-in.ts'
+import { exitsWith, FakeVagrant } from './testing/fake-vagrant.ts'
 
 const project = useEmptyFolder()
-let there: VagrantStandIn
+let there: FakeVagrant
 beforeEach(() => {
-  there = new VagrantStandIn(project, { cp: { state: 'not_created' }, worker1: { state: 'not_created' } })
+  there = new FakeVagrant(project, { cp: { state: 'not_created' }, worker1: { state: 'not_created' } })
 })
 
 const call: CallTool = async (_, { args, env }) => {
   const elsewhere = env?.VAGRANT_CWD !== project && args[0] === 'status'
-  const { code, stdout, stderr } = elsewhere ? there.elsewhere : there.answer(args)
+  const { code, stdout, stderr } = elsewhere ? there.hypervisorCheckResult : there.answer(args)
   return { code, stdout: Buffer.from(stdout), stderr }
 }
 const client = () => new VagrantClient(project, undefined, undefined, call)
@@ -29,13 +29,16 @@ const missing = [
 ] as const
 
 it.each(missing)('reports a missing hypervisor before it creates anything: %s', async (name, words) => {
-  there.elsewhere = exitsWith(name, words)
+  there.hypervisorCheckResult = exitsWith(name, words)
   const cause = expect.stringContaining(`${name}: ${words.split('\n')[0]?.replace(/\.$/, '')}`)
   const next = expect.stringMatching(/VirtualBox.*libvirt.*--inventory local/)
   const failure = expect.objectContaining({ code: 'hypervisor-missing', cause, next })
   expect(await findBlockers(client(), [])).toEqual([failure])
   expect(there.calls).toEqual(['--version'])
-  there.elsewhere = exitsWith('HomeDirectoryNotAccessible', 'The home directory you specified is not accessible.')
+  there.hypervisorCheckResult = exitsWith(
+    'HomeDirectoryNotAccessible',
+    'The home directory you specified is not accessible.',
+  )
   expect(await findBlockers(client(), [])).toMatchObject([{ code: 'tool-failed' }])
 })
 
@@ -43,7 +46,10 @@ it('creates machines together, and reports which one failed', async () => {
   const one = client()
   await Promise.all(['cp', 'worker1'].map(name => one.up(name)))
   expect(calls('up')).toEqual(['up cp worker1 --machine-readable'])
-  there.upFailsOf = { name: 'cp', told: exitsWith('VMBootTimeout', 'Timed out while waiting for the machine to boot.') }
+  there.machineUpFailure = {
+    name: 'cp',
+    result: exitsWith('VMBootTimeout', 'Timed out while waiting for the machine to boot.'),
+  }
   const both = await Promise.allSettled(['cp', 'worker1'].map(name => one.up(name)))
   expect(both.map(({ status }) => status)).toEqual(['rejected', 'fulfilled'])
   expect(calls('up').slice(1)).toEqual(
@@ -58,7 +64,7 @@ it.each([
   ['Creating image (snapshot of base box volume).', 'not_created', 0],
 ])('a failed up removes only a new disk without a machine: %s, %s', async (line, state, removals) => {
   there.machines.cp = { state }
-  there.upFails = { code: 1, stdout: `1798424404,cp,ui,info,==> cp: ${line}\n`, stderr: '' }
+  there.upFailure = { code: 1, stdout: `1798424404,cp,ui,info,==> cp: ${line}\n`, stderr: '' }
   await expect(client().up('cp')).rejects.toThrow('vagrant up failed')
   expect(calls('destroy')).toHaveLength(removals)
 })

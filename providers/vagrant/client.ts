@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net'
 import { keyType } from '../../engine/connection/known-hosts.ts'
-import { type CallTool, callTool, inFlight, type Tool, toolFailed, unexpectedOutput } from '../shared/call-tool.ts'
+import { type CallTool, callTool, singleFlight, type Tool, toolFailed, unexpectedOutput } from '../shared/call-tool.ts'
 import { boxAdvice, checksumAdvice } from './box.ts'
 
 /** Timeouts in seconds. Starting Ruby alone takes two; the first `up` downloads a box of half a gigabyte. */
@@ -31,7 +31,7 @@ export class VagrantClient {
       VAGRANT_NO_COLOR: '1',
       ...(hypervisor ? { VAGRANT_DEFAULT_PROVIDER: hypervisor } : {}),
     }
-    this.#fetchStatus = inFlight(async () =>
+    this.#fetchStatus = singleFlight(async () =>
       readStatus(await this.#run(['status', '--machine-readable'], limits.query)),
     )
   }
@@ -72,7 +72,7 @@ export class VagrantClient {
   }
 
   /** The same program in another project's folder. */
-  in(folder: string): VagrantClient {
+  forFolder(folder: string): VagrantClient {
     return new VagrantClient(folder, this.#hypervisor, this.#signal, this.#call)
   }
 
@@ -311,14 +311,14 @@ export function statusOf({ state }: Pick<Machine, 'state'>): Status['is'] {
  */
 export const vagrant: Tool = {
   name: 'vagrant',
-  elsewhere: ['/usr/local/bin', '/opt/vagrant/bin', '/opt/homebrew/bin'],
-  oldest: { version: '2.2', for: 'support for current plugins and boxes' },
-  install:
+  extraSearchPaths: ['/usr/local/bin', '/opt/vagrant/bin', '/opt/homebrew/bin'],
+  minimum: { version: '2.2', for: 'support for current plugins and boxes' },
+  installAdvice:
     'Install a current one (on Debian: apt-get install vagrant; else from vagrantup.com), and VirtualBox or libvirt; or ' +
     'take hosts from elsewhere (--inventory local, multipass, static).',
-  whenSilent:
+  timeoutAdvice:
     'Check whether another vagrant or the hypervisor hangs (`VBoxManage list runningvms`, `virsh list`), then run again.',
-  explains: [
+  errorAdvice: [
     {
       when: /NoDefaultProvider|ProviderNotUsable|VirtualBoxNotDetected|VBoxManageNotFound|VirtualBoxInstallIncomplete/,
       next: 'Install VirtualBox; or libvirt with `vagrant plugin install vagrant-libvirt`, and set vagrant: { hypervisor: libvirt } in the inventory.',

@@ -7,7 +7,7 @@ import { overlaps } from '../../engine/state/subnet.ts'
 import type { GuestFacts, VagrantClient } from './client.ts'
 import { machineId, readRecord, writeRecord } from './find.ts'
 
-type KnownState = { readonly address: string }
+type PinnedState = { readonly address: string }
 
 interface HostKeySpec {
   readonly host: string
@@ -23,7 +23,7 @@ interface HostKeySpec {
  * A machine's host keys, and the address at which other hosts reach it, read once through Vagrant's own SSH connection.
  * Valid as long as Vagrant's id for the machine stays the same: until then any other key is refused.
  */
-export function knownMachine(spec: HostKeySpec): Resource<KnownState, undefined> {
+export function pinnedHostKeys(spec: HostKeySpec): Resource<PinnedState, undefined> {
   const { host, machine, layout, client, wasCreated, network } = spec
   return {
     kind: 'host-key',
@@ -72,22 +72,22 @@ function chooseAddress(spec: AddressSpec, { addresses, defaultNic }: GuestFacts)
   const devices = addresses.filter(({ real }) => real)
   if (network !== undefined) {
     const [inside] = all.filter(address => overlaps(network, address))
-    if (inside === undefined) throw noAddress(host, `it has none in ${network}, only ${formatAddresses(all)}`)
+    if (inside === undefined) throw noAddressError(host, `it has none in ${network}, only ${formatAddresses(all)}`)
     return inside
   }
   // It is the machine's own address and not a forwarded port, so others can reach it too.
   if (all.includes(hostName)) return hostName
   const [second, ...more] = devices.filter(({ nic }) => nic !== defaultNic)
   if (second === undefined)
-    throw noAddress(host, `it has only ${formatAddresses(devices.map(({ address }) => address))}, behind NAT`)
+    throw noAddressError(host, `it has only ${formatAddresses(devices.map(({ address }) => address))}, behind NAT`)
   if (more.length > 0)
-    throw noAddress(host, `it has more than one: ${formatAddresses([second, ...more].map(one => one.address))}`)
+    throw noAddressError(host, `it has more than one: ${formatAddresses([second, ...more].map(one => one.address))}`)
   return second.address
 }
 
 const formatAddresses = (all: readonly string[]): string => (all.length === 0 ? 'none' : all.join(', '))
 
-const noAddress = (host: string, cause: string): AndamioError =>
+const noAddressError = (host: string, cause: string): AndamioError =>
   new AndamioError({
     code: 'machine-no-address',
     message: `${host} has no address that the other hosts can certainly reach`,

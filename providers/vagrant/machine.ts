@@ -17,7 +17,7 @@ export interface VagrantMachineSpec {
   /** Whether Vagrant has ever made a machine here. If not, it is not called. */
   readonly wasCreated: () => boolean
   /** Called when the machine was created, not only started. */
-  readonly made?: () => void
+  readonly onCreated?: () => void
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
   readonly polling?: Polling | undefined
@@ -39,7 +39,7 @@ export function vagrantMachine(spec: VagrantMachineSpec): Resource<MachineState,
     },
     async apply(_, current) {
       await ensureRunning(spec)
-      if (current.is === 'absent') spec.made?.()
+      if (current.is === 'absent') spec.onCreated?.()
     },
   }
 }
@@ -83,7 +83,7 @@ async function ensureRunning({ host, machine, client, emit, signal, polling }: V
       limitSeconds: limit,
       seconds,
     })
-  const timeoutError = (state: string) => didNotRun(host, machine, state)
+  const timeoutError = (state: string) => notRunningError(host, machine, state)
   const awaitStableState = () =>
     pollUntil({ limitSeconds: limit, everySeconds: every, signal, onWait, timeoutError }, async () => {
       const machines = await client.machines(true)
@@ -95,7 +95,7 @@ async function ensureRunning({ host, machine, client, emit, signal, polling }: V
   emit({ type: 'wait', host, what: `vagrant up ${machine}`, limitSeconds: 3600, seconds: 0 })
   await client.up(machine)
   const found = await awaitStableState()
-  if (statusOf(found) !== 'running') throw didNotRun(host, machine, found.state)
+  if (statusOf(found) !== 'running') throw notRunningError(host, machine, found.state)
 }
 
 export const noSuchMachine = (host: string, machine: string, machines: readonly string[]): AndamioError => {
@@ -109,7 +109,7 @@ export const noSuchMachine = (host: string, machine: string, machines: readonly 
   })
 }
 
-const didNotRun = (host: string, machine: string, state: string): AndamioError =>
+const notRunningError = (host: string, machine: string, state: string): AndamioError =>
   new AndamioError({
     code: 'machine-did-not-run',
     message: `The machine of ${host} does not run after vagrant up`,

@@ -7,17 +7,17 @@ import { writeFiles } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
-import { convergeHere } from '../testing/converge-here.ts'
-import { labHere } from '../testing/lab-here.ts'
-import { validateVagrantInventory } from './needs.ts'
+import { createTestContext } from '../testing/context.ts'
+import { convergePlan } from '../testing/converge-plan.ts'
 import { vagrantProvider } from './provider.ts'
+import { type FakeMachine, FakeVagrant } from './testing/fake-vagrant.ts'
 import { type Guest, hostKey, nat } from './testing/guest.ts'
-import { type Box, VagrantStandIn } from './testing/stand-in.ts'
+import { validateVagrantInventory } from './validate.ts'
 
 suiteNeeds('root', 'ip')
 
 const folder = useEmptyFolder()
-let there: VagrantStandIn
+let there: FakeVagrant
 beforeEach(() => writeFiles(folder, { 'theirs/Vagrantfile': '' }))
 
 const call: CallTool = async (_, { args, env }) => {
@@ -26,9 +26,9 @@ const call: CallTool = async (_, { args, env }) => {
   return { code, stdout: Buffer.from(stdout), stderr }
 }
 
-function provider(machines: Record<string, Box>, hosts: object = { cp: { machine: 'Master' } }, settings = {}) {
-  there = new VagrantStandIn(join(folder, 'theirs'), machines)
-  const context = labHere('vagrant', { ...hosts }, { folder: './theirs', ...settings }, join(folder, 'state'))
+function provider(machines: Record<string, FakeMachine>, hosts: object = { cp: { machine: 'Master' } }, settings = {}) {
+  there = new FakeVagrant(join(folder, 'theirs'), machines)
+  const context = createTestContext('vagrant', { ...hosts }, { folder: './theirs', ...settings }, join(folder, 'state'))
   const lab = { ...context.lab, file: join(folder, 'lab.yaml') }
   return vagrantProvider({ ...context, lab }, { call, polling: { limit: 5, every: 0.01 } })
 }
@@ -36,7 +36,7 @@ function provider(machines: Record<string, Box>, hosts: object = { cp: { machine
 it('starts machines with other names, reads keys and addresses, and never removes them', async () => {
   const own = provider({ Master: { state: 'poweroff' }, other: { state: 'not_created' } })
   expect((await own.find()).get('cp')).toEqual({ is: 'stopped', why: 'it is poweroff' })
-  expect(await convergeHere(own.create())).toEqual(['vagrant-machine cp', 'host-key cp'])
+  expect(await convergePlan(own.create())).toEqual(['vagrant-machine cp', 'host-key cp'])
   expect((await own.find()).get('cp')).toMatchObject({
     is: 'running',
     address: '192.168.56.10',
@@ -50,7 +50,7 @@ it('starts machines with other names, reads keys and addresses, and never remove
 it('does not trust a running machine before its host key was read', async () => {
   const own = provider({ Master: { state: 'running' } })
   expect((await own.find()).get('cp')).toEqual({ is: 'stopped', why: 'it runs, but its host key was not read yet' })
-  expect(await convergeHere(own.create())).toEqual(['host-key cp'])
+  expect(await convergePlan(own.create())).toEqual(['host-key cp'])
 })
 
 it('suggests a machine whose name differs only in case', async () => {
@@ -65,7 +65,7 @@ it('suggests a machine whose name differs only in case', async () => {
   ])
 })
 
-const guest = (...cards: readonly Guest['cards'][number][]): Guest => ({ hostKey, cards: [nat, ...cards] })
+const guest = (...cards: readonly Guest['nics'][number][]): Guest => ({ hostKey, nics: [nat, ...cards] })
 const [second, third] = [
   { name: 'eth1', address: '10.1.1.1/24' },
   { name: 'eth2', address: '10.2.2.2/24' },
@@ -91,25 +91,25 @@ it.each([
   ],
 ])('refuses a machine without an address for others: %s', async (_, says, settings, cause) => {
   const own = provider({ Master: { state: 'running', guest: says } }, undefined, settings)
-  await expect(convergeHere(own.create())).rejects.toMatchObject({ failure: { code: 'machine-no-address', cause } })
+  await expect(convergePlan(own.create())).rejects.toMatchObject({ failure: { code: 'machine-no-address', cause } })
 })
 
 it('uses the address in the given network, or the one that Vagrant itself connects to', async () => {
   const cards = guest(second, third)
   const named = provider({ Master: { state: 'running', guest: cards } }, undefined, { network: '10.2.0.0/16' })
-  await convergeHere(named.create())
+  await convergePlan(named.create())
   expect((await named.find()).get('cp')).toMatchObject({ address: '10.2.2.2' })
   await rm(join(folder, 'state'), { recursive: true })
   const login = 'Host Master\n  HostName 10.1.1.1\n  User debian\n  Port 22\n  IdentityFile /k\n'
   const direct = provider({ Master: { state: 'running', guest: cards, login } })
-  await convergeHere(direct.create())
+  await convergePlan(direct.create())
   expect((await direct.find()).get('cp')).toMatchObject({ address: '10.1.1.1', endpoint: { user: 'debian' } })
 })
 
 it('names the provider that supports a machine behind a ProxyCommand', async () => {
   const login = 'Host Master\n  HostName 127.0.0.1\n  User debian\n  Port 22\n  ProxyCommand ssh b nc %h %p\n'
   const own = provider({ Master: { state: 'running', login } })
-  await convergeHere(own.create())
+  await convergePlan(own.create())
   expect((await own.find()).get('cp')).toMatchObject({ is: 'unknown', why: expect.stringContaining('ProxyCommand') })
 })
 

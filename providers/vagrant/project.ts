@@ -5,14 +5,14 @@ import { Late } from '../../engine/resource/late.ts'
 import { type AnyResource, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { readJson } from '../../engine/state/atomic.ts'
-import { foldersIn, inBytes, type LabLayout } from '../../engine/state/layout.ts'
+import { foldersIn, type LabLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import {
   assignAddresses,
   type NetworkRecord,
   overlaps,
   readRecord,
   removeRecord,
-  subnetsOfOthers,
+  subnetsOfOtherLabs,
   writeRecord,
 } from '../../engine/state/subnet.ts'
 import type { Box } from './box.ts'
@@ -57,7 +57,7 @@ export function machineFile(folder: string, layout: LabLayout, spec: MachineSpec
       title: `andamio-${lab}-${host}`,
       box: box.name,
       download: box.download,
-      memory: inBytes(memory) / 2 ** 20,
+      memory: sizeToBytes(memory) / 2 ** 20,
       cpus,
       address,
       netmask: netmaskOf(network.subnet),
@@ -73,13 +73,13 @@ export const noMachineFile = (folder: string, host: string): AnyResource => ({
 })
 
 /** Size in a host's file, as an earlier run wrote it; undefined if there is none. */
-export const writtenSize = (
+export const readConfiguredSize = (
   folder: string,
   host: string,
 ): { readonly memory: number; readonly cpus: number } | undefined => readJson(machineFileOf(folder, host))
 
 /** Hosts of the inventory, then those that have left it but are still in the project. */
-export const inProject = (folder: string, hosts: readonly { readonly name: string }[]): readonly string[] => {
+export const listProjectHosts = (folder: string, hosts: readonly { readonly name: string }[]): readonly string[] => {
   const files = foldersIn(join(folder, 'machines')).filter(file => file.endsWith('.json'))
   return [...new Set([...hosts.map(({ name }) => name), ...files.map(file => file.slice(0, -'.json'.length))])]
 }
@@ -147,7 +147,7 @@ const networkProbe = ({ lab, record }: VagrantNetworkSpec) => ({
 })
 
 async function chooseFreeSubnet({ lab, record }: VagrantNetworkSpec): Promise<string> {
-  const taken = await subnetsOfOthers(record)
+  const taken = await subnetsOfOtherLabs(record)
   const free = allowedSubnets.find(subnet => !taken.some(other => overlaps(subnet, other)))
   if (free !== undefined) return free
   throw new AndamioError({

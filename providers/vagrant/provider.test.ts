@@ -7,43 +7,43 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { type CallTool, toolMissing } from '../shared/call-tool.ts'
-import { convergeHere } from '../testing/converge-here.ts'
-import { labHere } from '../testing/lab-here.ts'
+import { createTestContext } from '../testing/context.ts'
+import { convergePlan } from '../testing/converge-plan.ts'
 import { vagrant } from './client.ts'
 import { vagrantProvider } from './provider.ts'
+import { exitsWith, type FakeMachine, FakeVagrant } from './testing/fake-vagrant.ts'
 import { guestAt } from './testing/guest.ts'
-import { type Box, exitsWith, VagrantStandIn } from './testing/stand-in.ts'
 
 suiteNeeds('root', 'ip')
 
 const home = useEmptyFolder()
 let state: string
 let project: string
-let there: VagrantStandIn
+let there: FakeVagrant
 beforeEach(() => {
   state = join(home, 'test')
   project = join(state, 'vagrant')
   simulate({})
 })
 
-const simulate = (machines: Record<string, Box>, folder = project) => {
-  there = new VagrantStandIn(folder, machines)
+const simulate = (machines: Record<string, FakeMachine>, folder = project) => {
+  there = new FakeVagrant(folder, machines)
 }
 const calls = (words: string) => there.calls.filter(call => call.startsWith(words))
 const call: CallTool = async (_, { args, env }) => {
   // Outside the project, only whether there is a hypervisor at all.
   if (env?.VAGRANT_CWD !== project) expect(args).toEqual(['status', '--machine-readable'])
-  const { code, stdout, stderr } = env?.VAGRANT_CWD === project ? there.answer(args) : there.elsewhere
+  const { code, stdout, stderr } = env?.VAGRANT_CWD === project ? there.answer(args) : there.hypervisorCheckResult
   return { code, stdout: Buffer.from(stdout), stderr }
 }
 const size = { memory: '2G', cpus: 1 }
 const two = { cp: size, worker1: size }
 const provider = (hosts: Readonly<Record<string, object>> = { cp: size }, settings = {}) =>
-  vagrantProvider(labHere('vagrant', hosts, settings, state), { call, polling: { limit: 5, every: 0.01 } })
+  vagrantProvider(createTestContext('vagrant', hosts, settings, state), { call, polling: { limit: 5, every: 0.01 } })
 
 it('writes a project, creates its machines, reads their keys; changes nothing the second time', async () => {
   simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })
-  expect(await convergeHere(provider(two).create())).toEqual([
+  expect(await convergePlan(provider(two).create())).toEqual([
     'vagrant-network test',
     'vagrant-file Vagrantfile',
     ...['cp', 'worker1'].flatMap(host => [`vagrant-file ${host}`, `vagrant-machine ${host}`, `host-key ${host}`]),
@@ -78,52 +78,52 @@ it('writes a project, creates its machines, reads their keys; changes nothing th
     netmask: '255.255.255.0',
   })
   expect(statSync(join(project, 'Vagrantfile')).mode & 0o777).toBe(0o600)
-  expect(await convergeHere(provider(two).create())).toEqual([])
+  expect(await convergePlan(provider(two).create())).toEqual([])
 })
 
 it('does not call Vagrant if nothing was ever created', async () => {
   expect((await provider().find()).get('cp')).toEqual({ is: 'absent' })
-  expect(await convergeHere(provider().destroy())).toEqual([])
+  expect(await convergePlan(provider().destroy())).toEqual([])
   expect(there.calls).toEqual([])
 })
 
 it.each(['poweroff', 'saved', 'aborted', 'shutoff', 'paused'])('starts a machine that is %s', async was => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   there.machines.cp = { state: was }
   expect((await provider().find()).get('cp')).toEqual({ is: 'stopped', why: `it is ${was}`, address: '192.168.56.10' })
-  expect(await convergeHere(provider().create())).toEqual(['vagrant-machine cp'])
+  expect(await convergePlan(provider().create())).toEqual(['vagrant-machine cp'])
   expect((await provider().find()).get('cp')).toMatchObject({ is: 'running' })
 })
 
 it('waits for a machine that is starting, and does not touch one in an unknown state', async () => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   there.machines.cp = { state: 'stopping', later: ['stopping', 'stopping', 'poweroff'] }
-  expect(await convergeHere(provider().create())).toEqual(['vagrant-machine cp'])
+  expect(await convergePlan(provider().create())).toEqual(['vagrant-machine cp'])
   for (const odd of ['inaccessible', 'unknown', 'gurumeditation', 'frobnicating']) {
     there.machines.cp = { state: odd }
     const why = `Vagrant reports its state as ${odd}`
     expect((await provider().find()).get('cp')).toEqual({ is: 'unknown', why })
-    await expect(convergeHere(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
+    await expect(convergePlan(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
   }
   expect(calls('up').length).toBe(2)
 })
 
 it('reads the key of a recreated machine, and of no other', async () => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   there.answer(['destroy', '--force', 'cp', '--machine-readable'])
   expect((await provider().find()).get('cp')).toEqual({ is: 'absent', address: '192.168.56.10' })
-  expect(await convergeHere(provider().create())).toEqual(['vagrant-machine cp', 'host-key cp'])
+  expect(await convergePlan(provider().create())).toEqual(['vagrant-machine cp', 'host-key cp'])
   there.answer(['destroy', '--force', 'cp', '--machine-readable'])
   there.answer(['up', 'cp', '--machine-readable'])
   expect((await provider().find()).get('cp')).toMatchObject({ why: 'it runs, but its host key was not read yet' })
-  expect(await convergeHere(provider().create())).toEqual(['host-key cp'])
+  expect(await convergePlan(provider().create())).toEqual(['host-key cp'])
   expect(calls('ssh cp').length).toBe(3)
 })
 
 it('removes its machines, also those of hosts that left the inventory, and the project', async () => {
   simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })
-  await convergeHere(provider(two).create())
-  expect(await convergeHere(provider().destroy())).toEqual(
+  await convergePlan(provider(two).create())
+  expect(await convergePlan(provider().destroy())).toEqual(
     expect.arrayContaining([
       'vagrant-machine cp',
       'vagrant-machine worker1',
@@ -135,13 +135,13 @@ it('removes its machines, also those of hosts that left the inventory, and the p
     'destroy --force cp --machine-readable',
     'destroy --force worker1 --machine-readable',
   ])
-  expect(await convergeHere(provider().destroy())).toEqual([])
+  expect(await convergePlan(provider().destroy())).toEqual([])
   expect(existsSync(join(project, 'machines'))).toBe(false)
 })
 
 it('reports errors of Vagrant, with advice', async () => {
-  there.upFails = exitsWith('ProviderNotFound', "The provider 'libvirt' could not be found, but was requested.")
-  await expect(convergeHere(provider({ cp: size }, { hypervisor: 'libvirt' }).create())).rejects.toMatchObject({
+  there.upFailure = exitsWith('ProviderNotFound', "The provider 'libvirt' could not be found, but was requested.")
+  await expect(convergePlan(provider({ cp: size }, { hypervisor: 'libvirt' }).create())).rejects.toMatchObject({
     failure: {
       code: 'tool-failed',
       message: 'vagrant up failed',
@@ -169,7 +169,7 @@ it('records the answers of the first machine of a box, by the version of the box
   const swap = ['swap', 'off'] as const
   const told = new Map([[{ kind: 'swap', id: 'off' }, present({ active: [], atBoot: true })]])
   const first = provider()
-  await convergeHere(first.create())
+  await convergePlan(first.create())
   first.onProbed?.('cp', told)
   expect(provider().pristine('worker1', ...swap)).toBeUndefined()
   for (const version of ['12.9.1', '12.20250126.1']) mkdirSync(join(boxes, version), { recursive: true })
@@ -190,14 +190,14 @@ it('does not use the network of another lab', async () => {
     state = join(home, lab)
     project = join(state, 'vagrant')
     simulate({ cp: { state: 'not_created', guest: guestAt(subnet.replace('0/24', '10')) } })
-    await convergeHere(provider().create())
+    await convergePlan(provider().create())
     expect(JSON.parse(readFileSync(labLayout(state).network, 'utf8'))).toMatchObject({ subnet })
   }
 })
 
 it('reads the SSH settings of all other machines if one is not ready', async () => {
   simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })
-  await convergeHere(provider(two).create())
+  await convergePlan(provider(two).create())
   there.notReady = 'cp'
   const found = await provider(two).find()
   expect(found.get('worker1')).toMatchObject({ is: 'running', address: '192.168.56.11' })
@@ -210,9 +210,9 @@ it('reads the SSH settings of all other machines if one is not ready', async () 
 })
 
 it('reports machines as unknown if Vagrant is missing, and how to install it', async () => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   const gone: CallTool = () => Promise.reject(new AndamioError(toolMissing(vagrant)))
-  const without = vagrantProvider(labHere('vagrant', two, {}, state), { call: gone })
+  const without = vagrantProvider(createTestContext('vagrant', two, {}, state), { call: gone })
   const found = await without.find()
   expect(found.get('cp')).toMatchObject({ is: 'unknown', why: expect.stringContaining('not installed') })
   expect(found.get('worker1')).toEqual({ is: 'absent' })
@@ -222,7 +222,7 @@ it('reports machines as unknown if Vagrant is missing, and how to install it', a
 })
 
 it('says how a machine gets the new size from its inventory', async () => {
-  await convergeHere(provider().create())
+  await convergePlan(provider().create())
   expect(await provider().unappliedDifferences?.()).toEqual([])
   const grown = provider({ cp: { memory: '4G', cpus: 2 } })
   expect(await grown.unappliedDifferences?.()).toEqual([
@@ -231,12 +231,12 @@ it('says how a machine gets the new size from its inventory', async () => {
 })
 
 it('halts running machines, also one that has left the inventory, and keeps a saved one', async () => {
-  const stop = () => convergeHere({ shared: [], hosts: provider().stop?.() ?? new Map() })
+  const stop = () => convergePlan({ shared: [], hosts: provider().stop?.() ?? new Map() })
   simulate({ worker1: { state: 'not_created', guest: guestAt('192.168.56.11') } })
-  await convergeHere(provider(two).create())
+  await convergePlan(provider(two).create())
   there.machines.cp = { state: 'saved' }
   expect(await stop()).toEqual(['vagrant-machine worker1'])
   expect(await stop()).toEqual([])
   expect(calls('halt')).toEqual(['halt worker1 --machine-readable'])
-  expect(await convergeHere(provider(two).create())).toEqual(['vagrant-machine cp', 'vagrant-machine worker1'])
+  expect(await convergePlan(provider(two).create())).toEqual(['vagrant-machine cp', 'vagrant-machine worker1'])
 })

@@ -3,37 +3,42 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
-import type { SettingsOf, SizeOf } from '../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { inBytes, labLayout } from '../../engine/state/layout.ts'
+import { labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { type CallTool, isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
-import { clockAssertion, preflightChecks, pristineCustomGuest, pristineGuest } from '../shared/foreseen.ts'
-import { ImageRecord, knownImage } from '../shared/image-record.ts'
+import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { noHostKey } from '../shared/keys.ts'
-import { besideInventory } from '../static/static.ts'
+import {
+  clockAssertion,
+  predictCustomImageProbe,
+  predictStockImageProbe,
+  preflightChecks,
+} from '../shared/preflight.ts'
+import { resolveInventoryPath } from '../static/static.ts'
 import { boxOf, defaultBox, installedVersion } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
 import { findMachines, isMachineCreated } from './find.ts'
-import { knownMachine } from './host-key.ts'
+import { pinnedHostKeys } from './host-key.ts'
 import { haltedVagrantMachine, noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
 import {
-  inProject,
+  listProjectHosts,
   machineFile,
   noMachineFile,
   noVagrantfile,
   noVagrantNetwork,
   projectFolder,
+  readConfiguredSize,
   vagrantfile,
   vagrantNetwork,
-  writtenSize,
 } from './project.ts'
 
 /** Replaced in tests. */
-export interface VagrantParts {
+export interface VagrantOptions {
   readonly call?: CallTool
   readonly polling?: Polling
 }
@@ -42,15 +47,16 @@ export interface VagrantParts {
  * Vagrant machines on this machine. They come from our Vagrantfile, generated from the inventory in the lab's state
  * folder, or from the operator's own, whose machines are started and stopped but never removed.
  */
-export function vagrantProvider(context: ProviderContext, { call, polling }: VagrantParts = {}): Provider {
+export function vagrantProvider(context: ProviderContext, { call, polling }: VagrantOptions = {}): Provider {
   const { lab, stateFolder, cacheFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const settings = lab.settings as SettingsOf<'vagrant'>
   const isGenerated = settings.folder === undefined
-  const folder = settings.folder === undefined ? projectFolder(stateFolder) : besideInventory(settings.folder, lab.file)
+  const folder =
+    settings.folder === undefined ? projectFolder(stateFolder) : resolveInventoryPath(settings.folder, lab.file)
   const client = new VagrantClient(folder, settings.hypervisor, signal, call)
   const hosts = lab.hosts.map(({ name, size }) => {
-    const { machine = name, ...rest } = size as SizeOf<'vagrant'>
+    const { machine = name, ...rest } = size as HostFieldsOf<'vagrant'>
     return { name, machine, ...rest }
   })
   const network = {
@@ -67,13 +73,13 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
     machine,
     client,
     wasCreated: wasCreated(machine),
-    made: () => fresh.add(name),
+    onCreated: () => fresh.add(name),
     emit,
     signal,
     polling,
   })
-  const known = (name: string, machine: string): AnyResource =>
-    knownMachine({
+  const hostKeysOf = (name: string, machine: string): AnyResource =>
+    pinnedHostKeys({
       ...machineSpecOf(name, machine),
       layout: layout.host(name),
       network: () => (isGenerated ? readRecord(layout.network)?.subnet : settings.network),
@@ -87,7 +93,7 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
     ),
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
-      return sizeDiffers(
+      return describeSizeDifferences(
         folder,
         selected.map(({ name, memory = '', cpus = 1 }) => ({ host: name, memory, cpus })),
       )
@@ -124,33 +130,33 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
                 ]
               : []),
             vagrantMachine(machineSpecOf(name, machine)),
-            known(name, machine),
+            hostKeysOf(name, machine),
           ],
         ]),
       ),
     }),
     stop() {
-      const machines = isGenerated ? inProject(folder, hosts).map(name => ({ name, machine: name })) : hosts
+      const machines = isGenerated ? listProjectHosts(folder, hosts).map(name => ({ name, machine: name })) : hosts
       return new Map(machines.map(({ name, machine }) => [name, [haltedVagrantMachine(machineSpecOf(name, machine))]]))
     },
     destroy: () => ({
       hosts: new Map(
         // Include hosts that have left the inventory: their files stay in the project until their machines are gone.
-        (isGenerated ? inProject(folder, hosts) : []).map((host): [string, AnyResource[]] => [
+        (isGenerated ? listProjectHosts(folder, hosts) : []).map((host): [string, AnyResource[]] => [
           host,
           [noVagrantMachine(machineSpecOf(host, host)), noMachineFile(folder, host), noHostKey(host, stateFolder)],
         ]),
       ),
       shared: isGenerated ? [noVagrantfile(folder), noVagrantNetwork(network)] : [],
     }),
-    ...knownImage({
+    ...createProbePredictor({
       record: new ImageRecord(join(cacheFolder, 'vagrant', 'boxes'), clockAssertion),
       image: () => {
         const version = isGenerated ? installedVersion(box) : undefined
         return version === undefined ? undefined : `${box.name} ${version}`
       },
       fresh,
-      sure: isGenerated && box.name === defaultBox ? pristineGuest : pristineCustomGuest,
+      predict: isGenerated && box.name === defaultBox ? predictStockImageProbe : predictCustomImageProbe,
     }),
   }
 }
@@ -162,12 +168,12 @@ export interface SizeSpec {
 }
 
 /** Describes changed sizes that a machine gets only when it restarts, and how to do that: one sentence each. */
-export const sizeDiffers = (folder: string, specs: readonly SizeSpec[]): readonly string[] =>
+export const describeSizeDifferences = (folder: string, specs: readonly SizeSpec[]): readonly string[] =>
   specs.flatMap(({ host, memory, cpus }) => {
-    const written = isMachineCreated(folder, host) ? writtenSize(folder, host) : undefined
+    const written = isMachineCreated(folder, host) ? readConfiguredSize(folder, host) : undefined
     if (written === undefined) return []
     const differs = [
-      ...(written.memory === inBytes(memory) / 2 ** 20 ? [] : [`memory: ${written.memory} MiB, not ${memory}`]),
+      ...(written.memory === sizeToBytes(memory) / 2 ** 20 ? [] : [`memory: ${written.memory} MiB, not ${memory}`]),
       ...(written.cpus === cpus ? [] : [`cpus: ${written.cpus}, not ${cpus}`]),
     ]
     if (differs.length === 0) return []
@@ -188,9 +194,9 @@ export async function findBlockers(
   try {
     const [version, blocker] = await Promise.all([
       client.version(),
-      machines.length === 0 ? findHypervisorBlocker(folder => client.in(folder)) : undefined,
+      machines.length === 0 ? findHypervisorBlocker(folder => client.forFolder(folder)) : undefined,
     ])
-    if (isOlder(version, vagrant.oldest.version)) return [toolTooOld(vagrant, version)]
+    if (isOlder(version, vagrant.minimum.version)) return [toolTooOld(vagrant, version)]
     if (machines.length === 0) return blocker ? [blocker] : []
     const defined = await client.machines()
     const missing = machines.find(({ machine }) => !defined.has(machine))

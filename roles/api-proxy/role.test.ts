@@ -3,7 +3,7 @@ import { known } from '../../engine/resource/late.ts'
 import { absent } from '../../engine/resource/resource.ts'
 import { apiServerOf } from '../../kube/api/cluster.ts'
 import { names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
-import { apiProxy, noApiProxy } from './role.ts'
+import { apiProxy, apiProxyAbsent } from './role.ts'
 
 function withThree(absentHosts: readonly string[] = []) {
   const view = viewOf({ host: 'worker3', absentHosts })
@@ -33,6 +33,6 @@ test('is restarted when the control planes change, and planned before they exist
 })
 
 test('its removal takes the unit before the folder, and leaves the package', () => {
-  const ids = resourcesOf(noApiProxy, { host: 'worker1' }).map(({ id }) => id)
+  const ids = resourcesOf(apiProxyAbsent, { host: 'worker1' }).map(({ id }) => id)
   expect(ids).toEqual([withThree().resources.at(-1)?.id, '/etc/api-proxy'])
 })

@@ -46,7 +46,7 @@ export const apiProxy = defineRole({
   },
 })
 
-export const noApiProxy = defineRole({
+export const apiProxyAbsent = defineRole({
   name: 'no-api-proxy',
   summary: 'Removes the proxy when one control plane is left. The package haproxy stays.',
   vars: {},

@@ -53,7 +53,7 @@ const maxSecondsBehind = 200 * 24 * 3600
  * duration of the round trip is taken into account. While `timeDaemon`, which synchronises the time, is not active yet,
  * a difference is not an error. With `maySet`, it is corrected.
  */
-export function clockAgrees(withinSeconds: number, timeDaemon: Ref, maySet = false): Resource<string> {
+export function clockInSync(withinSeconds: number, timeDaemon: Ref, maySet = false): Resource<string> {
   const probe = clockProbe(withinSeconds)
   const isImplausible = (state: string): boolean =>
     Number.parseInt(state, 10) > (state.endsWith('ahead') ? maxSecondsAhead : maxSecondsBehind)
@@ -67,13 +67,13 @@ export function clockAgrees(withinSeconds: number, timeDaemon: Ref, maySet = fal
     health: {
       probe,
       findOutage: (current, host) =>
-        current.is === 'absent' || current.state === agrees
+        current.is === 'absent' || current.state === inSync
           ? undefined
           : { part: `The clock of ${host}`, state: `is ${current.state}`, isHarmless: true },
     },
     diff: current => {
       const before = current.is === 'present' ? current.state : null
-      return before === agrees ? [] : [{ attribute: 'clock', before, after: agrees }]
+      return before === inSync ? [] : [{ attribute: 'clock', before, after: inSync }]
     },
     refuse(current, will) {
       if (will.change(timeDaemon) || canSet(current)) return undefined
@@ -113,12 +113,12 @@ function clockProbe(withinSeconds: number): HostProbe<string> {
   }
 }
 
-const agrees = 'right'
+const inSync = 'right'
 
 /** The host's clock was read between request and response: only a time outside that interval is a difference. */
 function describeSkew(sinceRequest: number, sinceResponse: number, within: number): string {
   // The host reports whole seconds: 12:00:00 means any time up to 12:00:01.
   if (sinceResponse > within) return `${Math.round(sinceResponse)} s ahead`
   if (sinceRequest + 1 < -within) return `${Math.round(-sinceRequest)} s behind`
-  return agrees
+  return inSync
 }

@@ -4,10 +4,10 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import type { HostWriter, RunOptions } from '../../engine/resource/host.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
-import { answerOf } from '../../engine/resources/testing/laws.ts'
+import { probeState } from '../../engine/resources/testing/contract.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { changesOnEmptyHost, contentHash, names, resourcesOf } from '../testing/role-fixture.ts'
-import { clockAgrees, timeSync } from './clock.ts'
+import { clockInSync, timeSync } from './clock.ts'
 import { base, preflight } from './role.ts'
 
 const run = promisify(execFile)
@@ -118,7 +118,7 @@ test.each([
   await root().sh(`cd /usr/local/bin
 printf '#!/bin/sh\\n${isActive}\\n' >systemctl; printf '#!/bin/sh\\necho ${synchronized}\\n' >timedatectl
 chmod 0755 systemctl timedatectl`)
-  expect(await answerOf(root(), timeSync())).toMatchObject({ is })
+  expect(await probeState(root(), timeSync())).toMatchObject({ is })
 })
 
 const keeper = { kind: 'command', id: 'keep the time' }
@@ -127,7 +127,7 @@ beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }))
 
 /** Returns the changes for a clock that is ahead by some seconds, if request and answer take this long. */
 function judged(aheadSeconds: number, answerTakesSeconds = 0, questionTakesSeconds = 0): readonly unknown[] {
-  const clock = clockAgrees(30, keeper)
+  const clock = clockInSync(30, keeper)
   if (clock.probe.of !== 'host') throw new Error('the probe must run on the host')
   clock.probe.script([])
   vi.advanceTimersByTime(questionTakesSeconds * 1000)
@@ -150,7 +150,7 @@ test('reports a wrong clock with its direction', () => {
 })
 
 test('refuses an answer that is not a time', () => {
-  const clock = clockAgrees(30, keeper)
+  const clock = clockInSync(30, keeper)
   if (clock.probe.of !== 'host') throw new Error('the probe must run on the host')
   const { parse } = clock.probe
   expect(() => parse('')).toThrow('not a time')
@@ -159,14 +159,14 @@ test('refuses an answer that is not a time', () => {
 
 test('a wrong clock is refused, unless time synchronization is still inactive', () => {
   const wrong = present('600 s behind')
-  const refused = clockAgrees(30, keeper).refuse?.(wrong, { change: () => false })
+  const refused = clockInSync(30, keeper).refuse?.(wrong, { change: () => false })
   expect(refused).toMatchObject({ code: 'clock-differs', cause: 'It is 600 s behind; 30 s are allowed.' })
-  expect(clockAgrees(30, keeper).refuse?.(wrong, { change: ({ id }) => id === keeper.id })).toBeUndefined()
+  expect(clockInSync(30, keeper).refuse?.(wrong, { change: ({ id }) => id === keeper.id })).toBeUndefined()
 })
 
 test("the clock of a host that andamio has created is set, unless this machine's is the wrong one", () => {
   const refuse = (state: string) =>
-    clockAgrees(30, keeper, true).refuse?.(present(state), { change: () => false })?.code
+    clockInSync(30, keeper, true).refuse?.(present(state), { change: () => false })?.code
   expect(['600000 s behind', '3600 s ahead', '600000 s ahead', '31536000 s behind'].map(refuse)).toEqual([
     undefined,
     undefined,

@@ -7,8 +7,8 @@ import { hostname, hostsEntries } from '../../engine/resources/hostname.ts'
 import { kernelModules } from '../../engine/resources/kernel-modules.ts'
 import { swapOff } from '../../engine/resources/swap.ts'
 import { sysctl } from '../../engine/resources/sysctl.ts'
-import { openFirewall } from '../../kube/nodes/firewall.ts'
-import { clockAgrees, setsClocksFact, timeSync } from './clock.ts'
+import { firewallAllowsPods } from '../../kube/nodes/firewall.ts'
+import { clockInSync, setsClocksFact, timeSync } from './clock.ts'
 import { resolver, resolverFact } from './resolver.ts'
 import { accessFiles, upstreamAccess } from './upstream-access.ts'
 
@@ -31,22 +31,22 @@ export const base = defineRole({
     const resolvConf = view.lab.fact(resolverFact).value
     return [
       ...preflight({ minDiskGiB, minFreeMiB }),
-      ...(view.groups.includes('cluster') ? [openFirewall(view)] : []),
+      ...(view.groups.includes('cluster') ? [firewallAllowsPods(view)] : []),
       // Before the host's name is set: sudo looks it up on every command.
-      hostsEntries(neighbours(view)),
+      hostsEntries(listHostsEntries(view)),
       hostname(view.host),
       // Before the first package is installed.
       ...(resolvConf ? [resolver(resolvConf)] : []),
       upstreamAccess(accessFiles(view)),
       time,
-      clockAgrees(maxClockSkewSeconds, time, view.lab.fact(setsClocksFact).value),
-      ...(view.groups.includes('cluster') ? forPods() : []),
+      clockInSync(maxClockSkewSeconds, time, view.lab.fact(setsClocksFact).value),
+      ...(view.groups.includes('cluster') ? podKernelSettings() : []),
     ]
   },
 })
 
 /** The host itself comes first: its name must resolve to the address that others use, not to loopback. */
-function neighbours({ host, lab }: RoleView) {
+function listHostsEntries({ host, lab }: RoleView) {
   const names = [...new Set([host, ...knownGroups.flatMap(lab.hostsOf)])]
   const entries = names.map(name => lab.addressOf(name).map(address => ({ address, names: [name] })))
   return Late.all('addresses of the hosts', entries)
@@ -56,7 +56,7 @@ function neighbours({ host, lab }: RoleView) {
  * The kubelet refuses swap. overlay is for containerd; the rest makes bridged pod traffic pass iptables and be
  * forwarded.
  */
-const forPods = () => [
+const podKernelSettings = () => [
   swapOff(),
   kernelModules(['overlay', 'br_netfilter'], { name: 'kubernetes' }),
   sysctl(

@@ -8,7 +8,7 @@ import type { Json } from '../../engine/report/events.ts'
 import { bytes } from '../../engine/resources/content.ts'
 import { rootFile } from '../../engine/resources/file-part.ts'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
-import { listObeysLaws, runAsPredicted, runList } from '../../engine/resources/testing/run-list.ts'
+import { assertListContract, runAsPredicted, runList } from '../../engine/resources/testing/run-list.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { containerd } from '../containerd/role.ts'
@@ -101,7 +101,7 @@ describe('a set of files', () => {
   const run = (script: string) => root().writer.run(script, { what: 'look' })
 
   test('removes those that are no longer declared, and no others', async () => {
-    await listObeysLaws(root(), [setOf(['a', 'b'])])
+    await assertListContract(root(), [setOf(['a', 'b'])])
     await run('touch /etc/demo/own; echo edited >/etc/demo/b')
     await runAsPredicted(root(), setOf(['b', 'c']))
     expect(await run('cd /etc/demo; echo * $(cat b)')).toBe('b c own b')

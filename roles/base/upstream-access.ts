@@ -33,7 +33,7 @@ export const upstreamAccess = (files: readonly FilePart[]): AnyResource => fileS
 /** One of the places where the kubelet looks for logins, and one that `kubeadm reset` keeps. */
 const authFile = '/.docker/config.json'
 
-const hide = (text: string): Secret => new Secret(text, { mixed: true })
+const asSecret = (text: string): Secret => new Secret(text, { mixed: true })
 
 export function accessFiles(view: RoleView): readonly FilePart[] {
   const { proxy, registries } = readAccess(view)
@@ -45,7 +45,7 @@ export function accessFiles(view: RoleView): readonly FilePart[] {
       ...(proxy ? proxyVariables(proxy, registry) : []),
       ...(files.some(({ path }) => path === authFile) ? [`REGISTRY_AUTH_FILE=${authFile}`] : []),
     ]
-    return hide(`${variables.join('\n')}\n`)
+    return asSecret(`${variables.join('\n')}\n`)
   })
   return [rootFile(hostEnvironment, environment, '0600'), ...files]
 }
@@ -89,7 +89,7 @@ function aptSettings(proxy: HostProxy, view: RoleView): FilePart {
     `Acquire::${scheme}::Proxy "${urlWithLogin(proxy)}";\n`,
     ...[...direct].map(host => `Acquire::${scheme}::Proxy::${host} "DIRECT";\n`),
   ])
-  return rootFile(aptFile, hide(lines.join('')), proxy.login ? '0600' : '0644')
+  return rootFile(aptFile, asSecret(lines.join('')), proxy.login ? '0600' : '0644')
 }
 
 /** See containers-registries.conf(5), containers-auth.json(5) and containers-certs.d(5). */
@@ -113,6 +113,6 @@ insecure = ${protocol === 'http:'}
 `)
   }
   if (mirrors.length > 0) add('/etc/containers/registries.conf.d/90-andamio.conf', mirrors.join('\n'))
-  if (Object.keys(auths).length > 0) add(authFile, hide(JSON.stringify({ auths })), '0600')
+  if (Object.keys(auths).length > 0) add(authFile, asSecret(JSON.stringify({ auths })), '0600')
   return [...files.values()]
 }

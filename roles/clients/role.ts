@@ -20,18 +20,18 @@ export const nodesFact = defineFact<readonly string[]>('addresses of nodes')
 export const clientFile = (lab: string, system: string): string => join(configFolder(lab), `${system}.json`)
 
 /** Removes client credentials from this machine, and their folder. */
-export const noClientFile = (lab: string, system: string) =>
+export const clientFileAbsent = (lab: string, system: string) =>
   operatorFileAbsent(clientFile(lab, system), [configsFolder()])
 
 /** Removes a system's client credentials and settings from this machine. */
-export const noAccess = (lab: string, { name, access }: AnySystem): readonly AnyResource[] => [
-  noClientFile(lab, name),
+export const clientAccessAbsent = (lab: string, { name, access }: AnySystem): readonly AnyResource[] => [
+  clientFileAbsent(lab, name),
   ...(access?.revoke(lab) ?? []),
 ]
 
 /** The same for several systems, as one resource: most labs have few of them. */
-function noAccessTo(lab: string, systems: readonly AnySystem[]): Resource<true, undefined> {
-  const parts = systems.flatMap(system => noAccess(lab, system))
+function combinedAccessAbsent(lab: string, systems: readonly AnySystem[]): Resource<true, undefined> {
+  const parts = systems.flatMap(system => clientAccessAbsent(lab, system))
   const remaining = async () => {
     const found = parts.map(async part => ({ part, current: await (part.probe as ApiProbe<Json>).read(undefined) }))
     return (await Promise.all(found)).flatMap(({ part, current }) =>
@@ -64,7 +64,7 @@ export const clients = defineRole({
     const others = view.asked.limited
       ? []
       : known.filter(({ name }) => !used.some(({ system }) => system.name === name))
-    return [...granted, ...(others.length === 0 ? [] : [noAccessTo(labKey(view.lab), others)])]
+    return [...granted, ...(others.length === 0 ? [] : [combinedAccessAbsent(labKey(view.lab), others)])]
   },
 })
 

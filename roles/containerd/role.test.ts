@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { images, supports, versions } from '../../kube/versions.ts'
+import { compatibility, images, versions } from '../../kube/versions.ts'
 import { changesOnEmptyHost, contentHash, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
 import { containerd, containerdConfig, schemaOf } from './role.ts'
 
@@ -41,7 +41,9 @@ test('writes the configuration before the unit that reads it, and checks the res
 })
 
 test('every schema has systemd’s control groups, the pause image of the versions file, and the registries’ folder', () => {
-  const schemas = Object.keys(supports.containerdConfig).map(minor => [minor, containerdConfig(`${minor}.0`)] as const)
+  const schemas = Object.keys(compatibility.containerdConfig).map(
+    minor => [minor, containerdConfig(`${minor}.0`)] as const,
+  )
   for (const [minor, text] of schemas) {
     expect(text).toContain(`\nversion = ${schemaOf(`${minor}.0`)} `)
     expect(text).toContain('SystemdCgroup = true')

@@ -15,9 +15,9 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { basicAuthorization } from '../../kube/registry/authorization.ts'
 import { labRegistry, registryFact } from '../../kube/registry/identity.ts'
 import { type PullSettings, registryUrl } from '../../kube/registry/inspect.ts'
-import { both, osOf, packageOf, sourceOf } from '../../kube/source.ts'
+import { combineLate, osOf, packageOf, sourceOf } from '../../kube/source.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
-import { images, minorOf, supports, versions } from '../../kube/versions.ts'
+import { compatibility, images, minorOf, versions } from '../../kube/versions.ts'
 import { fileSet } from '../base/file-set.ts'
 import { dropIns } from './drop-ins.ts'
 
@@ -34,7 +34,7 @@ export const containerd = defineRole({
     return [
       aptRepository({
         name: 'docker',
-        uri: both(origin, os, ({ url }, { id }) => `${url}/linux/${id}`),
+        uri: combineLate(origin, os, ({ url }, { id }) => `${url}/linux/${id}`),
         suite: os.map(({ codename }) => codename),
         components: ['stable'],
         key: { content: origin.map(({ key }) => key), fingerprint: origin.map(({ fingerprint }) => fingerprint) },
@@ -90,7 +90,7 @@ const certsFolder = '/etc/containerd/certs.d'
 
 /** Schema of the configuration file that this containerd version writes. Throws `version-unsupported`. */
 export function schemaOf(version: string): number {
-  const known = supports.containerdConfig as Readonly<Record<string, { readonly schema: number }>>
+  const known = compatibility.containerdConfig as Readonly<Record<string, { readonly schema: number }>>
   const schema = known[minorOf(version)]?.schema
   if (schema !== undefined) return schema
   throw new AndamioError({
@@ -134,7 +134,7 @@ export function registries(view: RoleView): readonly AnyResource[] {
   const [host] = view.lab.hostsOf(labRegistry.group)
   if (!host) return mirrored
   const identity = view.lab.fact(registryFact)
-  const own = both(identity, view.lab.addressOf(host), ({ ca }, address) => ({
+  const own = combineLate(identity, view.lab.addressOf(host), ({ ca }, address) => ({
     url: `https://${address}:${labRegistry.pullPort}`,
     ca,
   }))

@@ -6,8 +6,8 @@ import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { etcdClient, filesOf } from '../../kube/control-plane/certificates.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { secretsEncrypted } from '../../kube/control-plane/encryption.ts'
-import { admitClient } from '../../kube/control-plane/external-etcd.ts'
-import { joinControlPlane, onlyMembers } from '../../kube/control-plane/members.ts'
+import { installEtcdClientCert } from '../../kube/control-plane/external-etcd.ts'
+import { etcdMembersPruned, joinControlPlane } from '../../kube/control-plane/members.ts'
 import { sharedFiles } from '../../kube/control-plane/shared-files.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
 import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
@@ -17,12 +17,12 @@ import { kubeadmInit } from '../../kube/kubeadm/init.ts'
 import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
 import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { desiredVersion, kubernetesImage, ownAddressesOf } from '../../kube/source.ts'
-import { installedVersion, interimEtcd, oldestControlPlane } from '../../kube/upgrade/plan.ts'
+import { installedVersion, interimEtcdVersion, oldestControlPlaneVersion } from '../../kube/upgrade/plan.ts'
 import { componentVersionsOf, corednsImage, etcdImage } from '../../kube/versions.ts'
 import { addons } from '../addons/role.ts'
-import { kubeletOf, labelsOf } from '../kubelet/role.ts'
-import { joined, joinOf } from '../worker/role.ts'
-import { keyOf, name, settingsOf, type Vars, vars } from './vars.ts'
+import { kubeletResources, labelsAndTaintsOf } from '../kubelet/role.ts'
+import { joinOptionsOf, joinResources } from '../worker/role.ts'
+import { encryptionKeyOf, name, settingsOf, type Vars, vars } from './vars.ts'
 
 export const controlPlane = defineRole({
   name,
@@ -39,14 +39,14 @@ function listResources(given: Vars, view: RoleView): ResourceList {
   const survey = surveyOf(view)
   const { members, holders, managesSettings } = survey
   const { etcd, coredns } = componentVersionsOf(desiredVersion(view))
-  const interim = interimEtcd(view, installedVersion(view, host, 'kubeadm'))
+  const interim = interimEtcdVersion(view, installedVersion(view, host, 'kubeadm'))
   // Images of kubeadm's static pods and CoreDNS.
   const pulled = imagesPulled('of the control plane', [
     ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
     ...(survey.etcd ? [] : [...(interim ? [interim] : []), etcd].map(etcdImage)),
     corednsImage(coredns),
   ])
-  const first = [pulled, kubeletOf(view)]
+  const first = [pulled, kubeletResources(view)]
   if (!initialMembersOf(survey).includes(host)) return first
 
   const isMember = members.includes(host)
@@ -57,14 +57,14 @@ function listResources(given: Vars, view: RoleView): ResourceList {
     hasPeers: isMember && isHighlyAvailable(view.lab),
     takeOver: view.asked.takeOver,
     prepareApi: view.lab.fact(etcdRestoredFact).value ? suspendWebhooks : undefined,
-    prepare: survey.etcd && (on => admitClient(on, settings, survey.etcd?.holders ?? {})),
+    prepare: survey.etcd && (on => installEtcdClientCert(on, settings, survey.etcd?.holders ?? {})),
   })
   const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'first', holders })] : []
   const isLead = managesSettings && host === initialMembersOf(survey)[0]
   const later = [
     nodeReported(host),
-    labelsOf(view, init),
-    ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlane(view)), view.varsOf(addons))] : []),
+    labelsAndTaintsOf(view, init),
+    ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlaneVersion(view)), view.varsOf(addons))] : []),
   ]
   const writable = host === members[0] && !survey.etcd ? [etcdWritable(members)] : []
   // The API of a member may be down until its static pods are repaired.
@@ -96,8 +96,8 @@ export const controlPlaneJoin = defineRole({
     const settings = settingsOf(view.varsOf(controlPlane), view)
     const { kubernetes, encryption } = nodePaths()
     const join = joinControlPlane({
-      ...joinOf(view),
-      through,
+      ...joinOptionsOf(view),
+      memberHosts: through,
       settings,
       holder: surveyOf(view).holders[`${kubernetes}/pki/ca.key`] ?? through[0] ?? '',
       sharedFiles: [
@@ -105,7 +105,7 @@ export const controlPlaneJoin = defineRole({
         ...(settings.etcdServers ? filesOf(etcdClient).map(file => `${kubernetes}/${file}`) : []),
       ],
     })
-    return joined(view, join, [staticPods({ settings, is: 'joiner', holders: {} })])
+    return joinResources(view, join, [staticPods({ settings, is: 'joiner', holders: {} })])
   },
 })
 
@@ -113,7 +113,7 @@ export const controlPlaneLeave = defineRole({
   name: 'control-plane-leave',
   summary: 'Removes the members of etcd whose hosts have left their group, or have lost their data.',
   vars: {},
-  resources: (_, view) => [onlyMembers(view.lab.name, surveyOf(view))],
+  resources: (_, view) => [etcdMembersPruned(view.lab.name, surveyOf(view))],
 })
 
 export const secretsEncryption = defineRole({
@@ -121,12 +121,12 @@ export const secretsEncryption = defineRole({
   summary: 'Switches the encryption of Secrets on or off, and rotates its key.',
   vars: {},
   resources: (_, view) => {
-    const key = desiredKey(view)
+    const key = desiredEncryptionKey(view)
     return [key !== undefined && secretsEncrypted(key, view.lab.hostsOf(controlPlaneGroup))]
   },
 })
 
-export function desiredKey(view: Pick<RoleView, 'lab'>): string | undefined {
+export function desiredEncryptionKey(view: Pick<RoleView, 'lab'>): string | undefined {
   const [first = ''] = view.lab.hostsOf(controlPlaneGroup)
-  return keyOf(view.lab.varsOf(first, controlPlane), view)
+  return encryptionKeyOf(view.lab.varsOf(first, controlPlane), view)
 }

@@ -4,8 +4,8 @@ import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { type DesiredSettings, encryptionFlag, type Flags } from '../../kube/kubeadm/config.ts'
-import { identity, keyName } from '../../kube/kubeadm/encryption-config.ts'
-import { installedVersion, interimEtcd } from '../../kube/upgrade/plan.ts'
+import { identityProvider, keyName } from '../../kube/kubeadm/encryption-config.ts'
+import { installedVersion, interimEtcdVersion } from '../../kube/upgrade/plan.ts'
 import { addons } from '../addons/role.ts'
 import { nodeSettingsOf } from '../kubelet/role.ts'
 
@@ -32,15 +32,15 @@ export const vars = {
 export type Vars = Resolved<typeof vars>
 
 /** The key that all Secrets should be stored with; undefined if the API server has no configuration of ours. */
-export function keyOf(
+export function encryptionKeyOf(
   { encryptSecrets, encryptionKey, apiServerFlags }: Vars,
   view: Pick<RoleView, 'lab'>,
 ): string | undefined {
   const { isNew, encrypts, keys } = surveyOf(view)
   if (encryptionFlag in apiServerFlags) return undefined
-  const hasKey = keys.flat().some(key => key !== identity)
+  const hasKey = keys.flat().some(key => key !== identityProvider)
   if (encryptSecrets ?? (isNew || hasKey)) return keyName(encryptionKey)
-  return encrypts ? identity : undefined
+  return encrypts ? identityProvider : undefined
 }
 
 /** Until a control plane is upgraded, its static pods keep the version of its installed kubeadm. */
@@ -50,10 +50,10 @@ export function settingsOf(
   version = installedVersion(view, view.host, 'kubeadm'),
 ): DesiredSettings {
   const several = isHighlyAvailable(view.lab)
-  const key = keyOf(given, view)
+  const key = encryptionKeyOf(given, view)
   return {
     ...nodeSettingsOf(view, version),
-    etcdVersion: interimEtcd(view, version),
+    etcdVersion: interimEtcdVersion(view, version),
     // kubeadm adds the host's name anyway, and several hosts must agree on the list.
     certSANs: [...(several ? [] : [view.host]), 'localhost', '127.0.0.1', ...given.certSANs],
     ignorePreflightErrors: given.ignorePreflightErrors,
@@ -68,7 +68,7 @@ export function settingsOf(
     },
     apiServerMounts: given.apiServerMounts,
     // Existing Secrets must stay readable until they are rewritten.
-    encryption: key && (surveyOf(view).isNew ? key : identity),
+    encryption: key && (surveyOf(view).isNew ? key : identityProvider),
     proxyMode: view.varsOf(addons).proxyMode,
   }
 }

@@ -8,7 +8,7 @@ import { template } from '../../engine/resources/template.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { saveScript, timerFolder } from '../../kube/backup/snapshot.ts'
+import { saveScript, scheduledSnapshotFolder } from '../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { keepNewestScript } from '../../kube/control-plane/snapshot-rotation.ts'
 
@@ -28,7 +28,7 @@ export const etcdSnapshots = defineRole({
   resources({ keep, schedule }, view) {
     if (!Number.isInteger(keep) || keep < 0) throw new TypeError(`keep is ${keep}, not a number of snapshots`)
     if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a calendar event of systemd`)
-    if (keep === 0 || !timerHosts(view).includes(view.host)) return [noSnapshotTimer]
+    if (keep === 0 || !timerHosts(view).includes(view.host)) return [snapshotTimerAbsent]
     return [
       file({
         path: script,
@@ -57,12 +57,12 @@ function mountSource({ host, lab }: RoleView) {
   const [storage] = lab.hostsOf('storage')
   if (storage === undefined)
     throw new TypeError('the snapshots are kept on a host in the group storage, and there is none')
-  if (storage === host) return `--bind ${timerFolder}`
-  return lab.addressOf(storage).map(address => `-t nfs -o nfsvers=4.1 ${address}:${timerFolder}`)
+  if (storage === host) return `--bind ${scheduledSnapshotFolder}`
+  return lab.addressOf(storage).map(address => `-t nfs -o nfsvers=4.1 ${address}:${scheduledSnapshotFolder}`)
 }
 
 const timerAbsent = systemdUnitAbsent(timer)
-export const noSnapshotTimer: AnyResource = {
+export const snapshotTimerAbsent: AnyResource = {
   ...timerAbsent,
   async apply(on, current) {
     await on.run(sh`rm -f ${script} /etc/systemd/system/${service}`, { what: `remove ${service}` })
@@ -80,9 +80,12 @@ export const etcdSnapshotStore = defineRole({
   vars: {},
   resources(_, { lab }) {
     const isUsed = timerHosts({ lab }).some(host => lab.varsOf(host, etcdSnapshots).keep > 0)
-    if (!isUsed) return [nfsExportAbsent(timerFolder)]
+    if (!isUsed) return [nfsExportAbsent(scheduledSnapshotFolder)]
     const to = Late.all('addresses of the control planes', timerHosts({ lab }).map(lab.addressOf))
     const options = ['rw', 'sync', 'no_subtree_check', 'all_squash', `anonuid=${uid}`, `anongid=${uid}`]
-    return [directory({ path: timerFolder, owner: uid, mode: '0700' }), nfsExport({ path: timerFolder, to, options })]
+    return [
+      directory({ path: scheduledSnapshotFolder, owner: uid, mode: '0700' }),
+      nfsExport({ path: scheduledSnapshotFolder, to, options }),
+    ]
   },
 })

@@ -7,7 +7,7 @@ import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
 import type { DesiredSettings } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { desiredVersion } from '../../kube/source.ts'
-import { installedVersion, interimEtcd } from '../../kube/upgrade/plan.ts'
+import { installedVersion, interimEtcdVersion } from '../../kube/upgrade/plan.ts'
 import { componentVersionsOf, etcdImage, images } from '../../kube/versions.ts'
 import { controlPlane } from '../control-plane/role.ts'
 import { nodeSettingsOf } from '../kubelet/role.ts'
@@ -57,7 +57,7 @@ export function etcdSettingsOf(
   return {
     ...nodeSettingsOf(view, version),
     isEtcdHost: true,
-    etcdVersion: interimEtcd(view, version),
+    etcdVersion: interimEtcdVersion(view, version),
     // Also for a single member, which must not bootstrap an empty cluster when it has lost its data.
     isHighlyAvailable: true,
     flags: { etcd: view.lab.varsOf(first, controlPlane).etcdFlags },

@@ -3,13 +3,13 @@ import type { Json } from '../../engine/report/events.ts'
 import type { Absent, AnyResource, Present, Resource } from '../../engine/resource/resource.ts'
 import { apiEndpointOf } from '../../kube/api/cluster.ts'
 import { type AnyObject, type Node, showRef } from '../../kube/api/objects.ts'
-import { readiness } from '../../kube/api/readiness.ts'
+import { nodeReadiness } from '../../kube/api/readiness.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { initialMembersOf, surveyOf } from '../../kube/control-plane/survey.ts'
-import { nodesReady } from '../../kube/kubeadm/only-nodes.ts'
+import { nodesReady } from '../../kube/kubeadm/node-lifecycle.ts'
 import { Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
-import { applied } from '../../kube/manifest/pipeline.ts'
+import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { statusOf } from '../../kube/manifest/status.ts'
 import { flannelPods, podSubnet } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
@@ -25,7 +25,7 @@ export const flannel = defineRole({
     const data = { images: imagesOf(lab.source), podSubnet, apiAddress: api.address, apiPort: api.port }
     return [
       // Waits for the control plane only: the other nodes wait when they join.
-      ...applied(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
+      ...manifestResources(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
       ...controlPlanes.map(node => podsReady({ what: `flannel on ${node}`, ...flannelPods, node })),
       nodesReady(controlPlanes),
     ]
@@ -48,7 +48,7 @@ function withRollout(resource: AnyResource): AnyResource {
       if (current.is === 'absent') return
       await on.until('the new pods of flannel', 600, async () => {
         const nodes = await on.list<Node>({ apiVersion: 'v1', kind: 'Node' })
-        if (!nodes.every(node => readiness(node).ready)) return true
+        if (!nodes.every(node => nodeReadiness(node).ready)) return true
         const found = await on.get<AnyObject>(daemonSet)
         const { ready, why } = found ? statusOf(found) : { ready: false, why: 'its DaemonSet is gone' }
         return ready || why

@@ -6,17 +6,17 @@ import { defineFact } from '../../engine/play/fact.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
-import { inBytes } from '../../engine/state/layout.ts'
+import { sizeToBytes } from '../../engine/state/layout.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { requireBuildTools } from '../../kube/images/build.ts'
 import { hasCode } from '../../kube/images/build-failures.ts'
 import { withProgress } from '../../kube/images/buildah.ts'
 import type { ImageContext } from '../../kube/images/context.ts'
 import type { Destination } from '../../kube/images/host-build.ts'
-import { imagePlace, imageReference } from '../../kube/images/image.ts'
+import { imageReference, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFor } from '../../kube/images/platform.ts'
+import { type ExternalRegistry, readRegistryCredentials } from '../../kube/registry/external.ts'
 import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
-import { type OutsideRegistry, outsideAccess } from '../../kube/registry/outside.ts'
 
 export const builderGroup = 'builder'
 
@@ -24,7 +24,7 @@ export const builderGroup = 'builder'
 export const builderFact = defineFact<BuildInLab>('builder')
 
 /** Builds and pushes an image for the play on `target`. Returns false if this machine must build it instead. */
-export type BuildInLab = (image: ImageContext, registry: OutsideRegistry, target: string) => Promise<boolean>
+export type BuildInLab = (image: ImageContext, registry: ExternalRegistry, target: string) => Promise<boolean>
 
 /** Where the hosts cannot build, for example because they do not reach Docker Hub, this machine does so if it can. */
 export const buildInLab =
@@ -87,7 +87,7 @@ export function chooseBuilder(candidates: readonly Candidate[], platform: string
 /** Rounded, and independent of the load: every run chooses the same host, which has the build cache. */
 function spareMiB({ groups, size, facts }: Candidate): number {
   // A container reports the memory of the whole machine.
-  const bytes = Math.min(facts.memoryBytes, typeof size.memory === 'string' ? inBytes(size.memory) : Infinity)
+  const bytes = Math.min(facts.memoryBytes, typeof size.memory === 'string' ? sizeToBytes(size.memory) : Infinity)
   const reserved = groups.includes(controlPlaneGroup) ? 1280 : groups.includes('workers') ? 512 : 256
   return Math.round(bytes / 2 ** 20 / 128) * 128 - reserved
 }
@@ -100,15 +100,16 @@ async function writerOn(run: Run, host: string): Promise<HostWriter> {
     emit: run.emit,
     signal: run.signal,
     ...(run.lease && { permission: run.lease }),
-    begins: what => run.inProgress?.trackCommand(host, what),
+    onCommandStart: what => run.inProgress?.trackCommand(host, what),
     writerOf: target => Promise.reject(new Error(`a build does not write to ${target.name}`)),
   })
 }
 
-async function destinationOf(run: Run, image: ImageContext, registry: OutsideRegistry): Promise<Destination> {
-  const place = imagePlace(registry)
+async function destinationOf(run: Run, image: ImageContext, registry: ExternalRegistry): Promise<Destination> {
+  const place = selectImageRegistry(registry)
   const { hint } = place
-  if (registry.registry !== '') return { reference: imageReference(image, place), hint, ...outsideAccess(registry) }
+  if (registry.registry !== '')
+    return { reference: imageReference(image, place), hint, ...readRegistryCredentials(registry) }
   const [host = ''] = run.lab.groups.get(labRegistry.group) ?? []
   const access = await registryAccess(run.stateFolder)
   if (!access) throw new Error("the lab's registry has no certificate yet")

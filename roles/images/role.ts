@@ -5,7 +5,7 @@ import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
-import { image, imagePlace, imageReference, labPlace } from '../../kube/images/image.ts'
+import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
@@ -34,7 +34,7 @@ export const images = defineRole({
     caFile: '',
   },
   resources: (vars, view) => {
-    const place = imagePlace(vars)
+    const place = selectImageRegistry(vars)
     const environment = view.lab.fact(buildEnvironmentFact)
     const buildInLab = view.lab.fact(builderFact)
     return allImages(view).map((context): ReturnType<typeof image> => {
@@ -65,11 +65,11 @@ const officialImage = (view: RoleView, { folder }: ImageContext): string | undef
 
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>
-  officialImage(view, context) ?? imageReference(context, imagePlace(view.varsOf(images)))
+  officialImage(view, context) ?? imageReference(context, selectImageRegistry(view.varsOf(images)))
 
 /** Images to build for the lab's own registry; empty if images go to another one. */
 export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
-  imagePlace(view.varsOf(images)) === labPlace ? allImages(view) : []
+  selectImageRegistry(view.varsOf(images)) === labImageRegistry ? allImages(view) : []
 
 /** Images to build, wherever they go. */
 export function allImages(view: RoleView): readonly ImageContext[] {

@@ -5,7 +5,7 @@ import { apiPort, apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.
 import { kubeletSettings } from '../../kube/control-plane/kubelet.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import type { DesiredSettings } from '../../kube/kubeadm/config.ts'
-import { controlPlaneTaint, nodeMarks, parseMarks } from '../../kube/nodes/labels.ts'
+import { controlPlaneTaint, nodeLabelsAndTaints, parseLabelsAndTaints } from '../../kube/nodes/labels.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { pinnedVersion, versionOf } from '../../kube/source.ts'
@@ -23,14 +23,14 @@ export const kubelet = defineRole({
   },
   resources: ({ labels, taints }, view): readonly AnyResource[] => {
     // Reports a mistake before any host is created.
-    parseMarks(labels, taints)
+    parseLabelsAndTaints(labels, taints)
     // The role control-plane configures the kubelet of its hosts, even if they are workers too.
-    return view.groups.includes(controlPlaneGroup) ? [] : kubeletOf(view)
+    return view.groups.includes(controlPlaneGroup) ? [] : kubeletResources(view)
   },
 })
 
 /** `version` is that of the kubelet's package. */
-export function kubeletOf(
+export function kubeletResources(
   view: RoleView,
   version = installedVersion(view, view.host, 'kubelet'),
 ): readonly AnyResource[] {
@@ -61,8 +61,12 @@ export const nodeSettingsOf = (view: RoleView, version: string | undefined): Des
 })
 
 /** Applied after kubeadm init or join. A control plane that is also a worker loses kubeadm's taint. */
-export function labelsOf(view: RoleView, join: Ref): AnyResource {
+export function labelsAndTaintsOf(view: RoleView, join: Ref): AnyResource {
   const { labels, taints } = view.varsOf(kubelet)
   const takesPods = view.groups.includes(controlPlaneGroup) && view.groups.includes('workers')
-  return nodeMarks(view.host, { ...(takesPods && { [controlPlaneTaint]: null }), ...parseMarks(labels, taints) }, join)
+  return nodeLabelsAndTaints(
+    view.host,
+    { ...(takesPods && { [controlPlaneTaint]: null }), ...parseLabelsAndTaints(labels, taints) },
+    join,
+  )
 }

@@ -4,7 +4,7 @@ import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
 import { file } from '../../engine/resources/file.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
-import { podNetworkAtBoot } from '../../kube/nodes/pod-network.ts'
+import { cniCleanupRules } from '../../kube/nodes/pod-network.ts'
 import { desiredVersion, kubernetesVars, packageOf, pinnedVersion, sourceOf } from '../../kube/source.ts'
 import { pinnedPackages, programs } from '../../kube/upgrade/packages.ts'
 import { upgradeOf } from '../../kube/upgrade/plan.ts'
@@ -28,7 +28,7 @@ export const kubernetes = defineRole({
   resources: (_, view) => [
     packagesOf(view),
     aptHold([...programs, 'kubernetes-cni']),
-    file({ path: '/etc/tmpfiles.d/pod-network.conf', content: podNetworkAtBoot }),
+    file({ path: '/etc/tmpfiles.d/pod-network.conf', content: cniCleanupRules }),
     // Enabled only: kubeadm starts it, and without kubeadm's configuration it would restart in a loop.
     systemdUnit({ name: 'kubelet', enabled: true }),
   ],

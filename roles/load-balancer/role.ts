@@ -10,7 +10,7 @@ import { haproxyPackage } from '../api-proxy/package.ts'
 import { ingressVars } from './ingress-vars.ts'
 
 /** Port of HAProxy's stats page. */
-export const statePort = 8404
+export const statsPort = 8404
 
 /** NodePorts of the ingress controller. */
 export const nodePorts = (view: RoleView): { readonly http: number; readonly https: number } => ({
@@ -19,7 +19,7 @@ export const nodePorts = (view: RoleView): { readonly http: number; readonly htt
 })
 
 /** Host with the lab's load balancer; undefined if it has none. */
-export function balancerOf({ lab }: RoleView): string | undefined {
+export function loadBalancerHostOf({ lab }: RoleView): string | undefined {
   const [storage] = lab.hostsOf('storage')
   return storage !== undefined && lab.varsOf(storage, loadBalancer).installed ? storage : undefined
 }
@@ -33,7 +33,7 @@ export const loadBalancer = defineRole({
   name: 'load-balancer',
   summary: 'Spreads HTTP and HTTPS over all nodes of the cluster, without those that do not answer.',
   vars: { installed: false },
-  resources: ({ installed }, view) => (installed ? haproxy(view) : [noHaproxy(view)]),
+  resources: ({ installed }, view) => (installed ? haproxy(view) : [haproxyAbsent(view)]),
 })
 
 function haproxy(view: RoleView): readonly AnyResource[] {
@@ -44,7 +44,7 @@ function haproxy(view: RoleView): readonly AnyResource[] {
     content: template(new URL('./haproxy.cfg', import.meta.url), {
       lab: lab.name,
       nodes,
-      ports: { ...nodePorts(view), state: statePort },
+      ports: { ...nodePorts(view), state: statsPort },
     }),
   })
   return [
@@ -69,7 +69,7 @@ function haproxy(view: RoleView): readonly AnyResource[] {
 }
 
 /** Keeps the package on a node whose API proxy also runs HAProxy. */
-const noHaproxy = ({ groups, lab }: RoleView): AnyResource => ({
+const haproxyAbsent = ({ groups, lab }: RoleView): AnyResource => ({
   ...fileAbsent(markerFile),
   async apply(on) {
     if (groups.includes('cluster') && isHighlyAvailable(lab))

@@ -11,7 +11,7 @@ import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
 import { ownerOf } from '../../kube/manifest/ownership.ts'
-import { applied, declaredObjects } from '../../kube/manifest/pipeline.ts'
+import { declaredObjects, manifestResources } from '../../kube/manifest/pipeline.ts'
 import { mapNodePorts } from '../../kube/manifest/update.ts'
 import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
 import { imagesOfSystem } from '../../kube/systems/images.ts'
@@ -64,7 +64,7 @@ export const manifests = defineRole({
     const skipsPruning = view.asked.limited || (only !== undefined && view.lab.fact(prunedFact).value)
     const writes = view.lab.fact(writesFact).value
     const options = { readySeconds: vars.readySeconds, only, prune: skipsPruning ? undefined : prune, writes }
-    return applied(catalog, options).map(afterAddressChange)
+    return manifestResources(catalog, options).map(afterAddressChange)
   },
 })
 
@@ -110,7 +110,11 @@ function readCatalog(
     }))
   })
   const portsOfApps = systems.flatMap(({ use }) => use.documents ?? []).flatMap(({ object }) => nodePortsOf(object))
-  return new Catalog(view.lab.name, moveProbe([...ofVariable, ...ofSystems], portsOfApps), view.asked.inventory)
+  return new Catalog(
+    view.lab.name,
+    reassignProbeNodePorts([...ofVariable, ...ofSystems], portsOfApps),
+    view.asked.inventory,
+  )
 }
 
 const mapObjects = (bundle: Bundle, change: (object: AnyObject) => AnyObject): Bundle => ({
@@ -128,7 +132,7 @@ const mapObjects = (bundle: Bundle, change: (object: AnyObject) => AnyObject): B
 })
 
 /** Many apps want the probe's NodePort, 30080. The probe then takes the next lower one that is free. */
-function moveProbe(bundles: readonly Bundle[], wanted: readonly number[]): readonly Bundle[] {
+function reassignProbeNodePorts(bundles: readonly Bundle[], wanted: readonly number[]): readonly Bundle[] {
   const taken = new Set(bundles.flatMap(({ documents }) => documents).flatMap(({ object }) => nodePortsOf(object)))
   function choose(port: number): number {
     if (!wanted.includes(port)) return port

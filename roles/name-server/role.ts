@@ -3,7 +3,7 @@ import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit, systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { domainOf } from '../load-balancer/ingress-vars.ts'
-import { balancerOf } from '../load-balancer/role.ts'
+import { loadBalancerHostOf } from '../load-balancer/role.ts'
 
 const unit = 'name-server'
 
@@ -23,7 +23,7 @@ export const nameServer = defineRole({
         unitFile: template(new URL('./name-server.service', import.meta.url), {
           domain: domainOf(view),
           listen: lab.addressOf(host),
-          address: lab.publicAddressOf(balancerOf(view) ?? worker),
+          address: lab.publicAddressOf(loadBalancerHostOf(view) ?? worker),
         }),
         enabled: true,
         running: true,

@@ -34,7 +34,7 @@ export const nfsServer = defineRole({
     )
     const settings = file({ path: '/etc/nfs.conf.d/andamio.conf', content: `[mountd]\nport=${mountdPort}\n` })
     return [
-      ...(mayLockOut(path) ? [locksNobodyOut(path)] : []),
+      ...(isRiskyExportPath(path) ? [safeExportPathAssertion(path)] : []),
       // Before the package, so that the server's first start already uses this port.
       directory({ path: '/etc/nfs.conf.d' }),
       settings,
@@ -67,11 +67,11 @@ export const nfsServerNarrowed = defineRole({
 const systemFolders = ['/boot', '/dev', '/etc', '/run', '/usr/bin', '/var/lib', '/var/log']
 
 /** Only risky paths get the assertion, because a plan cannot evaluate it on a host that does not exist yet. */
-const mayLockOut = (path: string): boolean =>
+const isRiskyExportPath = (path: string): boolean =>
   /^\/(root|home(\/[^/]+)?)(\/\.ssh)?$/.test(path) || systemFolders.some(folder => isWithin(folder, path))
 
 /** The export is closed to all users but its owner, so sshd could no longer read a login's keys in it. */
-const locksNobodyOut = (path: string): Resource<string> =>
+const safeExportPathAssertion = (path: string): Resource<string> =>
   assertion({
     id: `the export ${path} contains neither the login's keys nor the system`,
     script: sh`

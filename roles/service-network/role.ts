@@ -47,4 +47,4 @@ ExecStop=${path} stop
 WantedBy=multi-user.target
 `
 
-export const noServiceNetwork = (): readonly AnyResource[] => [systemdUnitAbsent(name), fileAbsent(path)]
+export const serviceNetworkAbsent = (): readonly AnyResource[] => [systemdUnitAbsent(name), fileAbsent(path)]

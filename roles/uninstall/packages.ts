@@ -56,8 +56,8 @@ const ourCommand = /^Commandline: .*DPkg::Lock::Timeout=0 .*Dpkg::Use-Pty=0/m
 function planRemoval(output: string, { ifOurs, always }: LabPackages): RemovalPlan {
   const automatic = section(output, 'automatic').split('\n')
   const inUse = section(output, 'in use').split('\n')
-  const brought = installedWith([...ifOurs, ...always], section(output, 'history'))
-  const ours = brought.filter(name => ifOurs.includes(name) || automatic.includes(name))
+  const installedByUs = installedWith([...ifOurs, ...always], section(output, 'history'))
+  const ours = installedByUs.filter(name => ifOurs.includes(name) || automatic.includes(name))
   const leaving = new Set([...always, ...ours].filter(name => !inUse.includes(name)))
 
   const installed = readPackages(section(output, 'packages'))
@@ -74,13 +74,13 @@ function planRemoval(output: string, { ifOurs, always }: LabPackages): RemovalPl
 
 /** Packages that were last installed by one of our commands, together with one of `names`. */
 function installedWith(names: readonly string[], history: string): readonly string[] {
-  const brought = new Set<string>()
+  const installedByUs = new Set<string>()
   for (const entry of history.split(/^Start-Date:/m)) {
     const installed = namesIn(/^Install: (.*)$/m.exec(entry)?.[1])
     const isOurs = ourCommand.test(entry) && installed.some(name => names.includes(name))
-    for (const name of installed) isOurs ? brought.add(name) : brought.delete(name)
+    for (const name of installed) isOurs ? installedByUs.add(name) : installedByUs.delete(name)
   }
-  return [...brought]
+  return [...installedByUs]
 }
 
 function readPackages(list: string) {

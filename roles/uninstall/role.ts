@@ -11,24 +11,24 @@ import { nfsExportAbsent } from '../../engine/resources/nfs-export.ts'
 import { sysctlAbsent } from '../../engine/resources/sysctl.ts'
 import { systemdUnitAbsent } from '../../engine/resources/unit.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { timerFolder } from '../../kube/backup/snapshot.ts'
+import { scheduledSnapshotFolder } from '../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { wipeNodeScript } from '../../kube/kubeadm/wipe.ts'
 import { fileSet } from '../base/file-set.ts'
 import { upstreamAccess } from '../base/upstream-access.ts'
-import { noSnapshotTimer } from '../etcd-snapshots/role.ts'
+import { snapshotTimerAbsent } from '../etcd-snapshots/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
-import { noServiceNetwork } from '../service-network/role.ts'
+import { serviceNetworkAbsent } from '../service-network/role.ts'
 import { packagesRemoved } from './packages.ts'
 
 const { manifests, etcdMember } = nodePaths()
-const tree = (path: string): AnyResource => directoryAbsent(path, { recursive: true })
+const treeAbsent = (path: string): AnyResource => directoryAbsent(path, { recursive: true })
 
 /** Removes the chains of the kubelet, kube-proxy, Flannel and the CNI plugins, and the rules that lead to them. */
-const noPacketFilterScript = String.raw`
+const removeFirewallRulesScript = String.raw`
 for iptables in iptables ip6tables; do
   command -v $iptables-save >/dev/null || continue
   $iptables-save | awk '
@@ -39,7 +39,7 @@ for iptables in iptables ip6tables; do
 done
 for table in 'ip kube-proxy' 'ip6 kube-proxy' 'ip flannel-ipv4'; do nft delete table $table 2>/dev/null || :; done`
 
-export const noNode = defineRole({
+export const nodeAbsent = defineRole({
   name: 'no-node',
   summary: "Ends a node's pods, and removes its keys, images and etcd's data.",
   vars: {},
@@ -51,7 +51,7 @@ export const noNode = defineRole({
       timeoutSeconds: 600,
       run: sh`data=; if [ -e ${manifests}/etcd.yaml ]; then data=${etcdMember}; fi
 ${raw(wipeNodeScript)}
-${raw(noPacketFilterScript)}
+${raw(removeFirewallRulesScript)}
 ctr --namespace k8s.io images list --quiet 2>/dev/null | xargs -r ctr --namespace k8s.io images delete >/dev/null
 rm -rf --one-file-system $data /var/log/pods /var/log/containers /opt/cni/bin/flannel /etc/kubernetes
 rmdir /var/lib/etcd /var/lib/kubelet /etc/cni/net.d /etc/cni 2>/dev/null || :`,
@@ -59,7 +59,7 @@ rmdir /var/lib/etcd /var/lib/kubelet /etc/cni/net.d /etc/cni 2>/dev/null || :`,
   ],
 })
 
-export const noSoftware = defineRole({
+export const softwareAbsent = defineRole({
   name: 'no-software',
   summary: "Removes the lab's services, packages and settings. Exported data and volumes stay.",
   vars: {},
@@ -76,15 +76,15 @@ export const noSoftware = defineRole({
       inUse: inUseScript(view),
     }
     return [
-      isNode && [systemdUnitAbsent('api-proxy'), noSnapshotTimer, ...noServiceNetwork()],
-      isStorage && noStorageServices(view),
+      isNode && [systemdUnitAbsent('api-proxy'), snapshotTimerAbsent, ...serviceNetworkAbsent()],
+      isStorage && storageServicesAbsent(view),
       fileSet('registries', []),
       fileSet('drop-ins', []),
       upstreamAccess([]),
-      packagesRemoved(packages, staying => (isNode ? noContainerd(staying) : [])),
-      isNode && noNodeSettings(),
+      packagesRemoved(packages, staying => (isNode ? containerdAbsent(staying) : [])),
+      isNode && nodeSettingsAbsent(),
       isStorage && loadBalancer.resources({ installed: false }, view),
-      tree(builderFolder),
+      treeAbsent(builderFolder),
     ]
   },
 })
@@ -93,14 +93,14 @@ const builderFolder = '/var/lib/andamio/builder'
 
 const inUseScript = (view: RoleView): string => sh`
 grep -hs '^[[:space:]]*[^#[:space:]]' /etc/exports /etc/exports.d/*.exports | cut -d ' ' -f 1 |
-  grep -qvxF -e ${view.varsOf(nfsServer).path} -e ${timerFolder} && echo nfs-kernel-server
+  grep -qvxF -e ${view.varsOf(nfsServer).path} -e ${scheduledSnapshotFolder} && echo nfs-kernel-server
 grep -qsE '^[^#].*[[:space:]]nfs4?[[:space:]]' /etc/fstab && echo nfs-common
 [ -e /etc/haproxy/lab ] || [ -e /etc/api-proxy ] || echo haproxy
 [ -e ${builderFolder} ] || printf '%s\n' buildah netavark`
 
-const noStorageServices = (view: RoleView): readonly AnyResource[] => [
+const storageServicesAbsent = (view: RoleView): readonly AnyResource[] => [
   nfsExportAbsent(view.varsOf(nfsServer).path),
-  nfsExportAbsent(timerFolder),
+  nfsExportAbsent(scheduledSnapshotFolder),
   fileAbsent('/etc/nfs.conf.d/andamio.conf'),
   ...['docker-registry', 'docker-registry-pull'].map(systemdUnitAbsent),
   ...['tls.crt', 'tls.key', 'htpasswd', 'push.yml', 'pull.yml'].map(name => fileAbsent(`/etc/docker/registry/${name}`)),
@@ -108,14 +108,14 @@ const noStorageServices = (view: RoleView): readonly AnyResource[] => [
 ]
 
 /** Docker uses containerd too, from the same repository. */
-const noContainerd = (staying: readonly string[]): readonly AnyResource[] =>
+const containerdAbsent = (staying: readonly string[]): readonly AnyResource[] =>
   staying.some(name => name === 'containerd.io' || name === 'containerd')
     ? []
-    : [aptRepositoryAbsent('docker'), tree('/etc/containerd'), tree('/var/lib/containerd')]
+    : [aptRepositoryAbsent('docker'), treeAbsent('/etc/containerd'), treeAbsent('/var/lib/containerd')]
 
-const noNodeSettings = (): readonly AnyResource[] => [
+const nodeSettingsAbsent = (): readonly AnyResource[] => [
   aptRepositoryAbsent('kubernetes'),
-  tree('/etc/api-proxy'),
+  treeAbsent('/etc/api-proxy'),
   fileAbsent('/etc/tmpfiles.d/pod-network.conf'),
   command({
     id: 'allow swap from the next boot on',

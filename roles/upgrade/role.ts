@@ -4,13 +4,13 @@ import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { componentsOf } from '../../kube/kubeadm/config.ts'
-import { installedVersion, interimEtcd, oldestControlPlane, upgradeOf } from '../../kube/upgrade/plan.ts'
+import { installedVersion, interimEtcdVersion, oldestControlPlaneVersion, upgradeOf } from '../../kube/upgrade/plan.ts'
 import { addonsUpgrade, controlPlaneUpgrade, etcdUpgrade, nodeUpgrade } from '../../kube/upgrade/resources.ts'
 import { addons } from '../addons/role.ts'
 import { controlPlane } from '../control-plane/role.ts'
 import { settingsOf } from '../control-plane/vars.ts'
 import { etcdSettingsOf } from '../etcd/role.ts'
-import { kubeletOf } from '../kubelet/role.ts'
+import { kubeletResources } from '../kubelet/role.ts'
 
 /**
  * The view of another host. Each upgrade role is a single list for all hosts, so that they are upgraded one at a time
@@ -28,7 +28,7 @@ export const controlPlanesUpgrade = defineRole({
   summary: 'Upgrades an external etcd and the control planes, one host after the other, then kube-proxy and CoreDNS.',
   vars: {},
   resources: (_, view) => {
-    const [upgrade, from] = [upgradeOf(view), oldestControlPlane(view)]
+    const [upgrade, from] = [upgradeOf(view), oldestControlPlaneVersion(view)]
     if (!upgrade) return []
     const { version } = upgrade
     const { members, holders, etcd } = surveyOf(view)
@@ -39,7 +39,9 @@ export const controlPlanesUpgrade = defineRole({
         is: 'member',
         holders: etcd.holders,
       })
-      return installed && etcdUpgrade({ host, version, settings }, installed, interimEtcd(view, installed.kubeadm))
+      return (
+        installed && etcdUpgrade({ host, version, settings }, installed, interimEtcdVersion(view, installed.kubeadm))
+      )
     })
     const settingsOn = (host: string) => settingsOf(view.lab.varsOf(host, controlPlane), viewOf(view, host), version)
     const controlPlaneUpgrades = members.map(host => {
@@ -51,7 +53,7 @@ export const controlPlanesUpgrade = defineRole({
             { host, version, settings },
             componentsOf(settingsOn(host)),
             running,
-            interimEtcd(view, running),
+            interimEtcdVersion(view, running),
           )
     })
     const [lead = ''] = members
@@ -73,7 +75,7 @@ export const nodesUpgrade = defineRole({
     return Object.keys(outdated)
       .filter(host => view.lab.hostsOf('cluster').includes(host))
       .flatMap(host =>
-        kubeletOf(viewOf(view, host), version).map(settings =>
+        kubeletResources(viewOf(view, host), version).map(settings =>
           nodeUpgrade({ host, version, settings }, isDrained(view, host)),
         ),
       )

@@ -6,17 +6,18 @@ import { nodeReported } from '../../kube/nodes/node-reported.ts'
 import { flannelPods } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
 import { ownAddressesOf } from '../../kube/source.ts'
-import { kubelet, labelsOf } from '../kubelet/role.ts'
+import { kubelet, labelsAndTaintsOf } from '../kubelet/role.ts'
 
 export const worker = defineRole({
   name: 'worker',
   summary: 'Joins a host to the cluster, and waits until its node is ready and its pods are connected.',
   needs: [controlPlaneGroup],
   vars: {},
-  resources: (_, view) => (view.groups.includes(controlPlaneGroup) ? [] : joined(view, kubeadmJoin(joinOf(view)))),
+  resources: (_, view) =>
+    view.groups.includes(controlPlaneGroup) ? [] : joinResources(view, kubeadmJoin(joinOptionsOf(view))),
 })
 
-export const joinOf = (view: RoleView): KubeadmJoin => ({
+export const joinOptionsOf = (view: RoleView): KubeadmJoin => ({
   lab: view.lab.name,
   host: view.host,
   address: view.lab.addressOf(view.host),
@@ -27,7 +28,11 @@ export const joinOf = (view: RoleView): KubeadmJoin => ({
 })
 
 /** The kubeadm join, followed by the readiness checks, labels and taints of the node. */
-export function joined(view: RoleView, join: AnyResource, others: readonly AnyResource[] = []): readonly AnyResource[] {
+export function joinResources(
+  view: RoleView,
+  join: AnyResource,
+  others: readonly AnyResource[] = [],
+): readonly AnyResource[] {
   const { host } = view
   const pods = podsReady({ what: `flannel on ${host}`, ...flannelPods, node: host })
   // Until a control plane's node is replaced, the API shows the pods of the previous machine.
@@ -36,6 +41,6 @@ export function joined(view: RoleView, join: AnyResource, others: readonly AnyRe
     ...pods,
     diff: (current, will) => pods.diff(isReplaced(will) ? absent : current, will),
   }
-  const alters = [...others, nodeReported(host), connected, labelsOf(view, join)]
+  const alters = [...others, nodeReported(host), connected, labelsAndTaintsOf(view, join)]
   return [{ ...join, alters }, ...alters]
 }

@@ -4,7 +4,7 @@ import { groupName, hostName } from '../../engine/inventory/names.ts'
 import { type Login, loginFrom } from './login.ts'
 import { type AnsibleGroup, type AnsibleInventory, type AnsibleVars, ansibleError } from './model.ts'
 import type { AnsibleSettings } from './settings.ts'
-import { type CarriedVars, carryVars, type PlainVars } from './variables.ts'
+import { type ImportedVars, importVars, type PlainVars } from './variables.ts'
 
 export interface ConvertedHost {
   readonly name: string
@@ -66,7 +66,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     }
     sshConfigs.add(read.sshConfig)
     for (const name of read.used) used.add(name)
-    const carried = carryVars([host.vars, host.folderVars], new Set(read.used))
+    const imported = importVars([host.vars, host.folderVars], new Set(read.used))
     const groups = own.filter(group => group.hosts.has(host.name)).map(({ name }) => groupOf.get(name) ?? name)
     return [
       {
@@ -76,29 +76,30 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
         groups: [...new Set(groups)],
         place: host.place,
         login: read.login,
-        vars: carried.vars,
-        effectiveVars: carryVars([vars], new Set(read.used)).vars,
-        notes: [...read.notes, ...describeOmitted(carried)],
+        vars: imported.vars,
+        effectiveVars: importVars([vars], new Set(read.used)).vars,
+        notes: [...read.notes, ...describeOmitted(imported)],
       },
     ]
   })
   const shared = sharedNotes(hosts)
   const [sshConfig] = sshConfigs
-  const carry = (group: AnsibleGroup | undefined) => carryVars(group ? [group.vars, group.folderVars] : [], used)
-  const globalVars = carry(inventory.groups.get('all'))
+  const importGroupVars = (group: AnsibleGroup | undefined) =>
+    importVars(group ? [group.vars, group.folderVars] : [], used)
+  const globalVars = importGroupVars(inventory.groups.get('all'))
   return {
     login: commonLogin(hosts),
     ...(sshConfigs.size === 1 && sshConfig !== undefined ? { sshConfig } : {}),
     vars: globalVars.vars,
     hosts: hosts.map(host => ({ ...host, notes: host.notes.filter(note => !shared.has(note)) })),
     groups: own.map(group => {
-      const carried = carry(group)
+      const imported = importGroupVars(group)
       return {
         name: groupOf.get(group.name) ?? group.name,
         original: group.name,
         children: [...group.children].map(child => groupOf.get(child) ?? child),
-        vars: carried.vars,
-        notes: describeOmitted(carried),
+        vars: imported.vars,
+        notes: describeOmitted(imported),
       }
     }),
     notes: [
@@ -125,8 +126,8 @@ function noteMissingUsers(hosts: readonly ConvertedHost[]): readonly string[] {
     : [`the login user of ${which}, which Ansible leaves to ssh: here it is root, unless ~/.ssh/config names another`]
 }
 
-const describeOmitted = ({ left }: CarriedVars): readonly string[] =>
-  [...left].map(([reason, names]) => `${reason}: ${names.join(', ')}`)
+const describeOmitted = ({ omitted }: ImportedVars): readonly string[] =>
+  [...omitted].map(([reason, names]) => `${reason}: ${names.join(', ')}`)
 
 /**
  * Returns notes about several hosts, each once for all of them: otherwise a large inventory would consist mostly of
@@ -224,7 +225,7 @@ interface Named {
 }
 
 /** Throws if names differ only by case, which Ansible distinguishes, but neither DNS nor andamio. */
-function refuseCaseCollisions(all: readonly Named[], what: string): void {
+function assertNoCaseCollisions(all: readonly Named[], what: string): void {
   const seen = new Map<string, Named>()
   for (const one of all) {
     const other = seen.get(one.name.toLowerCase())
@@ -249,7 +250,7 @@ const label = (name: string): string =>
  * several groups may get the same name.
  */
 function groupNames(groups: readonly Named[], renamed: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-  refuseCaseCollisions(groups, 'groups')
+  assertNoCaseCollisions(groups, 'groups')
   const names = new Map<string, string>()
   const owners = new Map<string, string>()
   for (const { name, place } of groups) {
@@ -279,7 +280,7 @@ function groupNames(groups: readonly Named[], renamed: ReadonlyMap<string, strin
  * the name of a group.
  */
 function hostNames(hosts: readonly Named[], taken: ReadonlySet<string>): ReadonlyMap<string, string> {
-  refuseCaseCollisions(hosts, 'hosts')
+  assertNoCaseCollisions(hosts, 'hosts')
   const short = (written: string): string => {
     const name = written.slice(written.lastIndexOf('@') + 1)
     return startWithLetter(label(isIP(name) ? name : (name.split('.')[0] ?? '')), 'host')

@@ -109,7 +109,7 @@ const escapes: Readonly<Record<string, string>> = {
   '\n': '',
 }
 
-class NoLiteral extends Error {}
+class NotALiteralError extends Error {}
 
 /** Converts a value of an INI inventory: a Python literal, or else text. Tuples and sets become lists. */
 function literal(text: string): Json {
@@ -120,7 +120,7 @@ function literal(text: string): Json {
     return value
   } catch (error) {
     // Python's own parser refuses very deep nesting, too.
-    if (error instanceof NoLiteral || error instanceof RangeError) return text
+    if (error instanceof NotALiteralError || error instanceof RangeError) return text
     throw error
   }
 }
@@ -150,7 +150,7 @@ class Reader {
   end(): void {
     this.#skipSpace()
     if (this.#take('#')) return
-    if (!this.#ended()) throw new NoLiteral()
+    if (!this.#ended()) throw new NotALiteralError()
   }
 
   #ended(): boolean {
@@ -188,7 +188,8 @@ class Reader {
     this.#skipSpace()
     const [text = ''] = number.exec(this.#text.slice(this.#at)) ?? []
     const after = this.#text[this.#at + text.length] ?? ''
-    if (text === '' || /^0\d*[1-9]\d*$/.test(text.replaceAll('_', '')) || /[\w.]/.test(after)) throw new NoLiteral()
+    if (text === '' || /^0\d*[1-9]\d*$/.test(text.replaceAll('_', '')) || /[\w.]/.test(after))
+      throw new NotALiteralError()
     this.#at += text.length
     return Number(text.replaceAll('_', ''))
   }
@@ -200,7 +201,7 @@ class Reader {
       if (this.#take(close)) return all
       all.push(this.#value())
       this.#skipSpace()
-      if (!this.#take(',') && !this.#text.startsWith(close, this.#at)) throw new NoLiteral()
+      if (!this.#take(',') && !this.#text.startsWith(close, this.#at)) throw new NotALiteralError()
     }
   }
 
@@ -222,9 +223,9 @@ class Reader {
       if (this.#take(':')) pairs.push([String(first), this.#value()])
       else set.push(first)
       this.#skipSpace()
-      if (!this.#take(',') && this.#text[this.#at] !== '}') throw new NoLiteral()
+      if (!this.#take(',') && this.#text[this.#at] !== '}') throw new NotALiteralError()
     }
-    if (set.length > 0 && pairs.length > 0) throw new NoLiteral()
+    if (set.length > 0 && pairs.length > 0) throw new NotALiteralError()
     return set.length > 0 ? set : Object.fromEntries(pairs)
   }
 
@@ -245,7 +246,7 @@ class Reader {
     for (;;) {
       if (this.#take(quote)) return text
       const letter = this.#text[this.#at++]
-      if (letter === undefined || (letter === '\n' && quote.length === 1)) throw new NoLiteral()
+      if (letter === undefined || (letter === '\n' && quote.length === 1)) throw new NotALiteralError()
       if (letter !== '\\') text += letter
       else text += raw ? `\\${this.#text[this.#at++] ?? ''}` : this.#escape()
     }
@@ -254,7 +255,7 @@ class Reader {
   #escape(): string {
     const [whole = ''] =
       /^(?:x[\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|[0-7]{1,3}|[\s\S])/.exec(this.#text.slice(this.#at)) ?? []
-    if (whole === '' || /^[xuUN]$/.test(whole)) throw new NoLiteral()
+    if (whole === '' || /^[xuUN]$/.test(whole)) throw new NotALiteralError()
     this.#at += whole.length
     if (/^[xuU]./.test(whole)) return String.fromCodePoint(Number.parseInt(whole.slice(1), 16))
     if (/^[0-7]/.test(whole)) return String.fromCharCode(Number.parseInt(whole, 8))

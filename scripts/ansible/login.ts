@@ -14,7 +14,7 @@ export interface Login {
   jump?: readonly string[]
 }
 
-export interface ReadLogin {
+export interface ParsedLogin {
   readonly login: Login
   /** Configuration file of ssh, if it is not ~/.ssh/config. */
   readonly sshConfig?: string
@@ -53,14 +53,14 @@ const truthy = /^(yes|true|1|on)$/i
 export const isConnectionVariable = (name: string): boolean => /^ansible_/.test(name)
 
 /** Converts Ansible's connection variables. */
-export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
+export function loginFrom(vars: AnsibleVars, context: HostContext): ParsedLogin {
   const notes: string[] = []
   const text = (name: string): string | undefined => {
     const found = vars.get(name)
     if (found?.vaulted) notes.push(`${name}: it is encrypted`)
     const value = found?.value
     if (value === undefined || value === null || value === '' || typeof value === 'object') return undefined
-    const filled = fillIn(String(value), vars, context)
+    const filled = expandTemplate(String(value), vars, context)
     if (filled === undefined) notes.push(`${name}: only Ansible can fill in its template`)
     return filled
   }
@@ -105,7 +105,7 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ReadLogin {
 }
 
 /** Replaces `{{ NAME }}` in a text; undefined if a template contains more than a variable's name. */
-function fillIn(text: string, vars: AnsibleVars, context: HostContext, depth = 0): string | undefined {
+function expandTemplate(text: string, vars: AnsibleVars, context: HostContext, depth = 0): string | undefined {
   const magic: Readonly<Record<string, string>> = {
     inventory_hostname: context.name,
     inventory_hostname_short: context.name.split('.')[0] ?? '',
@@ -114,7 +114,7 @@ function fillIn(text: string, vars: AnsibleVars, context: HostContext, depth = 0
   const filled = text.replace(/\{\{\s*(\w+)\s*\}\}/g, (template, name: string) => {
     const { value, vaulted } = vars.get(name) ?? { value: magic[name] }
     if (value === undefined || value === null || typeof value === 'object' || vaulted || depth > 9) return template
-    return fillIn(String(value), vars, context, depth + 1) ?? template
+    return expandTemplate(String(value), vars, context, depth + 1) ?? template
   })
   return /\{[{%]/.test(filled) ? undefined : filled
 }

@@ -41,7 +41,7 @@ interface Note {
 const MAX_MENTIONS = 100 * MAX_STATIC_HOSTS
 
 /** Aborts the import. After other errors, the file is tried in another format, or skipped. */
-export class TooLarge extends AndamioError {
+export class InventoryTooLargeError extends AndamioError {
   constructor(place: string, message: string) {
     super(ansibleError(place, message, 'Import a part of the hosts at a time.').failure, exitCode.usage)
   }
@@ -96,9 +96,11 @@ export class AnsibleInventory {
   /** As for Ansible, a port after a name counts only at the host's first occurrence. */
   host(name: string, place: string, writtenAs = name, port?: number): AnsibleHost {
     const known = this.hosts.get(name)
-    if (++this.#mentions > MAX_MENTIONS) throw new TooLarge(place, `hosts are listed more than ${MAX_MENTIONS} times`)
+    if (++this.#mentions > MAX_MENTIONS)
+      throw new InventoryTooLargeError(place, `hosts are listed more than ${MAX_MENTIONS} times`)
     if (known) return known
-    if (this.hosts.size === MAX_STATIC_HOSTS) throw new TooLarge(place, `more than ${MAX_STATIC_HOSTS} hosts`)
+    if (this.hosts.size === MAX_STATIC_HOSTS)
+      throw new InventoryTooLargeError(place, `more than ${MAX_STATIC_HOSTS} hosts`)
     const vars: AnsibleVars = new Map(port === undefined ? [] : [['ansible_port', { value: port, place }]])
     const host = { name, place, writtenAs, vars, folderVars: new Map() }
     this.hosts.set(name, host)

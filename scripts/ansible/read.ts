@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
-import { textOfFile } from '../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../engine/inventory/text-file.ts'
 import { readIni } from './ini.ts'
-import { type AnsibleGroup, type AnsibleHost, AnsibleInventory, ansibleError, TooLarge } from './model.ts'
+import { type AnsibleGroup, type AnsibleHost, AnsibleInventory, ansibleError, InventoryTooLargeError } from './model.ts'
 import { AnsibleYaml, readYaml } from './yaml.ts'
 
 /** Entries of a folder that ansible-core 2.19 ignores (`inventory/manager.py`, `config/base.yml`). */
@@ -50,7 +50,7 @@ function readFolder(folder: string, before: AnsibleInventory): AnsibleInventory 
       else if (secretFolder.test(name)) into.skipped.push({ place: path, text: 'folders with this name hold secrets' })
       else into = readFolder(path, into)
     } catch (error) {
-      if (!(error instanceof AndamioError) || error instanceof TooLarge) throw error
+      if (!(error instanceof AndamioError) || error instanceof InventoryTooLargeError) throw error
       into.skipped.push({ place: error.failure.place ?? path, text: error.message })
     }
   }
@@ -84,7 +84,7 @@ function readInventory(file: string, before: AnsibleInventory, inFolder = false)
       read(text, file, into)
       return into
     } catch (error) {
-      if (!(error instanceof AndamioError) || error instanceof TooLarge) throw error
+      if (!(error instanceof AndamioError) || error instanceof InventoryTooLargeError) throw error
       failures.set(read, error)
     }
   }
@@ -149,7 +149,7 @@ function statOf(path: string): ReturnType<typeof statSync> & object {
 function textOf(file: string): string {
   if (statOf(file).size > MAX_BYTES) throw ansibleError(file, 'larger than 4 MiB, the limit for inventories')
   try {
-    return textOfFile(readFileSync(file))
+    return decodeTextFile(readFileSync(file))
   } catch (error) {
     throw ansibleError(file, `cannot be read: ${(error as Error).message}`, 'Give a file that this user may read.')
   }

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { shownPath, textOfFile } from '../../engine/inventory/text-file.ts'
+import { decodeTextFile, displayPath } from '../../engine/inventory/text-file.ts'
 import type { AnsibleVars } from './model.ts'
 
 /**
@@ -54,12 +54,12 @@ interface Environment {
  */
 export function readSettings(inventories: readonly string[], { cwd, env }: Environment): AnsibleSettings {
   const file = configFile(inventories, cwd, env)
-  const config = file === undefined ? new Map<string, string>() : readConfig(textOfFile(readFileSync(file)))
+  const config = file === undefined ? new Map<string, string>() : readConfig(decodeTextFile(readFileSync(file)))
   const vars: AnsibleVars = new Map()
   const from = new Map<string, string[]>()
   const project = file !== undefined && !isGlobalConfig(file) ? dirname(file) : cwd
   for (const { variable, env: name, section, key } of loginSettings) {
-    const [place, base] = env[name] ? [name, cwd] : [shownPath(`${file}`, cwd), dirname(`${file}`)]
+    const [place, base] = env[name] ? [name, cwd] : [displayPath(`${file}`, cwd), dirname(`${file}`)]
     const value = env[name] || config.get(`${section}.${key}`)
     if (!value) continue
     vars.set(variable, { value: key === 'private_key_file' ? expandVariables(value, env) : value, place, base })

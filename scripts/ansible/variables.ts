@@ -8,27 +8,27 @@ export const importedRole = 'imported'
 
 export type PlainVars = Readonly<Record<string, Json>>
 
-export interface CarriedVars {
+export interface ImportedVars {
   readonly vars: PlainVars
   /** Names of the omitted variables, by the reason. Their values may be secret. */
-  readonly left: ReadonlyMap<string, readonly string[]>
+  readonly omitted: ReadonlyMap<string, readonly string[]>
 }
 
 /** Later layers override earlier ones. `used` are those that became login settings. */
-export function carryVars(layers: readonly AnsibleVars[], used: ReadonlySet<string>): CarriedVars {
+export function importVars(layers: readonly AnsibleVars[], used: ReadonlySet<string>): ImportedVars {
   const vars: [string, Json][] = []
-  const left = new Map<string, string[]>()
+  const omitted = new Map<string, string[]>()
   for (const [name, { value, vaulted }] of new Map(layers.flatMap(layer => [...layer]))) {
     if (isConnectionVariable(name) || used.has(name)) continue
     const reason = vaulted ? secretReason : findReasonToOmit(name, value)
     if (reason === undefined) vars.push([name, value])
     else
-      left
-        .set(reason, left.get(reason) ?? [])
+      omitted
+        .set(reason, omitted.get(reason) ?? [])
         .get(reason)
         ?.push(name)
   }
-  return { vars: Object.fromEntries(vars), left }
+  return { vars: Object.fromEntries(vars), omitted }
 }
 
 const secretReason = 'variables that may be secret, for `andamio secrets edit`'

@@ -39,7 +39,7 @@ function readGroup(yaml: AnsibleYaml, entry: Entry, into: AnsibleInventory): voi
     into.note(place, `${name} is not a group: it has neither hosts, vars nor children`)
     return
   }
-  refuseOtherTypes(entry, 'group')
+  assertStringName(entry, 'group')
   const group = into.group(name, place)
   for (const { name: key, place: at, value } of yaml.entries(node, '`hosts`, `vars` and `children`')) {
     if (!/^(hosts|vars|children)$/.test(key)) into.note(at, `${name}.${key} is none of hosts, vars, children`)
@@ -58,7 +58,7 @@ function readGroup(yaml: AnsibleYaml, entry: Entry, into: AnsibleInventory): voi
 }
 
 function readHost(yaml: AnsibleYaml, group: string, host: Entry, into: AnsibleInventory): void {
-  refuseOtherTypes(host, 'host')
+  assertStringName(host, 'host')
   const { names, port } = hostsOf(host.name, host.place)
   for (const name of names) {
     const { vars } = into.host(name, host.place, host.name, port)
@@ -68,7 +68,7 @@ function readHost(yaml: AnsibleYaml, group: string, host: Entry, into: AnsibleIn
 }
 
 /** Ansible refuses names that YAML does not read as text: `0100` would be host 64, and the group `no` false. */
-function refuseOtherTypes({ place, type }: Entry, what: string): void {
+function assertStringName({ place, type }: Entry, what: string): void {
   if (type !== undefined)
     throw ansibleError(place, `YAML reads the name of this ${what} as ${type}`, 'Put the name in quotes there.')
 }

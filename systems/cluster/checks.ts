@@ -9,43 +9,43 @@ import { autoscaler, usage } from '../metrics/checks.ts'
 import { controlPlaneAlerts } from '../monitoring/checks.ts'
 import { viewerIsReadOnly } from '../monitoring/viewer.ts'
 import { isolation } from '../policies/checks.ts'
-import { trialUntilEnd } from '../sandbox.ts'
+import { createSharedSandbox } from '../sandbox.ts'
 import { installed as ingressController } from '../small-ingress/checks.ts'
 import { pipeline, rbac, watch } from './checks/api.ts'
 import * as availability from './checks/availability.ts'
 import { restore, snapshot, snapshotTimer } from './checks/backup.ts'
 import { certificates } from './checks/certificates.ts'
 import { clientCertificate, encryption, store, topology } from './checks/etcd.ts'
-import { cni, dns, lostDnsReplica, podNetwork, proxyRules, serviceSpreads } from './checks/network.ts'
+import { cni, dns, lostDnsReplica, podNetwork, proxyRules, serviceLoadBalancing } from './checks/network.ts'
 import { kubelets, namespaces, runtime } from './checks/nodes.ts'
 import * as workloads from './checks/workloads.ts'
 
 export function checks(lab: CheckedLab): readonly Check[] {
   const { run } = lab
-  const trialOf = trialUntilEnd(lab, 'cluster')
+  const getSandbox = createSharedSandbox(lab, 'cluster')
   const inOneNamespace: readonly Lesson[] = [
     { ...componentsRun, id: 'S4-01' },
     ...[pipeline, watch, store, encryption(run)],
     ...[workloads.objectFlow, workloads.reconciliation, workloads.liveness, workloads.resourceFilter],
     { ...nodeAffinity, id: 'S4-12-labels' },
     { ...taints, id: 'S4-12-taints' },
-    ...[serviceSpreads, proxyRules(run), podNetwork, dns, cni, runtime, namespaces],
+    ...[serviceLoadBalancing, proxyRules(run), podNetwork, dns, cni, runtime, namespaces],
   ]
-  const own = [
-    ...concurrentChecks(lab, inOneNamespace, trialOf),
+  const clusterChecks = [
+    ...concurrentChecks(lab, inOneNamespace, getSandbox),
     ...[topology, clientCertificate, snapshot, snapshotTimer(run), kubelets, certificates, rbac, workloads.limits],
     ...[availability.controlPlanes(run), availability.leases(run)],
   ]
   return [
-    ...own.toSorted((a, b) => a.id.localeCompare(b.id, 'en')),
+    ...clusterChecks.toSorted((a, b) => a.id.localeCompare(b.id, 'en')),
     // Runs after the checks above, because it deletes their pods.
-    workloads.namespaceDeletion(trialOf),
-    ofSystem(run, 'metrics', { ...usage, id: 'S4-18' }),
-    ofSystem(run, 'metrics', { ...autoscaler, id: 'S4-19' }),
-    ofSystem(run, 'policies', { ...isolation, id: 'S4-22' }),
-    ofSystem(run, 'monitoring', viewerIsReadOnly),
-    ofSystem(run, 'monitoring', controlPlaneAlerts),
-    ofSystem(run, 'small-ingress', { ...ingressController, id: 'S4-31' }),
+    workloads.namespaceDeletion(getSandbox),
+    skipUnlessInstalled(run, 'metrics', { ...usage, id: 'S4-18' }),
+    skipUnlessInstalled(run, 'metrics', { ...autoscaler, id: 'S4-19' }),
+    skipUnlessInstalled(run, 'policies', { ...isolation, id: 'S4-22' }),
+    skipUnlessInstalled(run, 'monitoring', viewerIsReadOnly),
+    skipUnlessInstalled(run, 'monitoring', controlPlaneAlerts),
+    skipUnlessInstalled(run, 'small-ingress', { ...ingressController, id: 'S4-31' }),
   ]
 }
 
@@ -60,7 +60,7 @@ export const disruptiveChecks = ({ run }: CheckedLab): readonly Check[] => [
   availability.quorum(run),
 ]
 
-function ofSystem(run: Run, name: string, check: Check): Check {
+function skipUnlessInstalled(run: Run, name: string, check: Check): Check {
   const isInstalled = systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === name)
   return isInstalled ? check : { ...check, skip: `needs vars: { ${name}: { installed: true } }` }
 }

@@ -1,20 +1,20 @@
 import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { counted } from '../../engine/report/text.ts'
-import { onHost, onMaster, scene, showCommand, showOutput, withCommands } from '../../kube/checks/scene.ts'
+import { scene, showCommand, showHostCommand, showKubectl, showOutput, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { imageOf } from '../../roles/images/role.ts'
 import { kinds, nodesOf, untilPods } from '../lessons/checks/lesson.ts'
-import { trialNamespace, trialUntilEnd } from '../sandbox.ts'
+import { createSharedSandbox, sandboxNamespace } from '../sandbox.ts'
 import { quorum, takeover } from './checks/availability.ts'
 import { etcdctl, etcdHosts, firstEtcdHost, quorumOf } from './checks/etcd.ts'
 import { replicas } from './checks/web.ts'
 
 const name = 'demo'
-const namespace = trialNamespace(name)
+const namespace = sandboxNamespace(name)
 
 /** Shows and runs a command of etcdctl, whatever its status. */
-async function onEtcd(run: Run, args: string): Promise<void> {
+async function showEtcdctl(run: Run, args: string): Promise<void> {
   showCommand(run, `etcdctl ${args}`, firstEtcdHost(run))
   // Lines in braces are the client's own log.
   showOutput(run, await etcdctl(run, `${args} 2>&1 | sed '/^{/d'`))
@@ -23,13 +23,13 @@ async function onEtcd(run: Run, args: string): Promise<void> {
 /** Follows one Deployment through the cluster. With several members or control planes, it then stops some. */
 export function demo(lab: CheckedLab): readonly Check[] {
   const { run } = lab
-  const trialOf = trialUntilEnd(lab, name)
-  const kubectl = (args: string) => onMaster(run, `-n ${namespace} ${args}`)
+  const getSandbox = createSharedSandbox(lab, name)
+  const kubectl = (args: string) => showKubectl(run, `-n ${namespace} ${args}`)
   const events = (selector: string) =>
     kubectl(`get events --field-selector ${selector} -o custom-columns=REASON:.reason,MESSAGE:.message`)
-  const showLeases = () => onMaster(run, '-n kube-system get lease kube-scheduler kube-controller-manager')
+  const showLeases = () => showKubectl(run, '-n kube-system get lease kube-scheduler kube-controller-manager')
   async function pods() {
-    const sandbox = await trialOf()
+    const sandbox = await getSandbox()
     expect(
       (await sandbox.writer.get(sandbox.ref(kinds.deployment, 'web'))) !== undefined,
       'the Deployment was not created',
@@ -39,14 +39,14 @@ export function demo(lab: CheckedLab): readonly Check[] {
   const members = etcdHosts(run).length
   return [
     scene('S4-02', 'The API server takes a Deployment', async () => {
-      await trialOf()
+      await getSandbox()
       const create = `create deployment web --replicas ${replicas} --image ${imageOf(run, 'toolbox')}`
       await kubectl(`${create} -v6 -- /toolbox serve 2>&1 | grep -oE 'verb="POST".*|^[a-z].*'`)
       await pods()
     }),
     scene('S4-06', 'etcd stores it, and what the controllers make of it', async () => {
       for (const kind of ['deployments', 'replicasets', 'pods'])
-        await onEtcd(run, `get --prefix --keys-only /registry/${kind}/${namespace}/`)
+        await showEtcdctl(run, `get --prefix --keys-only /registry/${kind}/${namespace}/`)
       await kubectl(
         'get replicasets,pods -o custom-columns=NAME:.metadata.name,OWNER:.metadata.ownerReferences[0].name',
       )
@@ -56,16 +56,20 @@ export function demo(lab: CheckedLab): readonly Check[] {
       const found = await pods()
       await events(`reportingComponent=kubelet,involvedObject.name=${found[0]?.metadata.name}`)
       const filter = `'labels."io.kubernetes.pod.namespace"==${namespace}'`
-      await onHost(run, nodesOf(found)[0] ?? '', `ctr -n k8s.io containers list ${filter} | awk '{ print $2 }'`)
+      await showHostCommand(
+        run,
+        nodesOf(found)[0] ?? '',
+        `ctr -n k8s.io containers list ${filter} | awk '{ print $2 }'`,
+      )
       await kubectl(
         'get pods -o custom-columns=NAME:.metadata.name,STATUS:.status.phase,IP:.status.podIP,NODE:.spec.nodeName',
       )
     }),
     scene('S4-08', `etcd has ${counted(members, 'member')}, and a quorum of ${quorumOf(members)}`, () =>
-      onEtcd(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
+      showEtcdctl(run, `endpoint status --cluster -w fields | grep -E 'MemberID|Leader|Endpoint' | paste -d ' ' - - -`),
     ),
     withCommands(takeover(run), showLeases, showLeases),
-    quorum(run, () => onEtcd(run, `endpoint health --command-timeout 5s --endpoints ${endpointsOf(run)}`)),
+    quorum(run, () => showEtcdctl(run, `endpoint health --command-timeout 5s --endpoints ${endpointsOf(run)}`)),
   ]
 }
 

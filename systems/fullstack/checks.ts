@@ -3,14 +3,14 @@ import type { Run } from '../../engine/play/run.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker, writeDuringPowerFailure } from '../../kube/checks/hosts.ts'
 import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
-import { describeLoad, noneLost, underLoad, underWrites } from '../../kube/checks/load.ts'
+import { describeLoad, expectNoLostWrites, underLoad, writeDuringFault } from '../../kube/checks/load.ts'
 import { kindOf, limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
-import { onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
+import { scene, showKubectl, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { inSandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
@@ -57,9 +57,9 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     title: 'Pods of other namespaces cannot reach the database',
     look: run =>
       inSandbox(run, 'fullstack', async sandbox => {
-        await sandbox.pod('foreign')
+        await sandbox.createPod('foreign')
         await sandbox.untilReady('foreign')
-        const summary = await sandbox.inPod('foreign', 'dial', `postgres.${namespace}:5432`)
+        const summary = await sandbox.exec('foreign', 'dial', `postgres.${namespace}:5432`)
         // The address shows that the name was resolved; a NetworkPolicy drops packets instead of refusing them.
         expect(
           /dial tcp [\d.]+:5432: i\/o timeout/.test(summary),
@@ -103,11 +103,11 @@ export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
   rolledOut,
   replicaKilled,
   databaseKilled,
-  needsSpareWorker(run, powerFailure),
+  skipWithoutSpareWorker(run, powerFailure),
 ]
 
 export const demo = ({ run }: Lab): readonly Check[] => {
-  const pods = () => onMaster(run, `-n ${namespace} get pods -o wide --no-headers`)
+  const pods = () => showKubectl(run, `-n ${namespace} get pods -o wide --no-headers`)
   return [
     scene('S5-G1', 'A notebook of several replicas, a database and a cache', pods),
     withCommands(databaseKilled, pods),
@@ -133,18 +133,18 @@ const databaseKilled: Check = {
 const powerFailure: Check = {
   id: 'S5-F-node',
   title: 'The worker of the database loses power under load, and no acknowledged entry is lost',
-  look: async run => underPowerFailure(run, await notebook.nodeOf(run, 'postgres-0'), whileWriting),
+  look: async run => writeDuringPowerFailure(run, await notebook.nodeOf(run, 'postgres-0'), whileWriting),
 }
 
 /** Writes entries through a worker during a fault. The check fails unless the database has all acknowledged ones. */
 async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
   const text = `verify ${new Date().toISOString()}`
-  const { url, ...endpoint } = await siteOf(run, 'fullstack', worker)
+  const { url, ...endpoint } = await ingressEndpoint(run, 'fullstack', worker)
   const request = { ...endpoint, url: `${url}api/entries`, body: JSON.stringify({ text }), rate: 5, limitMs: 60_000 }
-  const load = await underWrites(run, { ...request, idOf: response => String(JSON.parse(response).number) }, fault)
+  const load = await writeDuringFault(run, { ...request, idOf: response => String(JSON.parse(response).number) }, fault)
   const kept = await sql(run, 'notebook', `DELETE FROM entries WHERE text = '${text}' RETURNING number`)
   await notebook.exec(run, 'deployment/redis', 'valkey-cli', 'flushall')
-  return noneLost(load, kept.split('\n'))
+  return expectNoLostWrites(load, kept.split('\n'))
 }
 
 const rolledOut: Check = {
@@ -152,7 +152,7 @@ const rolledOut: Check = {
   title: 'All replicas are replaced under load, and no request fails',
   async look(run) {
     const writer = await writerOf(run)
-    const { url, ...endpoint } = await siteOf(run, 'fullstack')
+    const { url, ...endpoint } = await ingressEndpoint(run, 'fullstack')
     const before = new Set((await notebook.pods(run, 'api')).map(({ metadata }) => metadata.name))
     // A long timeout, because slow responses are normal on a lab's small hosts.
     const load = await underLoad(run, { url, ...endpoint, limitMs: 60_000 }, async () => {
@@ -179,7 +179,7 @@ const scaledUp: Check = {
     notebook.scaleUpUnderLoad(
       run,
       'api',
-      { ...(await siteOf(run, 'fullstack')), rate: 30, limitMs: 30_000 },
+      { ...(await ingressEndpoint(run, 'fullstack')), rate: 30, limitMs: 30_000 },
       limitSeconds,
     ),
 }
@@ -220,7 +220,7 @@ async function checkBackupRestore(run: Run): Promise<string> {
 /** Calls `work` with a new entry, and deletes it afterwards. */
 async function withEntry(run: Run, work: (entry: Entry) => Promise<string>): Promise<string> {
   const text = `verify ${new Date().toISOString()}`
-  const { url, ...endpoint } = await siteOf(run, 'fullstack')
+  const { url, ...endpoint } = await ingressEndpoint(run, 'fullstack')
   const options = { ...endpoint, limitMs: 30_000, run }
   const response = await sendRequest('POST', `${url}api/entries`, {
     ...options,
@@ -238,7 +238,7 @@ async function withEntry(run: Run, work: (entry: Entry) => Promise<string>): Pro
 
 /** Searches the entries through the JSON API. */
 async function read(run: Run, search: string) {
-  const { url, ...endpoint } = await siteOf(run, 'fullstack')
+  const { url, ...endpoint } = await ingressEndpoint(run, 'fullstack')
   const query = new URLSearchParams({ q: search })
   const response = await sendRequest('GET', `${url}api/entries?${query}`, { ...endpoint, limitMs: 30_000, run })
   let text = ''

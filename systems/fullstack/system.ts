@@ -17,7 +17,7 @@ export default defineSystem({
   requires: ['volumes', 'ingress', 'metrics', 'policies'],
   use({ replicas }, view) {
     if (replicas === 0) return undefined
-    if (!Number.isInteger(replicas) || replicas < 0 || replicas > maxReplicas) throw wrongReplicas(replicas)
+    if (!Number.isInteger(replicas) || replicas < 0 || replicas > maxReplicas) throw invalidReplicasError(replicas)
     return {
       images: ['fullstack/api', 'fullstack/postgres', 'fullstack/redis'],
       manifests: ['fullstack'],
@@ -36,7 +36,7 @@ export default defineSystem({
   demo,
 })
 
-const wrongReplicas = (replicas: number) =>
+const invalidReplicasError = (replicas: number) =>
   usageError({
     code: 'fullstack-replicas',
     message: `The notebook cannot have ${replicas} replicas`,

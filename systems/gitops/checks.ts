@@ -2,8 +2,8 @@ import type { Check } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { type ConfigMap, refOf } from '../../kube/api/objects.ts'
-import { until, untilGone, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { kubectlOf } from '../../kube/checks/scene.ts'
+import { deleteAndWait, until, writerOf } from '../../kube/checks/cluster-reader.ts'
+import { runKubectl } from '../../kube/checks/scene.ts'
 
 const limitSeconds = 240
 
@@ -71,7 +71,7 @@ export async function withRepository<T>(
     },
   }
   const remove = async () => {
-    for (const object of [applied, source]) await untilGone(run, refOf(object))
+    for (const object of [applied, source]) await deleteAndWait(run, refOf(object))
     await inGitPod(run, `rm -rf /srv/git/${name}.git ${folder}`)
   }
   // An interrupted check may have left the repository behind.
@@ -92,4 +92,4 @@ export async function withRepository<T>(
 }
 
 const inGitPod = (run: Run, script: string): Promise<string> =>
-  kubectlOf(run, ['-n', 'gitops', 'exec', 'deploy/git', '--', 'sh', '-ec', script], limitSeconds)
+  runKubectl(run, ['-n', 'gitops', 'exec', 'deploy/git', '--', 'sh', '-ec', script], limitSeconds)

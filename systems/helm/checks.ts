@@ -3,7 +3,7 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { Deployment, ObjectRef } from '../../kube/api/objects.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
-import { kubectlOf, onMaster, scene } from '../../kube/checks/scene.ts'
+import { runKubectl, scene, showKubectl } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import fullstack from '../fullstack/system.ts'
 
@@ -12,7 +12,7 @@ const waitFlags = ['--wait', '--timeout', '4m']
 
 /** Output of a command of Helm in its pod; the check fails if the command does. */
 export const helm = (run: Run, ...args: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['exec', 'deploy/helm', '--', 'helm', ...args], 300)
+  runKubectl(run, ['exec', 'deploy/helm', '--', 'helm', ...args], 300)
 
 /** Adds the lab's chart repository under the name `lab`. */
 export async function addCharts(run: Run): Promise<void> {
@@ -46,7 +46,7 @@ const secondStack: Check = {
     withReleases(run, ['fullstack'], async () => {
       await install(run, 'fullstack-app', 'fullstack')
       const address = `/api/v1/namespaces/fullstack/services/${release}:80/proxy/api/entries`
-      const { entries } = JSON.parse(await kubectlOf(run, ['get', '--raw', address])) as { entries: readonly object[] }
+      const { entries } = JSON.parse(await runKubectl(run, ['get', '--raw', address])) as { entries: readonly object[] }
       const replicas = async () => `${(await deploymentIn(run, 'fullstack')).spec.replicas} replicas`
       const history = await upgradeAndRollBack(run, 'fullstack-app', 'fullstack', ['replicas=2'], replicas)
       return `it reads ${entries.length} entries of the same database; ${history}`
@@ -106,7 +106,7 @@ async function deploymentIn(run: Run, namespace: string): Promise<Deployment> {
 }
 
 export const demo = ({ run }: CheckedLab): readonly Check[] => {
-  const inPod = (args: string) => onMaster(run, `exec deploy/helm -- helm ${args}`)
+  const inPod = (args: string) => showKubectl(run, `exec deploy/helm -- helm ${args}`)
   return [
     scene('S5-13', 'A chart is installed, upgraded and rolled back', async () => {
       await inPod('repo add lab http://charts')

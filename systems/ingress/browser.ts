@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { labKey } from '../../engine/inventory/lab.ts'
 import { configFolder, configsFolder } from '../../engine/play/folders.ts'
-import { loopback, unprivileged } from '../../engine/play/ports.ts'
+import { loopback, toUnprivilegedPort } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
-import { hostNames, hostNamesAbsent, hostsFile, namesWithoutHost } from '../../engine/resources/host-names.ts'
+import { findNamesNotInHostsFile, hostNames, hostNamesAbsent, hostsFile } from '../../engine/resources/host-names.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
@@ -54,9 +54,9 @@ export function describeAccess(view: RoleView, node?: string): string {
   const secure = namesOf(all.filter(({ scheme }) => scheme === 'https'))
   const [address = 'ADDRESS'] = view.lab.fact(ingressAddressesFact).value ?? []
   const forwarded = node === loopback
-  const port = forwarded ? `:${unprivileged(443)}` : ''
+  const port = forwarded ? `:${toUnprivilegedPort(443)}` : ''
   // Lines that `up` wrote have the hosts' own addresses.
-  const missing = forwarded && address !== loopback ? names : namesWithoutHost(names)
+  const missing = forwarded && address !== loopback ? names : findNamesNotInHostsFile(names)
   const pages =
     secure.length === 0 ? 'an Ingress object for a name' : secure.map(name => `https://${name}${port}`).join(', ')
   return [

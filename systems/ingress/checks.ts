@@ -3,7 +3,7 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 export const checks = (): readonly Check[] => [
   {
@@ -16,7 +16,7 @@ export const checks = (): readonly Check[] => [
         .flatMap(object => listAttachments(object, objects))
         .some(({ scheme, host }) => scheme === 'http' && host.startsWith('*'))
       const seen = workers.map(async worker => {
-        const { url, ...endpoint } = await siteOf(run, 'verify', worker)
+        const { url, ...endpoint } = await ingressEndpoint(run, 'verify', worker)
         const options = { ...endpoint, limitMs: 20_000, run }
         // No Ingress has this host, so the response is 404; it still proves that the TLS handshake succeeded.
         const secure = await sendRequest('GET', url, options)

@@ -4,14 +4,14 @@ import type { Run } from '../../engine/play/run.ts'
 import { conditionOf, type Node, type Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
 import { resolveAt } from '../../kube/checks/dns.ts'
-import { needsSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
 import { type ConnectOptions, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
-import { kubectlOf } from '../../kube/checks/scene.ts'
-import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
+import { runKubectl } from '../../kube/checks/scene.ts'
+import { loadBalancerHostOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { inSandbox, type Sandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 const limitMs = 20_000
 
@@ -19,11 +19,11 @@ const limitMs = 20_000
 export const checks = (run: Run): readonly Check[] => [everyNode, netfilter, needsDnsAndHaproxy(run, newApplication)]
 
 export const disruptiveChecks = (run: Run): readonly Check[] => [
-  needsDnsAndHaproxy(run, needsSpareWorker(run, lostNode)),
+  needsDnsAndHaproxy(run, skipWithoutSpareWorker(run, lostNode)),
 ]
 
 function needsDnsAndHaproxy(run: Run, check: Check): Check {
-  const balancer = balancerOf(run.view(sharedTarget))
+  const balancer = loadBalancerHostOf(run.view(sharedTarget))
   const installed = balancer !== undefined && run.view(balancer).varsOf(nameServer).installed
   return skipUnless(installed, 'needs the roles name-server and load-balancer', check)
 }
@@ -34,7 +34,7 @@ const everyNode: Check = {
   look: run =>
     inSandbox(run, 'node-ports', async sandbox => {
       const ports = nodePorts(run.view(sharedTarget))
-      const { url, ca, address } = await siteOf(run, sandbox.namespace)
+      const { url, ca, address } = await ingressEndpoint(run, sandbox.namespace)
       await publishAt(sandbox, { host: new URL(url).hostname, address })
       const nodes = nodeAddresses(run)
       for (const [node, address] of nodes)
@@ -67,7 +67,7 @@ type Site = ConnectOptions & { readonly url: string }
 
 /** Starts a pod with a Service and an Ingress, and resolves its hostname by DNS, as an external client does. */
 async function publish(sandbox: Sandbox, worker?: string): Promise<Site & { readonly summary: string }> {
-  const host = new URL((await siteOf(sandbox.run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
+  const host = new URL((await ingressEndpoint(sandbox.run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
   const address = await addressOf(sandbox.run, host)
   return { ...(await publishAt(sandbox, { host, address, worker })), summary: `${host} is ${address}` }
 }
@@ -79,7 +79,7 @@ export async function publishAt(
 ): Promise<Site> {
   const { run } = sandbox
   const readinessProbe = { httpGet: { path: '/', port: 8080 } }
-  await sandbox.pod('app', { container: { readinessProbe }, ...(worker !== undefined && { nodeName: worker }) })
+  await sandbox.createPod('app', { container: { readinessProbe }, ...(worker !== undefined && { nodeName: worker }) })
   await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'app', {
     spec: { selector: { app: 'app' }, ports: [{ port: 80, targetPort: 8080 }] },
   })
@@ -92,7 +92,7 @@ export async function publishAt(
     },
   })
   await sandbox.untilReady('app')
-  const endpoint = { url: `https://${host}/`, address, ca: (await siteOf(run, 'verify')).ca }
+  const endpoint = { url: `https://${host}/`, address, ca: (await ingressEndpoint(run, 'verify')).ca }
   await sandbox.until(endpoint.url, async () => {
     const response = await sendRequest('GET', endpoint.url, { ...endpoint, limitMs, run })
     response.destroy()
@@ -103,7 +103,7 @@ export async function publishAt(
 
 /** Resolves a hostname with the lab's DNS server. */
 async function addressOf(run: Run, host: string): Promise<string> {
-  const balancer = balancerOf(run.view(sharedTarget)) ?? ''
+  const balancer = loadBalancerHostOf(run.view(sharedTarget)) ?? ''
   const server = run.ports.addressOf(balancer)
   expect(server !== undefined, `${balancer} is not running`)
   const [address = ''] = await resolveAt(run.ports, server, host).catch((error: Error) => {
@@ -122,12 +122,12 @@ const lostNode: Check = {
       const [worker, victim] = run.lab.groups.get('workers') ?? []
       expect(victim !== undefined, 'this check needs two workers')
       const endpoint = await publish(sandbox, worker)
-      return withoutNode(sandbox, victim, endpoint, 10)
+      return checkNodeFailover(sandbox, victim, endpoint, 10)
     }),
 }
 
 /** Powers a node off under load until it is NotReady, and starts it again. */
-export async function withoutNode(
+export async function checkNodeFailover(
   sandbox: Sandbox,
   victim: string,
   site: Site,
@@ -159,7 +159,7 @@ const netfilter: Check = {
     inSandbox(run, 'rules', async sandbox => {
       const selector = { app: 'web' }
       await sandbox.create(deployment, 'web', {
-        spec: { selector: { matchLabels: selector }, template: sandbox.podOf('web', ['serve']) },
+        spec: { selector: { matchLabels: selector }, template: sandbox.podTemplate('web', ['serve']) },
       })
       await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'web', {
         spec: { selector, ports: [{ port: 8080 }] },
@@ -201,7 +201,7 @@ async function rulesOf(run: Run): Promise<ReadonlyMap<string, readonly string[]>
   const proxies = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
   const read = proxies.map(async ({ metadata: { name }, spec: { nodeName = '' } }) => {
     const args = ['-n', 'kube-system', 'exec', name, '--', 'iptables-save', '-t', 'nat']
-    return [nodeName, (await kubectlOf(run, args)).split('\n')] as const
+    return [nodeName, (await runKubectl(run, args)).split('\n')] as const
   })
   return new Map(await Promise.all(read))
 }

@@ -5,7 +5,7 @@ import { declareCrds, gatewayCrdsFact } from '../../kube/manifest/gateway/crds.t
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { defineSystem, type SystemView, systemsFact, systemsOf, type Use } from '../../kube/systems/system.ts'
 import { ingressVars as vars } from '../../roles/load-balancer/ingress-vars.ts'
-import { balancerOf, nodePorts } from '../../roles/load-balancer/role.ts'
+import { loadBalancerHostOf, nodePorts } from '../../roles/load-balancer/role.ts'
 import { browserAccess, describeAccess } from './browser.ts'
 import { checks } from './checks.ts'
 import * as loadBalancerChecks from './load-balancer-checks.ts'
@@ -16,13 +16,13 @@ export default defineSystem({
   summary: 'Traefik: routes https://NAME.lab.test to the Service that an Ingress object names.',
   vars,
   use({ installed, domain, gatewayApi }, view) {
-    if (!['auto', 'always', 'never'].includes(gatewayApi)) throw wrongMode(gatewayApi)
+    if (!['auto', 'always', 'never'].includes(gatewayApi)) throw invalidModeError(gatewayApi)
     if (!installed && gatewayApi !== 'always' && view.requiredBy.length === 0) return undefined
-    if (!/^[a-z0-9-]+(\.[a-z0-9-]+)*$/.test(domain)) throw noDomain(domain)
+    if (!/^[a-z0-9-]+(\.[a-z0-9-]+)*$/.test(domain)) throw invalidDomainError(domain)
     const ports = nodePorts(view)
-    if (!isNodePort(ports.http) || ports.http === ports.https) throw wrongPort(ports)
-    const users = listUsers(view)
-    const hasGatewayApi = gatewayApi === 'always' || users.some(({ data }) => data?.needsGatewayApi)
+    if (!isNodePort(ports.http) || ports.http === ports.https) throw invalidPortError(ports)
+    const dependents = listDependents(view)
+    const hasGatewayApi = gatewayApi === 'always' || dependents.some(({ data }) => data?.needsGatewayApi)
     return {
       images: ['ingress', 'toolbox'],
       manifests: ['ingress'],
@@ -33,14 +33,14 @@ export default defineSystem({
         hasGatewayApi,
         // A Gateway's listeners must have Traefik's own ports.
         podPorts: hasGatewayApi ? { http: 80, https: 443 } : { http: 8000, https: 8443 },
-        nginxClass: users.some(hasNginxIngress) ? nginxClass : '',
+        nginxClass: dependents.some(hasNginxIngress) ? nginxClass : '',
         // The system load-balancers gives it an address of its own.
         type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
       },
       credentials: { certificate: [`*.${domain}`, domain], tokens: [] },
       opens: { HTTP: 80, HTTPS: 443 },
       needs: { workers: 1 },
-      ...(balancerOf(view) && {
+      ...(loadBalancerHostOf(view) && {
         disturbs: 'This powers off a worker, and starts it again.',
         shows: 'The demo follows a request from the name server to a pod.',
       }),
@@ -58,7 +58,7 @@ export const servesGatewayApi = (view: RoleView): boolean =>
   systemsOf(view).some(({ system, use }) => system.name === 'ingress' && use.data?.hasGatewayApi)
 
 /** The apps and systems that require this one. Traefik gets only the providers and rights that they need. */
-const listUsers = (view: SystemView): readonly Use[] =>
+const listDependents = (view: SystemView): readonly Use[] =>
   (view.lab.fact(systemsFact).value ?? [])
     .filter(({ name }) => view.requiredBy.includes(name))
     .flatMap(system => system.use(view.varsOf(system), { ...view, requiredBy: [] }) ?? [])
@@ -68,7 +68,7 @@ const hasNginxIngress = ({ documents = [] }: Use): boolean =>
     ({ object }) => object.kind === 'Ingress' && stringsAt(object, 'spec.ingressClassName').includes(nginxClass),
   )
 
-const wrongMode = (mode: string) =>
+const invalidModeError = (mode: string) =>
   usageError({
     code: 'system-invalid',
     message: `gatewayApi cannot be ${JSON.stringify(mode)}`,
@@ -76,7 +76,7 @@ const wrongMode = (mode: string) =>
     next: 'Write auto, always or never.',
   })
 
-const noDomain = (domain: string) =>
+const invalidDomainError = (domain: string) =>
   usageError({
     code: 'ingress-domain',
     message: `${JSON.stringify(domain)} is not a domain`,
@@ -87,7 +87,7 @@ const noDomain = (domain: string) =>
 
 const isNodePort = (port: number): boolean => Number.isInteger(port) && port >= 30000 && port <= 32767
 
-const wrongPort = ({ http, https }: ReturnType<typeof nodePorts>) =>
+const invalidPortError = ({ http, https }: ReturnType<typeof nodePorts>) =>
   usageError({
     code: 'ingress-port',
     message: `${http} cannot be the NodePort for HTTP`,

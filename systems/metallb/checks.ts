@@ -4,11 +4,11 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { KubeObject, Service } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker } from '../../kube/checks/hosts.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
-import { publishAt, withoutNode } from '../ingress/load-balancer-checks.ts'
+import { checkNodeFailover, publishAt } from '../ingress/load-balancer-checks.ts'
 import { inSandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 const limitSeconds = 120
 
@@ -26,7 +26,7 @@ const showService = ({ metadata: { namespace, name } }: KubeObject): string => `
 
 export const checks = (): readonly Check[] => [hasAddress, exposedServices]
 export const disruptiveChecks = ({ run }: { readonly run: Run }): readonly Check[] => [
-  needsSpareWorker(run, addressMoves),
+  skipWithoutSpareWorker(run, addressMoves),
 ]
 
 /** Address of the ingress controller's Service, and the node that announces it. */
@@ -55,7 +55,7 @@ const hasAddress: Check = {
       const pools = await sandbox.writer.list<AddressPool>({ apiVersion: 'metallb.io/v1beta1', kind: 'IPAddressPool' })
       const ranges = pools.flatMap(({ spec }) => spec.addresses)
       expect(isInRanges(address, ranges), `${address} is not in ${ranges.join(', ') || 'any pool'}`)
-      const host = new URL((await siteOf(run, sandbox.namespace)).url).hostname
+      const host = new URL((await ingressEndpoint(run, sandbox.namespace)).url).hostname
       const { url } = await publishAt(sandbox, { host, address })
       return `${address} of ${ranges.join(', ')}, announced by ${node}: 200 for ${url}`
     }),
@@ -80,9 +80,9 @@ const addressMoves: Check = {
       const { address, node } = await untilAnnounced(run)
       const worker = run.lab.groups.get('workers')?.find(name => name !== node)
       expect(worker !== undefined, 'there is no other worker')
-      const host = new URL((await siteOf(run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
+      const host = new URL((await ingressEndpoint(run, `${sandbox.namespace}-${Date.now()}`)).url).hostname
       const site = await publishAt(sandbox, { host, address, worker })
-      return `${address}, ${await withoutNode(sandbox, node, site, 30)}`
+      return `${address}, ${await checkNodeFailover(sandbox, node, site, 30)}`
     }),
 }
 

@@ -15,17 +15,17 @@ export default defineSystem({
   requires: ['ingress'],
   use({ installed, addresses }, { lab, requiredBy }) {
     if (!installed && requiredBy.length === 0) return undefined
-    if (addresses !== '' && !isRange(addresses)) throw noRange(addresses)
+    if (addresses !== '' && !isRange(addresses)) throw invalidRangeError(addresses)
     const [master = ''] = lab.hostsOf('control-plane')
-    const lastOf = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')
+    const defaultRangeFor = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')
     return {
       images: ['load-balancers/controller', 'load-balancers/speaker', 'toolbox'],
       manifests: ['load-balancers'],
-      data: { addresses: addresses || lab.addressOf(master).map(lastOf) },
+      data: { addresses: addresses || lab.addressOf(master).map(defaultRangeFor) },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
       // An app that only requires it still works there, through its NodePorts.
-      ...(installed && { unsupportedOn: { ec2: noArp } }),
+      ...(installed && { unsupportedOn: { ec2: unsupportedOnEc2 } }),
       disturbs: 'This powers off the worker that answers for the load balancer, and starts it again.',
       shows: 'The demo shows which node answers for the load balancer.',
     }
@@ -43,14 +43,14 @@ export function isRange(text: string): boolean {
   return isIPv4(last) && first.localeCompare(last, 'en', { numeric: true }) <= 0
 }
 
-const noArp: Failure = {
+const unsupportedOnEc2: Failure = {
   code: 'ec2-no-metallb',
   message: 'MetalLB (load-balancers) cannot work on EC2',
   cause: 'it announces addresses by ARP, and a VPC delivers packets only to addresses that AWS has assigned',
   next: 'Remove load-balancers from vars. Use NodePorts, or HAProxy: load-balancer: { installed: true }.',
 }
 
-const noRange = (addresses: string) =>
+const invalidRangeError = (addresses: string) =>
   usageError({
     code: 'load-balancers-addresses',
     message: `${JSON.stringify(addresses)} is not a range of addresses`,

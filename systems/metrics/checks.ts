@@ -49,7 +49,7 @@ const scaleUpAndDown = (run: Run): Promise<string> =>
   inSandbox(run, 'metrics', async sandbox => {
     await deploy(sandbox)
     // A light load, because the lab may be busy. It is still several times the pods' CPU request.
-    const load = sandbox.podOf('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
+    const load = sandbox.podTemplate('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
     await sandbox.create(pod, 'load', { spec: load.spec })
     const grown = await untilReplicas(sandbox, maxReplicas)
     await sandbox.deletePod('load')
@@ -62,7 +62,7 @@ async function deploy(sandbox: Sandbox): Promise<void> {
   await sandbox.create(deployment, 'busy', {
     spec: {
       selector: { matchLabels: selector },
-      template: sandbox.podOf('busy', ['serve'], { container: { resources: { requests: { cpu: '20m' } } } }),
+      template: sandbox.podTemplate('busy', ['serve'], { container: { resources: { requests: { cpu: '20m' } } } }),
     },
   })
   await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, 'busy', { spec: { selector, ports: [{ port: 8080 }] } })

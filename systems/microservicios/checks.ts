@@ -3,13 +3,13 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker, writeDuringPowerFailure } from '../../kube/checks/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
-import { describeLoad, underWrites } from '../../kube/checks/load.ts'
+import { describeLoad, writeDuringFault } from '../../kube/checks/load.ts'
 import { limitSeconds, Namespace } from '../../kube/checks/namespace.ts'
-import { onMaster, scene, showCommand, showOutput } from '../../kube/checks/scene.ts'
+import { scene, showCommand, showKubectl, showOutput } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number; readonly workers: number }>
 
@@ -99,13 +99,13 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
       return summary.join('; ')
     },
   },
-  needsSpareWorker(run, powerFailure),
+  skipWithoutSpareWorker(run, powerFailure),
 ]
 
 const powerFailure: Check = {
   id: 'S5-M-node',
   title: 'The worker of the broker loses power under load, and no accepted order is lost',
-  look: async run => underPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
+  look: async run => writeDuringPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
 }
 
 /** Places an order first: under this light load, none might be in flight. Retries if it finishes before the kill. */
@@ -124,10 +124,10 @@ async function killWithOrderInFlight(run: Run, app: string, attemptsLeft = 3): P
 
 /** Places orders through a worker node during a fault. The check fails unless all accepted orders become ready. */
 async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
-  const { url, ...endpoint } = await siteOf(run, 'orders', worker)
+  const { url, ...endpoint } = await ingressEndpoint(run, 'orders', worker)
   // The order service times out after 10 s. The minimum number of workers can sustain this rate on slow hosts.
   const request = { ...endpoint, url: `${url}orders`, body: '{"item":"croissant"}', rate: 1, limitMs: 15_000 }
-  const load = await underWrites(run, { ...request, idOf: response => idOf(JSON.parse(response)) }, fault)
+  const load = await writeDuringFault(run, { ...request, idOf: response => idOf(JSON.parse(response)) }, fault)
   const finished = await untilReady(run, load.acknowledged)
   const again = finished.filter(({ tries = 0 }) => tries > 1).length
   return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${again} were begun again`
@@ -135,7 +135,7 @@ async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: s
 
 export const demo = ({ run }: Lab): readonly Check[] => [
   scene('S5-M1', 'One order, from the counter to the shelf', async () => {
-    const { url } = await siteOf(run, 'orders')
+    const { url } = await ingressEndpoint(run, 'orders')
     showCommand(run, `curl --data '{"item": "cake"}' ${url}orders`)
     const placed = await order(run, 'cake')
     showOutput(run, JSON.stringify(placed))
@@ -148,7 +148,7 @@ export const demo = ({ run }: Lab): readonly Check[] => [
       Array.from({ length: 60 }, (_, index) => order(run, index % 2 ? 'cake' : 'croissant')),
     )
     await watchOrders(run, orders)
-    await onMaster(run, `-n ${namespace} get deployments`)
+    await showKubectl(run, `-n ${namespace} get deployments`)
   }),
   scene('S5-M3', 'A worker is killed with a cake in the oven', async () => {
     const { id } = await order(run, 'cake')
@@ -211,7 +211,7 @@ const order = (run: Run, item: string): Promise<Order> => requestShop(run, 'POST
 
 /** Sends a request to the order service and returns its JSON. The check fails on an error status. */
 async function requestShop<T>(run: Run, method: 'GET' | 'POST', path: string, body?: object): Promise<T> {
-  const { url, ...endpoint } = await siteOf(run, 'orders')
+  const { url, ...endpoint } = await ingressEndpoint(run, 'orders')
   const sent = body && { body: [Buffer.from(JSON.stringify(body))] }
   const response = await sendRequest(method, `${url}${path}`, { ...endpoint, ...sent, limitMs: 20_000, run })
   const value = await json(response)

@@ -5,7 +5,7 @@ import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { describeLoad, type Load, underLoad } from '../../kube/checks/load.ts'
 import { Namespace } from '../../kube/checks/namespace.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 const namespace = 'ml-serving'
 const serving = new Namespace(namespace)
@@ -133,7 +133,7 @@ function expectNoFailures(load: Load, summary: string): string {
 
 /** Prediction requests with an image of a seven. A response with another digit is a failure. */
 async function predictions(run: Run, answeredBy: (server: string) => void = () => undefined) {
-  const { url, ...endpoint } = await siteOf(run, 'ml')
+  const { url, ...endpoint } = await ingressEndpoint(run, 'ml')
   return {
     ...endpoint,
     url: `${url}predict`,

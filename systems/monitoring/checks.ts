@@ -6,7 +6,7 @@ import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { components } from '../../kube/kubeadm/config.ts'
 import { inSandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 import { minTokenMinutes, viewer, viewerIsReadOnly } from './viewer.ts'
 
 export const checks = (): readonly Check[] => [
@@ -18,11 +18,11 @@ export const checks = (): readonly Check[] => [
       const page = (await fetchBody(run, '')).toString()
       const title = `<title>${run.lab.name}</title>`
       expect(page.includes(title), `the page does not have ${title}`)
-      return `${(await siteOf(run, 'monitoring')).url} has ${page.length} bytes`
+      return `${(await ingressEndpoint(run, 'monitoring')).url} has ${page.length} bytes`
     },
   },
-  { id: 'S5-16-alert', title: 'An alert fires for a pod that is down, and is resolved', look: alertFires },
-  { id: 'S5-17', title: 'A line that a pod prints is found in the central logs', look: lineIsFound },
+  { id: 'S5-16-alert', title: 'An alert fires for a pod that is down, and is resolved', look: checkAlertFires },
+  { id: 'S5-17', title: 'A line that a pod prints is found in the central logs', look: checkLogSearch },
   viewerIsReadOnly,
   controlPlaneAlerts,
 ]
@@ -30,7 +30,7 @@ export const checks = (): readonly Check[] => [
 export const controlPlaneAlerts: Check = {
   id: 'S4-30-alerts',
   title: 'Prometheus watches each control plane and its etcd member',
-  look: watchesControlPlane,
+  look: checkControlPlaneMetrics,
 }
 
 /** Fields of Prometheus's response that the check reads. */
@@ -76,7 +76,7 @@ async function listExpectedTargets(run: Run): Promise<readonly string[]> {
 }
 
 /** Stops no etcd member; it shows that the alerts have the metrics that they depend on. */
-async function watchesControlPlane(run: Run): Promise<string> {
+async function checkControlPlaneMetrics(run: Run): Promise<string> {
   const hosts = run.lab.groups.get(controlPlaneGroup) ?? []
   const expected = hosts.flatMap(node => [...components, 'etcd leader'].map(component => `${component} on ${node}`))
   const query = encodeURIComponent('control_plane_up == 1 or etcd_server_has_leader == 1')
@@ -95,7 +95,7 @@ async function watchesControlPlane(run: Run): Promise<string> {
 }
 
 /** Creates a Deployment whose pod is never ready. */
-async function alertFires(run: Run): Promise<string> {
+async function checkAlertFires(run: Run): Promise<string> {
   let namespace = ''
   const fired = await inSandbox(run, 'alerts', async sandbox => {
     namespace = sandbox.namespace
@@ -103,7 +103,7 @@ async function alertFires(run: Run): Promise<string> {
     await sandbox.create({ apiVersion: 'apps/v1', kind: 'Deployment' }, 'broken', {
       spec: {
         selector: { matchLabels: { app: 'broken' } },
-        template: sandbox.podOf('broken', ['serve'], { container: broken }),
+        template: sandbox.podTemplate('broken', ['serve'], { container: broken }),
       },
     })
     return sandbox.until('the alert', async () =>
@@ -116,10 +116,10 @@ async function alertFires(run: Run): Promise<string> {
   return `PodDown reached Alertmanager after ${Math.round(fired)} s, and was resolved ${Math.round(resolved)} s after the clean-up`
 }
 
-const lineIsFound = (run: Run): Promise<string> =>
+const checkLogSearch = (run: Run): Promise<string> =>
   inSandbox(run, 'logs', async sandbox => {
     const line = `printed at ${new Date().toISOString()}`
-    const { spec } = sandbox.podOf('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
+    const { spec } = sandbox.podTemplate('printer', ['write', '/dev/stdout', `${line}\n`], { restartPolicy: 'Never' })
     await sandbox.create({ apiVersion: 'v1', kind: 'Pod' }, 'printer', { spec })
     const query = `{kubernetes.pod_namespace="${sandbox.namespace}", kubernetes.pod_name="printer"} "${line}"`
     const { token } = await sandbox.writer.createToken(viewer, 2 * minTokenMinutes * 60)
@@ -139,7 +139,7 @@ async function isFiring(run: Run, namespace: string): Promise<boolean> {
 
 /** Response body from the monitoring page's server, or from a service that it proxies. */
 async function fetchBody(run: Run, path: string, token?: string): Promise<Buffer> {
-  const { url, ...endpoint } = await siteOf(run, 'monitoring')
+  const { url, ...endpoint } = await ingressEndpoint(run, 'monitoring')
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
   const response = await sendRequest('GET', url + path, { ...endpoint, headers, limitMs: 20_000, run })
   const text = Buffer.concat(await response.toArray())

@@ -7,7 +7,7 @@ import { checks } from './checks.ts'
 
 const programs = ['prometheus', 'node-exporter', 'control-plane-exporter', 'kube-state-metrics', 'logs', 'page']
 
-const openLogs =
+const publicLogsWarning =
   "Anyone who reaches the workers can read all pods' logs on the monitoring page. To require a token, set vars: { monitoring: { privateLogs: true } }."
 
 export default defineSystem({
@@ -35,7 +35,7 @@ export default defineSystem({
       },
       opensOnControlPlanes: { 'control-plane-exporter': 9110 },
       needs: { workers: 1 },
-      ...(!privateLogs && { warning: openLogs }),
+      ...(!privateLogs && { warning: publicLogsWarning }),
       next: (_, commandFor) => `\`${commandFor('dashboard')}\` for the dashboard's address and token`,
     }
   },

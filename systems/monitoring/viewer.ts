@@ -3,7 +3,7 @@ import type { Run } from '../../engine/play/run.ts'
 import { apiPort, pickControlPlane, serverName } from '../../kube/api/cluster.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
 import { type ConnectOptions, sendRequest } from '../../kube/checks/http.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 /** The ServiceAccount of manifests/monitoring/50-viewer.yaml. */
 export const viewer = { apiVersion: 'v1', kind: 'ServiceAccount', namespace: 'monitoring', name: 'viewer' }
@@ -19,7 +19,7 @@ export const viewerIsReadOnly: Check = {
   async look(run) {
     const cluster = await clusterOf(run)
     const { token } = await cluster.createToken(viewer, minTokenMinutes * 60)
-    const site = await siteOf(run, 'monitoring')
+    const site = await ingressEndpoint(run, 'monitoring')
     const page = clientOf(run, { ...site, url: `${site.url}cluster/` })
     // The page proxies neither writes nor Secrets, so only the API itself shows the token's rights.
     const address = run.ports.addressOf(pickControlPlane(run))

@@ -16,11 +16,11 @@ export const isolation: Check = {
   look: oncePerRun(run =>
     inSandbox(run, 'policies', async sandbox => {
       for (const name of names) await serve(sandbox, name)
-      await untilOnly(sandbox, all)
+      await untilConnectivity(sandbox, all)
       await sandbox.create(policy, 'default-deny', {
         spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'], egress: [{ ports: dns }] },
       })
-      const seconds = await untilOnly(sandbox, [])
+      const seconds = await untilConnectivity(sandbox, [])
       await sandbox.create(policy, 'web', {
         spec: {
           podSelector: labels('web'),
@@ -34,7 +34,7 @@ export const isolation: Check = {
           egress: [{ to: [{ podSelector: labels('web') }] }],
         },
       })
-      await untilOnly(sandbox, [allowed])
+      await untilConnectivity(sandbox, [allowed])
       // The kubelet's probes must pass in spite of the policies.
       for (const name of names) await sandbox.untilReady(name)
       return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after one that denies them; then only ${allowed}; names resolve throughout`
@@ -43,7 +43,7 @@ export const isolation: Check = {
 }
 
 async function serve(sandbox: Sandbox, name: string): Promise<void> {
-  await sandbox.pod(name, { container: { readinessProbe: { httpGet: { path: '/', port }, timeoutSeconds: 10 } } })
+  await sandbox.createPod(name, { container: { readinessProbe: { httpGet: { path: '/', port }, timeoutSeconds: 10 } } })
   await sandbox.create({ apiVersion: 'v1', kind: 'Service' }, name, {
     spec: { selector: { app: name }, ports: [{ port }] },
   })
@@ -51,17 +51,17 @@ async function serve(sandbox: Sandbox, name: string): Promise<void> {
 }
 
 /** Waits until exactly these connections are possible: nodes take a moment to apply a policy. */
-const untilOnly = (sandbox: Sandbox, expected: readonly string[]): Promise<number> =>
+const untilConnectivity = (sandbox: Sandbox, expected: readonly string[]): Promise<number> =>
   sandbox.until(`${expected.length} of ${all.length} connections`, async () => {
-    const found = (await Promise.all(names.map(from => reached(sandbox, from)))).flat()
+    const found = (await Promise.all(names.map(from => listReachable(sandbox, from)))).flat()
     const wrong = all.filter(pair => found.includes(pair) !== expected.includes(pair))
     return wrong.length === 0 ? true : `${wrong.join(', ')} ${expected.length > 0 ? 'not as wanted' : 'possible'}`
   })
 
 /** The other pods that one can connect to. The check fails if it cannot resolve their names. */
-async function reached(sandbox: Sandbox, from: string): Promise<readonly string[]> {
+async function listReachable(sandbox: Sandbox, from: string): Promise<readonly string[]> {
   const others = names.filter(to => to !== from)
-  const lines = (await sandbox.inPod(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')
+  const lines = (await sandbox.exec(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')
   const unresolved = lines.find(line => line.includes('lookup'))
   expect(unresolved === undefined, `${from} cannot resolve a name: ${unresolved}`)
   return others.filter((_, index) => lines[index]?.startsWith('yes')).map(to => `${from} -> ${to}`)

@@ -1,5 +1,5 @@
 import type { Check } from '../../engine/play/checks.ts'
-import { boundTo } from '../../kube/checks/cluster-reader.ts'
+import { expectVolumeBound } from '../../kube/checks/cluster-reader.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { manifests } from '../../roles/manifests/role.ts'
 import { nodePorts } from './node-port.ts'
@@ -9,7 +9,7 @@ import { probe, transfers } from './transfers.ts'
 const volumeBound: Check = {
   id: 'S1-A6-probe',
   title: "The probe's volume is bound",
-  look: run => boundTo(run, probe),
+  look: run => expectVolumeBound(run, probe),
 }
 
 const transferChecks = [

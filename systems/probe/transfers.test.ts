@@ -10,7 +10,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { viewOf } from '../../roles/testing/role-fixture.ts'
-import { probe, sameBytes, TestBytes, transfers } from './transfers.ts'
+import { expectChecksum, probe, TestBytes, transfers } from './transfers.ts'
 
 suiteNeeds('ssh-keygen')
 
@@ -122,12 +122,12 @@ it('a truncated body fails the check, and is not reported as a bug', async () =>
     answer.writeHead(200, { 'content-length': 10 })
     answer.write('abc', () => answer.destroy())
   })
-  await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: cut after 3 bytes: aborted`)
+  await expect(expectChecksum(url, '', run)).rejects.toThrow(`GET ${url}: cut after 3 bytes: aborted`)
 })
 
 it('reports the reason of a refusal, also if the server does not read the whole body', async () => {
   const url = await serve((_, answer) => answer.writeHead(507).end('the disk is full'))
-  await expect(sameBytes(url, '', run)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
+  await expect(expectChecksum(url, '', run)).rejects.toThrow(`GET ${url}: 507 the disk is full`)
   const body = new TestBytes(50_000_000).pieces()
   const answer = await sendRequest('PUT', url, { body, limitMs: 20_000, run })
   expect(answer.statusCode).toBe(507)

@@ -8,7 +8,7 @@ import { cluster } from '../../kube/api/cluster.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, nodeAddresses } from '../../kube/checks/cluster-reader.ts'
-import { readBodyPrefix, reason, sendRequest } from '../../kube/checks/http.ts'
+import { describeRequestError, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { storagePathOf } from '../../roles/manifests/role.ts'
 
 const limitMs = 180_000
@@ -35,7 +35,7 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
     id: `S1-A9-${megabytes}MB`,
     title: `${megabytes} MB written on one node are equal on the others and through every NodePort`,
     look: run =>
-      removingFile(run, `verify-${megabytes}`, async () => {
+      withFileCleanup(run, `verify-${megabytes}`, async () => {
         const addresses = nodeAddresses(run)
         const nodes = await nodesWithPods(run)
         // manifests/probe has at most three replicas.
@@ -57,10 +57,10 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
           ...(bothWays ? readers : []).map(node => at(node, localPort)),
           ...[...addresses.keys()].map(node => at(node, port)),
         ]
-        for (const url of reads) await sameBytes(url, sha256, run)
+        for (const url of reads) await expectChecksum(url, sha256, run)
         for (const node of bothWays ? addresses.keys() : []) {
           await put(at(node, port), bytes, sha256, run)
-          await sameBytes(at(writer, localPort), sha256, run)
+          await expectChecksum(at(writer, localPort), sha256, run)
         }
         return `written on ${writer} in ${wroteIn.toFixed(1)} s, equal ${readers.length > 0 ? `on ${readers.join(', ')} and ` : ''}through ${[...addresses.keys()].join(', ')}${bothWays ? ', both ways' : ''}`
       }),
@@ -68,7 +68,7 @@ export function transfers(megabytes: number, { bothWays }: { bothWays: boolean }
 }
 
 /** Removes the test file afterwards: the probe cannot, and every later backup would include it. */
-async function removingFile(run: Run, name: string, work: () => Promise<string>): Promise<string> {
+async function withFileCleanup(run: Run, name: string, work: () => Promise<string>): Promise<string> {
   try {
     return await work()
   } finally {
@@ -108,7 +108,7 @@ async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Pro
 }
 
 /** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
-export async function sameBytes(url: string, sha256: string, run: Run): Promise<void> {
+export async function expectChecksum(url: string, sha256: string, run: Run): Promise<void> {
   const response = await sendRequest('GET', url, { limitMs, run })
   if (response.statusCode !== 200) expect(false, `GET ${url}: ${response.statusCode} ${await readBodyPrefix(response)}`)
   const hash = createHash('sha256')
@@ -120,7 +120,7 @@ export async function sameBytes(url: string, sha256: string, run: Run): Promise<
       collectGarbageIfDue(chunk.length)
     }
   } catch (error) {
-    expect(false, `GET ${url}: cut after ${bytes} bytes: ${reason(error)}`)
+    expect(false, `GET ${url}: cut after ${bytes} bytes: ${describeRequestError(error)}`)
   }
   const got = hash.digest('base64')
   expect(got === sha256, `GET ${url}: SHA-256 ${got}, sent ${sha256}`)

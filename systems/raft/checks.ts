@@ -4,10 +4,10 @@ import type { KubeObject, Pod, Service } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker, startHosts, stopHost, waitUntilLabReady } from '../../kube/checks/hosts.ts'
 import { Namespace } from '../../kube/checks/namespace.ts'
 import { nodesAndPods } from '../../kube/checks/nodes.ts'
-import { kubectlOf, onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
+import { runKubectl, scene, showKubectl, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { imageOf } from '../../roles/images/role.ts'
 
@@ -92,14 +92,14 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
   return [
     ...[leaderLost(lab, 'deleted'), majorityLost(lab), leaderLost(lab, 'killed')].map(ifReplicated),
     allReplaced(lab),
-    ifReplicated(needsSpareWorker(lab.run, workerLost(lab))),
+    ifReplicated(skipWithoutSpareWorker(lab.run, workerLost(lab))),
   ]
 }
 
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
-  const client = (args: string) => onMaster(run, `exec cliente -- cliente ${args}`)
-  const pods = () => onMaster(run, 'get pods --selector app=raft -o wide --no-headers')
+  const client = (args: string) => showKubectl(run, `exec cliente -- cliente ${args}`)
+  const pods = () => showKubectl(run, 'get pods --selector app=raft -o wide --no-headers')
   const [lost, majority] = disruptiveChecks(lab).filter(({ skip }) => skip === undefined)
   return [
     scene('S2-B4', 'One leader, and replicas that follow it', async () => {
@@ -218,7 +218,7 @@ const workerLost = ({ vars: { replicas } }: Lab): Check => ({
 
 /** Output of the client in its pod; the check fails if it does. */
 const runClient = (run: Run, args: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['exec', 'cliente', '--', 'cliente', ...args])
+  runKubectl(run, ['exec', 'cliente', '--', 'cliente', ...args])
 
 /** Fields of the client's output for `status` that the checks use. */
 interface ReplicaStatus {

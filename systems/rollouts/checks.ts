@@ -7,7 +7,7 @@ import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
 import { kubectlScript, showCommand, showOutput } from '../../kube/checks/scene.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 const timeoutSeconds = 300
 
@@ -168,7 +168,7 @@ const strategies = (isDemo: boolean): readonly Check[] => {
 
 async function endpointOf(run: Run, service: Service) {
   const [name, path] = sites[service]
-  const site = await siteOf(run, name)
+  const site = await ingressEndpoint(run, name)
   return { ...site, url: site.url + path }
 }
 

@@ -3,10 +3,10 @@ import type { Run } from '../../engine/play/run.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { expectServed, underLoad } from '../../kube/checks/load.ts'
-import { kubectlOf, onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
+import { runKubectl, scene, showKubectl, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { inSandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 type Lab = CheckedLab<{ readonly data: number; readonly coordinators: number }>
 
@@ -31,14 +31,14 @@ export const checks = (lab: Lab): readonly Check[] => [
     title: 'Programs reach the cluster by the coordinators alone',
     look: run =>
       inSandbox(run, 'search', async sandbox => {
-        await sandbox.pod('foreign')
+        await sandbox.createPod('foreign')
         await sandbox.untilReady('foreign')
         const nodes = await fetchJson<readonly { readonly name: string; readonly ip: string }[]>(
           run,
           '_cat/nodes?format=json',
         )
         const others = nodes.filter(({ name }) => !name.startsWith('coordinador')).map(({ ip }) => `${ip}:9200`)
-        const summary = await sandbox.inPod('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
+        const summary = await sandbox.exec('foreign', 'dial', `coordinadores-service.${namespace}:9200`, ...others)
         const reachable = summary.split('\n').map(line => line.startsWith('yes'))
         expect(reachable[0] === true && !reachable.includes(true, 1), summary.replaceAll('\n', '; '))
         return `coordinadores-service:9200 answers, port 9200 of ${others.length} other nodes does not`
@@ -74,7 +74,7 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
     id,
     title,
     async look(run) {
-      const { url, ...endpoint } = await siteOf(run, 'search')
+      const { url, ...endpoint } = await ingressEndpoint(run, 'search')
       const name = await nameOf(run)
       let seconds = 0
       const load = await underLoad(run, { ...endpoint, url: `${url}?q=worker`, rate: 2, limitMs: 20_000 }, async () => {
@@ -97,7 +97,7 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
   const query = (path: string) =>
-    onMaster(run, `-n ${namespace} exec coordinador-0 -- curl -s 'localhost:9200/${path}'`)
+    showKubectl(run, `-n ${namespace} exec coordinador-0 -- curl -s 'localhost:9200/${path}'`)
   const nodes = () => query('_cat/nodes?v&h=name,node.roles,cluster_manager,heap.percent&s=name')
   return [
     scene('S3-29', 'Nodes of three kinds, and the parts of the manual on the data nodes', async () => {
@@ -153,4 +153,4 @@ async function fetchJson<T>(run: Run, path: string): Promise<T> {
 }
 
 const inPod = (run: Run, pod: string, ...command: readonly string[]): Promise<string> =>
-  kubectlOf(run, ['-n', namespace, 'exec', pod, '--', ...command])
+  runKubectl(run, ['-n', namespace, 'exec', pod, '--', ...command])

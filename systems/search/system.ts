@@ -18,7 +18,7 @@ export default defineSystem({
   use({ data, coordinators }) {
     if (data === 0) return undefined
     for (const [name, number] of Object.entries({ data, coordinators }))
-      if (!Number.isInteger(number) || number < 1) throw wrongNumber(name, number)
+      if (!Number.isInteger(number) || number < 1) throw invalidNodeCountError(name, number)
     const manual = JSON.stringify(readManual())
     return {
       images: ['search/opensearch', 'search/page', 'toolbox'],
@@ -35,7 +35,7 @@ export default defineSystem({
   demo,
 })
 
-const wrongNumber = (name: string, number: number) =>
+const invalidNodeCountError = (name: string, number: number) =>
   usageError({
     code: 'search-nodes',
     message: `The search cluster cannot have ${number} nodes of the kind ${name}`,

@@ -3,14 +3,14 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { CronJob, Job, Service } from '../../kube/api/objects.ts'
 import { until, writerOf } from '../../kube/checks/cluster-reader.ts'
-import { needsSpareWorker, underPowerFailure } from '../../kube/checks/hosts.ts'
+import { skipWithoutSpareWorker, writeDuringPowerFailure } from '../../kube/checks/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
-import { noneLost, underWrites } from '../../kube/checks/load.ts'
+import { expectNoLostWrites, writeDuringFault } from '../../kube/checks/load.ts'
 import { kindOf, Namespace, withCommand } from '../../kube/checks/namespace.ts'
-import { onMaster, scene, withCommands } from '../../kube/checks/scene.ts'
+import { scene, showKubectl, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
-import { balancerOf } from '../../roles/load-balancer/role.ts'
-import { siteOf } from '../site-address.ts'
+import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
@@ -35,17 +35,21 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
 
 export const disruptiveChecks = ({ run }: Lab): readonly Check[] => [
   databaseKilled,
-  needsSpareWorker(run, powerFailure),
-  skipUnless(balancerOf(run.view(sharedTarget)) !== undefined, 'needs the role load-balancer', balancerRestarted),
+  skipWithoutSpareWorker(run, powerFailure),
+  skipUnless(
+    loadBalancerHostOf(run.view(sharedTarget)) !== undefined,
+    'needs the role load-balancer',
+    balancerRestarted,
+  ),
 ]
 
 export const demo = (lab: Lab): readonly Check[] => {
   const { run } = lab
-  const pods = () => onMaster(run, `-n ${namespace} get pods -o wide --no-headers`)
+  const pods = () => showKubectl(run, `-n ${namespace} get pods -o wide --no-headers`)
   return [
     scene('site-parts', 'A site of several web servers and a database', async () => {
       await pods()
-      await onMaster(run, `-n ${namespace} get services,ingresses`)
+      await showKubectl(run, `-n ${namespace} get services,ingresses`)
     }),
     ...checks(lab),
     withCommands(databaseKilled, pods),
@@ -145,7 +149,7 @@ const databaseKilled: Check = {
 const powerFailure: Check = {
   id: 'site-worker',
   title: 'The worker of the database loses power while entries are written, and none is lost',
-  look: async run => underPowerFailure(run, await site.nodeOf(run, 'mariadb-0'), whileWriting),
+  look: async run => writeDuringPowerFailure(run, await site.nodeOf(run, 'mariadb-0'), whileWriting),
 }
 
 const balancerRestarted: Check = {
@@ -153,7 +157,7 @@ const balancerRestarted: Check = {
   title: 'The load balancer restarts while entries are written, and none is lost',
   look: run =>
     whileWriting(run, async () => {
-      const { connection } = await run.session(balancerOf(run.view(sharedTarget)) ?? '')
+      const { connection } = await run.session(loadBalancerHostOf(run.view(sharedTarget)) ?? '')
       const stdin = 'systemctl restart haproxy'
       const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60 })
       expect(code === 0, `${stdin}: ${stderr}`)
@@ -163,7 +167,7 @@ const balancerRestarted: Check = {
 /** Writes entries during a fault: through the load balancer if there is one, otherwise through a worker. */
 async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: string): Promise<string> {
   const title = `verify ${new Date().toISOString()}`
-  const { url, ...endpoint } = await siteOf(run, 'app1', balancerOf(run.view(sharedTarget)) ?? worker)
+  const { url, ...endpoint } = await ingressEndpoint(run, 'app1', loadBalancerHostOf(run.view(sharedTarget)) ?? worker)
   // A WordPress application password, for the REST API.
   const created = await inWordPress(
     run,
@@ -184,7 +188,7 @@ async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: st
     limitMs: 30_000,
     idOf: (response: string) => String(JSON.parse(response).id),
   }
-  const load = await underWrites(run, request, fault).finally(() =>
+  const load = await writeDuringFault(run, request, fault).finally(() =>
     inWordPress(run, `WP_Application_Passwords::delete_application_password(1, '${id}');`),
   )
   const kept = await inWordPress(
@@ -193,7 +197,7 @@ async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: st
      foreach ($all as $id) wp_delete_post($id, true);
      echo implode(' ', $all);`,
   )
-  return noneLost(load, kept.split(' '))
+  return expectNoLostWrites(load, kept.split(' '))
 }
 
 /** Output of PHP code in a pod of the site, with WordPress and its database at hand. */
@@ -204,7 +208,7 @@ export const inWordPress = (run: Run, code: string): Promise<string> => {
 
 /** Requests a page of an application, without following redirects. */
 async function fetchPage(run: Run, name: string, path = '') {
-  const { url, ...endpoint } = await siteOf(run, name)
+  const { url, ...endpoint } = await ingressEndpoint(run, name)
   const response = await sendRequest('GET', url + path, { ...endpoint, limitMs: 30_000, run })
   response.destroy()
   const { link, 'x-served-by': pod } = response.headers

@@ -3,7 +3,7 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { until } from '../../kube/checks/cluster-reader.ts'
 import { limitSeconds } from '../../kube/checks/namespace.ts'
-import { kubectlOf } from '../../kube/checks/scene.ts'
+import { runKubectl } from '../../kube/checks/scene.ts'
 import { type CheckedLab, systemsOf } from '../../kube/systems/system.ts'
 import { withRepository } from '../gitops/checks.ts'
 import { addCharts, helm } from '../helm/checks.ts'
@@ -71,7 +71,7 @@ async function untilTitle(run: Run, expected: string): Promise<string> {
 /** The site's title, from its REST API. */
 async function readTitle(run: Run): Promise<string> {
   const address = `/api/v1/namespaces/${namespace}/services/${name}:80/proxy/wp-json/?_fields=name`
-  return (JSON.parse(await kubectlOf(run, ['get', '--raw', address])) as { readonly name: string }).name
+  return (JSON.parse(await runKubectl(run, ['get', '--raw', address])) as { readonly name: string }).name
 }
 
 /** Deletes the tables of the second site and its folder for uploads. */

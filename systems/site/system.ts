@@ -15,7 +15,7 @@ export default defineSystem({
   requires: ['volumes', 'ingress'],
   use({ replicas }, view) {
     if (replicas === 0) return undefined
-    if (!Number.isInteger(replicas) || replicas < 0) throw wrongReplicas(replicas)
+    if (!Number.isInteger(replicas) || replicas < 0) throw invalidReplicasError(replicas)
     return {
       images: ['site/mariadb', 'site/wordpress', 'site/backup'],
       manifests: ['site'],
@@ -35,7 +35,7 @@ export default defineSystem({
   demo: lab => [...demo(lab), ...chartChecks(lab)],
 })
 
-const wrongReplicas = (replicas: number) =>
+const invalidReplicasError = (replicas: number) =>
   usageError({
     code: 'site-replicas',
     message: `The site cannot have ${replicas} pods`,

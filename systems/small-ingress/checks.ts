@@ -7,11 +7,11 @@ import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { type ConnectOptions, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
 import { describeLoad, underLoad } from '../../kube/checks/load.ts'
-import { kubectlOf, showCommand, showOutput } from '../../kube/checks/scene.ts'
+import { runKubectl, showCommand, showOutput } from '../../kube/checks/scene.ts'
 import { imageOf } from '../../roles/images/role.ts'
 import { nodePorts } from '../../roles/load-balancer/role.ts'
 import { inSandbox, type Sandbox } from '../sandbox.ts'
-import { siteOf } from '../site-address.ts'
+import { ingressEndpoint } from '../site-address.ts'
 
 const limitMs = 20_000
 const limitSeconds = 120
@@ -19,8 +19,8 @@ const namespace = 'ingress'
 const service: KindRef = { apiVersion: 'v1', kind: 'Service' }
 
 export const checks = (): readonly Check[] => [installed, sameResponses]
-export const disruptiveChecks = (): readonly Check[] => [swapped(false)]
-export const demo = (): readonly Check[] => [...checks(), swapped(true)]
+export const disruptiveChecks = (): readonly Check[] => [controllerSwap(false)]
+export const demo = (): readonly Check[] => [...checks(), controllerSwap(true)]
 
 /** An Ingress of a class that no controller serves, before and after one is installed. */
 export const installed: Check = {
@@ -28,8 +28,8 @@ export const installed: Check = {
   title: 'An Ingress has no effect before a controller for it is installed',
   look: oncePerRun(run =>
     inSandbox(run, 'install', async sandbox => {
-      const { url, ...traefik } = await siteOf(run, sandbox.namespace)
-      await sandbox.pod('app')
+      const { url, ...traefik } = await ingressEndpoint(run, sandbox.namespace)
+      await sandbox.createPod('app')
       await sandbox.create(service, 'app', { spec: { selector: { app: 'app' }, ports: [{ port: 8080 }] } })
       const backend = { service: { name: 'app', port: { number: 8080 } } }
       const host = new URL(url).hostname
@@ -67,7 +67,7 @@ async function install(sandbox: Sandbox): Promise<number> {
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'small-ingress' },
     subjects: [{ kind: 'ServiceAccount', namespace: name, name: 'default' }],
   })
-  await sandbox.pod('controller', {
+  await sandbox.createPod('controller', {
     automountServiceAccountToken: true,
     container: { image: reference, args: [`-class=${name}`, `-namespace=${name}`, '-folder=/tmp'] },
   })
@@ -114,7 +114,7 @@ const sameResponses: Check = {
   title: 'Two ingress controllers give the same answers for the same Ingress objects',
   async look(run) {
     const writer = await writerOf(run)
-    const [pages, { url: _, ...endpoint }] = [await pagesOf(run), await siteOf(run, 'verify')]
+    const [pages, { url: _, ...endpoint }] = [await pagesOf(run), await ingressEndpoint(run, 'verify')]
     expect(pages.length > 0, 'the lab has no Ingress')
     const own = { ...service, name: 'verify-small-ingress', namespace }
     await writer.delete(own)
@@ -137,19 +137,19 @@ const sameResponses: Check = {
 }
 
 /** Switches the NodePort Service to the other controller and back, under load. */
-const swapped = (isDemo: boolean): Check => ({
+const controllerSwap = (isDemo: boolean): Check => ({
   id: 'S3-16-swap',
   title: 'The ingress controllers are swapped and swapped back, and no request fails',
   async look(run) {
     const selectController = async (app: string) => {
       const args = ['-n', namespace, 'set', 'selector', 'service', 'ingress', `app=${app}`]
       if (isDemo) showCommand(run, `kubectl ${args.join(' ')}`, pickControlPlane(run))
-      const output = await kubectlOf(run, args)
+      const output = await runKubectl(run, args)
       if (isDemo) showOutput(run, output)
     }
     const [page] = await pagesOf(run)
     expect(page !== undefined, 'the lab has no Ingress')
-    const { url: _, ...endpoint } = await siteOf(run, 'verify')
+    const { url: _, ...endpoint } = await ingressEndpoint(run, 'verify')
     const { http, https } = nodePorts(run.view(sharedTarget))
     /** Traefik redirects with 301, nginx with 308. */
     const untilRedirected = (by: string, status: number) =>

@@ -2,7 +2,7 @@ import { type Check, expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import type { PersistentVolume } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
-import { inSandbox, type Sandbox, trialNamespace } from '../sandbox.ts'
+import { inSandbox, type Sandbox, sandboxNamespace } from '../sandbox.ts'
 
 const text = 'kept'
 
@@ -24,13 +24,13 @@ export const volumesFromClaims: Check = {
 async function checkLocalClass(sandbox: Sandbox): Promise<string> {
   // Without a class, the claim gets the cluster's default one.
   await claim(sandbox, 'disk', 'ReadWriteOnce')
-  await sandbox.pod('writer', mounting('disk'))
+  await sandbox.createPod('writer', mounting('disk'))
   const [first] = await sandbox.untilReady('writer')
-  await sandbox.inPod('writer', 'write', '/data/file', text)
+  await sandbox.exec('writer', 'write', '/data/file', text)
   await sandbox.deletePod('writer')
-  await sandbox.pod('writer', mounting('disk'))
+  await sandbox.createPod('writer', mounting('disk'))
   const [second] = await sandbox.untilReady('writer')
-  const read = await sandbox.inPod('writer', 'read', '/data/file')
+  const read = await sandbox.exec('writer', 'read', '/data/file')
   const [before, after] = [first?.spec.nodeName, second?.spec.nodeName]
   expect(read === text && before === after, `the new pod on ${after} reads ${JSON.stringify(read)}`)
   return `local: a new pod on ${after} reads what the deleted one wrote`
@@ -40,11 +40,11 @@ async function checkLocalClass(sandbox: Sandbox): Promise<string> {
 async function checkNfsClass(sandbox: Sandbox, workers: readonly string[]): Promise<string> {
   const [one = '', other = one] = workers
   await claim(sandbox, 'shared', 'ReadWriteMany', 'nfs')
-  await sandbox.pod('one', { ...mounting('shared'), ...onNode(one) })
-  await sandbox.pod('other', { ...mounting('shared'), ...onNode(other) })
+  await sandbox.createPod('one', { ...mounting('shared'), ...onNode(one) })
+  await sandbox.createPod('other', { ...mounting('shared'), ...onNode(other) })
   await Promise.all([sandbox.untilReady('one'), sandbox.untilReady('other')])
-  await sandbox.inPod('one', 'write', '/data/file', text)
-  const read = await sandbox.inPod('other', 'read', '/data/file')
+  await sandbox.exec('one', 'write', '/data/file', text)
+  const read = await sandbox.exec('other', 'read', '/data/file')
   expect(read === text, `${other} reads ${JSON.stringify(read)}, ${one} wrote ${text}`)
   return `nfs: ${other} reads what ${one} wrote`
 }
@@ -54,7 +54,7 @@ async function untilVolumesDeleted(run: Run): Promise<string> {
   const reader = await clusterOf(run)
   const seconds = await until(run, 'the volumes to be deleted', 120, async () => {
     const volumes = await reader.list<PersistentVolume>({ apiVersion: 'v1', kind: 'PersistentVolume' })
-    const left = volumes.filter(({ spec }) => spec.claimRef?.namespace === trialNamespace('volumes'))
+    const left = volumes.filter(({ spec }) => spec.claimRef?.namespace === sandboxNamespace('volumes'))
     return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} still there`
   })
   return `volumes deleted ${seconds.toFixed(0)} s after their claims`

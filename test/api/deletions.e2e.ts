@@ -1,14 +1,14 @@
 /** Every object of the default lab is deleted, one at a time: `status` notices it, and its advice keeps every volume. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { ask } from '../../engine/resource/ask.ts'
+import { probeResources } from '../../engine/resource/probe-runner.ts'
 import { type AnyResource, present } from '../../engine/resource/resource.ts'
 import { type AnyObject, type ObjectRef, type Pod, refOf, showRef } from '../../kube/api/objects.ts'
 import { runTool } from '../../kube/images/tool.ts'
 import { Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
-import { explainHeldClaim } from '../../kube/manifest/held-claim.ts'
-import { applied } from '../../kube/manifest/pipeline.ts'
+import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
+import { explainTerminatingClaim } from '../../kube/manifest/terminating-claim.ts'
 import { claim, claimSpec, workload } from '../../kube/manifest/testing/objects.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
@@ -24,7 +24,7 @@ const defaultLab: Lab = { vars: { manifests: { folders: ['probe'] }, 'file-manag
 const flannel = new Catalog('demo', [
   readFolder('flannel', { images, podSubnet, apiAddress: '192.0.2.1', apiPort: 6443 }),
 ])
-const resourcesOfUp = (lab: Lab): readonly AnyResource[] => [...applied(flannel), ...resourcesOf(lab, true)]
+const resourcesOfUp = (lab: Lab): readonly AnyResource[] => [...manifestResources(flannel), ...resourcesOf(lab, true)]
 const up = (lab: Lab) => cluster.play(resourcesOfUp(lab))
 beforeAll(() => up(defaultLab), 180_000)
 
@@ -37,9 +37,9 @@ const readBindings = async () =>
 async function readStatus(lab: Lab) {
   const probes = resourcesOfUp(lab).flatMap(({ kind, id, health }) => (health ? [{ kind, id, ...health }] : []))
   const session = present({ reader: api, roundTrips: () => 0 } as never)
-  const answers = [...(await ask(probes, { session: async () => session }))]
+  const answers = [...(await probeResources(probes, { session: async () => session }))]
   const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
-  const held = await Promise.all((await listClaims()).map(one => explainHeldClaim({}, api, one, pods)))
+  const held = await Promise.all((await listClaims()).map(one => explainTerminatingClaim({}, api, one, pods)))
   return {
     outages: answers.flatMap(
       ([{ findOutage }, current]) => (current.is !== 'unknown' && findOutage(current, 'cluster')) || [],

@@ -18,8 +18,8 @@ import {
 } from '../../kube/manifest/testing/objects.ts'
 import { versions } from '../../kube/versions.ts'
 import { reportFindings } from '../../lab/inventory/lab-findings.ts'
-import { findShortage, planNodes } from '../../lab/inventory/lab-requests.ts'
 import { systems } from '../../lab/inventory/lab-systems.ts'
+import { findResourceShortage, planNodes } from '../../lab/inventory/resource-requests.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import { appOf, Cluster, switchOn, viewOfLab } from '../support/manifests/cluster.ts'
 
@@ -118,7 +118,7 @@ test('pods stay Pending exactly where the plan says so', async () => {
       120,
       async () => (await list()).every(({ status }) => status.conditions) || 'it has not decided',
     )
-    const planned = !findShortage(lab, pods) && lintApp(pods, nodes).length === 0
+    const planned = !findResourceShortage(lab, pods) && lintApp(pods, nodes).length === 0
     expect([planned, (await list()).every(({ spec }) => spec.nodeName)], `case ${number}`).toEqual([fits, fits])
     for (const pod of pods) await api.delete(refOf(pod))
   }

@@ -9,14 +9,14 @@ import { buffer, text } from 'node:stream/consumers'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { serve } from '../../engine/connection/testing/http.ts'
 import { isError } from '../../engine/errors.ts'
-import { makeAuthority, makeServer } from '../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type AnyObject, refOf } from '../../kube/api/objects.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
-import { labClass } from '../../kube/manifest/gateway/routes.ts'
+import { labGatewayClass } from '../../kube/manifest/gateway/routes.ts'
 import { hasForeignCrds, readGatewayStatus } from '../../kube/manifest/gateway/status.ts'
 import { findGatewayProblems } from '../../kube/manifest/lint/gateways.ts'
 import {
@@ -41,8 +41,8 @@ suiteNeeds('traefik')
 
 const crds = await readCrds(crdsFileIn(await folderOf(cacheFolder(), gatewayCrds)))
 const known = { [gatewayCrdsFact]: crds }
-const authority = await makeAuthority('test', 1)
-const { key, certificate } = await makeServer(authority, ['secure.test', 'through.test'], 1)
+const authority = await createCaCertificate('test', 1)
+const { key, certificate } = await createServerCertificate(authority, ['secure.test', 'through.test'], 1)
 
 const prefix = (value: string) => ({ path: { type: 'PathPrefix', value } })
 const filtered = (name: string, filter: object) => route(name, { rules: [{ ...ruleTo('web'), filters: [filter] }] })
@@ -320,7 +320,7 @@ test('turning Gateway API off is a loss if a route was made by hand, and the rou
       'the gateway that serves HTTPRoute default/homework (not created by andamio)',
     ])
   await cluster.converge(lab)
-  expect(await cluster.api.find(labClass)).toBeUndefined()
+  expect(await cluster.api.find(labGatewayClass)).toBeUndefined()
   expect(await cluster.api.find(refOf(homework))).toBeDefined()
 })
 

@@ -16,7 +16,7 @@ import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { type AnyObject, type Pod, refOf } from '../../kube/api/objects.ts'
-import { editedSince } from '../../kube/backup/objects.ts'
+import { listEditedSince } from '../../kube/backup/objects.ts'
 import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import {
   claim,
@@ -313,7 +313,7 @@ test("a restore lists the user's objects, and not those of Kubernetes", async ()
   await cluster.up(withVolumes)
   await cluster.up(database())
   await api.create(withMetadata(objectOf('v1', 'ConfigMap', 'thesis'), { namespace: 'default' }))
-  const edited = await editedSince(api, new Date(0))
+  const edited = await listEditedSince(api, new Date(0))
   await api.delete({ ...refOf(configMap('thesis')), namespace: 'default' })
   const own = ['StatefulSet default/db', 'PersistentVolumeClaim default/data-db-0', 'ConfigMap default/thesis']
   expect(edited).toEqual(expect.arrayContaining(own))

@@ -16,9 +16,9 @@ import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { etcdWritable, readAlarm } from '../../kube/control-plane/alarms.ts'
 import { decide } from '../../kube/control-plane/decision.ts'
 import { etcdctlScript, readMembers } from '../../kube/control-plane/etcd.ts'
-import { choiceScripts } from '../../kube/control-plane/etcd-data.ts'
+import { dataFolderScripts } from '../../kube/control-plane/etcd-data.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'
-import { evidenceScript, parseEvidence } from '../../kube/control-plane/survey.ts'
+import { hostStateScript, parseHostState } from '../../kube/control-plane/survey.ts'
 import { components, configScript, encryptionFlag, type NodeSettings, nodePaths } from '../../kube/kubeadm/config.ts'
 import { createEncryptionScript } from '../../kube/kubeadm/encryption-config.ts'
 import { kubeadmReset } from '../../kube/kubeadm/wipe.ts'
@@ -65,10 +65,10 @@ async function apply(resource: AnyResource): Promise<string> {
     check: false,
     will: { change: () => false },
     alteredBy: () => undefined,
-    start: () => start,
-    now: async () => start,
-    again: read,
-    writerFor: async () => ({ ...nodes, inTurn: createQueue() }),
+    initialAnswer: () => start,
+    currentAnswer: async () => start,
+    probeAgain: read,
+    writerFor: async () => ({ ...nodes, runSerially: createQueue() }),
   })
   return outcome
 }
@@ -97,7 +97,7 @@ async function findBlocker(): Promise<string | undefined> {
     etcdHosts: new Map(),
     takeOver: [],
     addressOf: () => undefined,
-    controlPlanes: new Map([['cp', present(parseEvidence(await run(`set +e\n${evidenceScript()}`)))]]),
+    controlPlanes: new Map([['cp', present(parseHostState(await run(`set +e\n${hostStateScript()}`)))]]),
   })
   return (blocker ?? repairBlocker)?.code
 }
@@ -176,7 +176,7 @@ for (const choice of ['keep', 'revert'] as const)
     )
     await expect.poll(() => etcdctl(`put ${choice} precious`)).toBe('OK')
     expect(await findBlocker()).toBe('etcd-data-moved')
-    await run(choiceScripts(other)[choice])
+    await run(dataFolderScripts(other)[choice])
     expect(await findBlocker()).toBeUndefined()
     await repair()
     expect(await etcdctl(`get ${choice} --print-value-only`)).toBe(choice === 'keep' ? 'precious' : '')

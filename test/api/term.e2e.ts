@@ -1,7 +1,7 @@
 // Seeded sequences of a student's edits, slips and faults lose no data unannounced. Arguments: COUNT (500), FIRST SEED.
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../kube/api/client.ts'
-import { readAdminConf, serverName } from '../../kube/api/cluster.ts'
+import { parseAdminConf, serverName } from '../../kube/api/cluster.ts'
 import { Transport } from '../../kube/api/transport.ts'
 import { ClusterWriter } from '../../kube/api/writer.ts'
 import * as dependents from '../../kube/manifest/dependents.ts'
@@ -22,7 +22,7 @@ let api: ClusterWriter
 beforeAll(async () => {
   // No controller runs that would remove the finalizer of a claim.
   controlPlane = await startControlPlane('test', ['--disable-admission-plugins=StorageObjectInUseProtection'])
-  client = new ApiClient(new Transport({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName }))
+  client = new ApiClient(new Transport({ ...parseAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName }))
   api = new ClusterWriter(client, () => undefined, new AbortController().signal)
   await api.until('the API server', 300, async () => (await api.readiness()).ready || 'it is starting')
   for (const object of prerequisites) await api.apply(object)
@@ -60,7 +60,7 @@ test('finds the fault: labs with one name share a folder', async () => {
 })
 
 test('finds the fault: pruning does not follow owner references', async () => {
-  vi.spyOn(dependents, 'dataOf').mockReturnValue([])
+  vi.spyOn(dependents, 'dependentDataOf').mockReturnValue([])
   await expect(play(1, seedsPerTest)).rejects.toThrow('Unannounced loss: PersistentVolumeClaim db')
 })
 

@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { afterAll, describe, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { addressIn, switchNumber } from '../../engine/state/subnet.ts'
+import { addressIn, switchAddressIndex } from '../../engine/state/subnet.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { labNames } from '../../providers/local/names.ts'
 import { dockerMachine } from '../support/docker-machine.ts'
@@ -41,7 +41,7 @@ async function openLaptop(): Promise<Laptop> {
     lab: machine.name,
     folder: join(folder, 'upstream'),
     cacheFolder: cacheFolder(),
-    addresses: [addressIn(subnet, switchNumber), addressIn(subnet, switchNumber + 1)],
+    addresses: [addressIn(subnet, switchAddressIndex), addressIn(subnet, switchAddressIndex + 1)],
   })
   await machine.start(upstream)
   // Besides SSH, only the API is published.

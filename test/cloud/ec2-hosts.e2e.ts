@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import type { EC2 } from '@aws-sdk/client-ec2'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
-import { knownHostLine, knownName } from '../../engine/connection/known-hosts.ts'
+import { knownHostLine, knownHostsName } from '../../engine/connection/known-hosts.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { startSshd } from '../../engine/connection/testing/sshd.ts'
@@ -18,9 +18,15 @@ import type { HostWriter } from '../../engine/resource/host.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
-import { addressIn, operatorNumber } from '../../engine/state/subnet.ts'
+import { addressIn, operatorAddressIndex } from '../../engine/state/subnet.ts'
 import { expiryTimer, noExpiryTimer } from '../../providers/ec2/expiry.ts'
-import { deliveredKey, deliverNewKey, knownKeys, ownHostKey, withoutComment } from '../../providers/ec2/host-key.ts'
+import {
+  createBootstrapKey,
+  knownKeys,
+  ownHostKey,
+  readBootstrapKey,
+  withoutComment,
+} from '../../providers/ec2/host-key.ts'
 import { userData } from '../../providers/ec2/launch.ts'
 import { realClock } from '../../providers/ec2/retry.ts'
 import { accountState } from '../support/ec2/account-state.ts'
@@ -182,9 +188,9 @@ describe('bastion', () => {
     port = await findFreePort()
     const address = `${internet.gateway}:${port}`
     bastion = await startSshd(folder, { host: [host], user }, [`ListenAddress ${address}`])
-    await writeFile(join(ssh, 'known_hosts'), knownHostLine(knownName(internet.gateway, port), host.publicKey))
+    await writeFile(join(ssh, 'known_hosts'), knownHostLine(knownHostsName(internet.gateway, port), host.publicKey))
     const { Subnets = [] } = await account.describeSubnets({})
-    const operators = `${addressIn(machines.network.subnet, operatorNumber)}/32`
+    const operators = `${addressIn(machines.network.subnet, operatorAddressIndex)}/32`
     await declare({ subnet: Subnets[0]?.SubnetId, jump: [`root@${address}`], operators, hostKeys: 'console' })
   })
   afterAll(() => bastion?.close())
@@ -222,8 +228,8 @@ describe('trust', () => {
   const born = inHours(9)
   let firstKey: string
   const lab = useHosts('trust', folder => {
-    deliverNewKey(host, layout)
-    const hostKey = deliveredKey(layout)
+    createBootstrapKey(host, layout)
+    const hostKey = readBootstrapKey(layout)
     assert(hostKey !== undefined, 'the key file has a key')
     firstKey = withoutComment(hostKey.public)
     writeFileSync(join(folder, 'user-data'), userData({ host: 'cp', hostKey, expires: born }))
@@ -312,7 +318,7 @@ describe('trust', () => {
     const shown = withoutComment(await again.sh('cat /etc/ssh/ssh_host_ed25519_key.pub'))
     expect(await readFile(layout.knownHosts, 'utf8'), 'known_hosts').toBe(`${host} ${shown}\n`)
     assert(shown !== firstKey, 'the host key is a new one')
-    assert(deliveredKey(layout) === undefined, 'the private half of the first key is deleted on this machine')
+    assert(readBootstrapKey(layout) === undefined, 'the private half of the first key is deleted on this machine')
     await again.connection.close()
     const refused = await reach(old).then(
       () => 'let in',

@@ -9,14 +9,14 @@ import { configFolder, labsFolder, stateFolder } from '../../engine/play/folders
 import { hosts } from '../../engine/play/hosts.ts'
 import { isDaemonRunning, startDaemon } from '../../engine/process/daemon.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { labLayout, recordName } from '../../engine/state/layout.ts'
+import { identityFileName, labLayout } from '../../engine/state/layout.ts'
 import { surveyLabs } from '../../lab/commands/list/list.ts'
 import { writeLabRecord } from '../../lab/identity/record.ts'
 import { providers } from '../../lab/inventory/providers.ts'
 import { recoverOrphans } from '../../lab/program/run-playbook.ts'
-import { inProcess } from '../../lab/testing/in-process.ts'
+import { runInProcess } from '../../lab/testing/in-process.ts'
 import { readTree, TestMachine } from '../../lab/testing/machine.ts'
-import { hostRuns, startHost } from '../../providers/local/host-process.ts'
+import { isHostRunning, startHost } from '../../providers/local/host-process.ts'
 import { clientAt, environmentAt } from '../support/ec2/client.ts'
 import { type Moto, startMoto } from '../support/ec2/moto.ts'
 
@@ -58,7 +58,7 @@ test('two regions', () => expectIndependent(machine.lab('ec2'), machine.lab('ec2
 
 test('down in another region keeps the keys of a lab without a record, and names that lab', async () => {
   const { folder } = await machine.up(machine.lab('ec2'))
-  rmSync(join(folder, recordName))
+  rmSync(join(folder, identityFileName))
   const { warnings } = await machine.down(machine.lab('ec2', { region: 'us-west-1' }))
   expect(warnings).toEqual([expect.stringContaining('existing lab test (ec2)')])
   expect(await machine.up(machine.lab('ec2'))).toMatchObject({ ...unchanged, folder })
@@ -70,14 +70,14 @@ test('down in another region keeps the keys of a lab without a record, and names
 async function down(...args: readonly string[]) {
   const { XDG_STATE_HOME = '', XDG_CONFIG_HOME = '' } = process.env
   const env = { XDG_STATE_HOME, XDG_CONFIG_HOME }
-  const result = await inProcess('down', args, env)
+  const result = await runInProcess('down', args, env)
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
   return result
 }
 
 test('down --inventory ec2 leaves the disks and the client file of the default lab', async () => {
   await machine.up({ ...machine.lab('local'), name: 'lab' })
-  rmSync(join(stateFolder('lab'), recordName))
+  rmSync(join(stateFolder('lab'), identityFileName))
   writeFileAtomically(join(configFolder('lab'), 'file-manager.json'), '{}')
   const files = readTree(machine.folder)
   expect((await down('-i', 'ec2', '--yes')).exit).toBe(0)
@@ -158,11 +158,11 @@ test('down ends local hosts and mirror servers whose folder was deleted, but not
     { ...server, title: 'The apt server', isReady: () => isDaemonRunning(server) },
     new AbortController().signal,
   )
-  await expect.poll(() => hostRuns(host)).toBe(true)
+  await expect.poll(() => isHostRunning(host)).toBe(true)
   cpSync(stateFolder(lab), at('copy'), { recursive: true })
   const alive = () =>
     Promise.all([
-      hostRuns(labLayout(at('copy')).host('cp')),
+      isHostRunning(labLayout(at('copy')).host('cp')),
       isDaemonRunning({ name: 'apt', folder: at('copy/mirror') }),
     ])
 

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, expect } from 'vitest'
 import { labLayout } from '../../engine/state/layout.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { GuestLab } from '../support/guests/guest-lab.ts'
 import { brokenVagrantfiles, ownVagrantfile } from '../support/guests/own-vagrantfile.ts'
 import { killHost } from '../support/local-lab.ts'
@@ -32,7 +32,7 @@ const home = join(lab.folder, 'home')
 Object.assign(process.env, lab.env, { VAGRANT_HOME: home })
 const project = join(lab.stateFolder, 'vagrant')
 const vagrant = (words: string, folder = project) =>
-  runHere(`vagrant ${words}`, `cd '${folder}' && vagrant ${words}`, { timeoutSeconds: 300 })
+  runLocalScript(`vagrant ${words}`, `cd '${folder}' && vagrant ${words}`, { timeoutSeconds: 300 })
 
 /** Changes a machine as a hypervisor could do it meanwhile. Unlike a power cut, this loses no written data. */
 async function turns(host: string, state: string): Promise<void> {
@@ -44,16 +44,16 @@ async function turns(host: string, state: string): Promise<void> {
 
 step('Vagrant is installed', async () => {
   const install = 'apt-get install -y -qq --no-install-recommends vagrant'
-  const there = await runHere('looking for vagrant', 'command -v vagrant || :')
+  const there = await runLocalScript('looking for vagrant', 'command -v vagrant || :')
   if (there === '') {
     say(`installing it: ${install}`)
-    await runHere(install, `${install} || { apt-get update -qq; ${install}; }`, { timeoutSeconds: 600 })
+    await runLocalScript(install, `${install} || { apt-get update -qq; ${install}; }`, { timeoutSeconds: 600 })
   }
-  await runHere(
+  await runLocalScript(
     'creating a home folder for Vagrant',
     `mkdir -p '${home}' && cp '${at('../support/stand-ins/vagrant-home/Vagrantfile')}' '${home}/'`,
   )
-  say((await runHere('reading its version', 'vagrant --version')).trim())
+  say((await runLocalScript('reading its version', 'vagrant --version')).trim())
 })
 
 step('check predicts two machines, and creates none', async () => {

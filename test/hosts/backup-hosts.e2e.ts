@@ -12,8 +12,8 @@ import { stringify } from 'yaml'
 import { present } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { timerFolder } from '../../kube/backup/snapshot.ts'
-import { copyPaths, longestPauseSeconds } from '../../kube/backup/volume-copy.ts'
+import { scheduledSnapshotFolder } from '../../kube/backup/snapshot.ts'
+import { copyPaths, maxPauseSeconds } from '../../kube/backup/volume-copy.ts'
 import { etcdctlScript, saveSnapshot } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
@@ -250,13 +250,13 @@ describe('snapshots', () => {
     await writeInventory({ hosts, vars: { 'etcd-snapshots': { keep: 2 } } })
     const [lost, old, recent] = [2019, 2020, 2021].map(year => `etcd-${year}0101T000000Z.db`)
     await cp.sh(
-      `mkdir ${timerFolder}; cd ${timerFolder}; echo ${lostClusterUid} >${lost}; echo ${clusterUid} | tee ${old} ${recent}`,
+      `mkdir ${scheduledSnapshotFolder}; cd ${scheduledSnapshotFolder}; echo ${lostClusterUid} >${lost}; echo ${clusterUid} | tee ${old} ${recent}`,
     )
     await succeed('timer')
     expect(changedIds(await succeed('timer'))).toEqual([])
     await etcdctl('put day wednesday')
     await cp.sh('systemctl is-active etcd-snapshot.timer; systemctl start etcd-snapshot')
-    const snapshots = await list(timerFolder)
+    const snapshots = await list(scheduledSnapshotFolder)
     expect(snapshots).toEqual([lost, recent, expect.stringMatching(/^etcd-\d{8}T\d{6}Z\.db$/)])
     newest = snapshots[2] ?? ''
   })
@@ -288,13 +288,17 @@ systemctl daemon-reload; systemctl restart etcd-snapshot.timer`)
     await writeInventory()
     await succeed('timer')
     expect(await cp.sh('find /etc/systemd /usr/local/sbin -name "etcd-snapshot*"')).toBe('')
-    expect(await list(timerFolder)).toHaveLength(3)
+    expect(await list(scheduledSnapshotFolder)).toHaveLength(3)
   })
 
   step('a snapshot on another host is restored, with the key of its time', async () => {
-    await nfs.sh(`mkdir ${timerFolder}`)
-    execFileSync('scp', ['-3qF', sshConfig, ...['cp', 'nfs'].map(host => `root@${host}:${timerFolder}/${newest}`)])
-    await cp.sh(`rm -r ${timerFolder}`)
+    await nfs.sh(`mkdir ${scheduledSnapshotFolder}`)
+    execFileSync('scp', [
+      '-3qF',
+      sshConfig,
+      ...['cp', 'nfs'].map(host => `root@${host}:${scheduledSnapshotFolder}/${newest}`),
+    ])
+    await cp.sh(`rm -r ${scheduledSnapshotFolder}`)
     await etcdctl('put day friday')
     await rotateKey('key2')
     await restore('--snapshot', newest)
@@ -384,7 +388,7 @@ until [ -s /mnt/nfs-share/z ]; do sleep 0.1; done`)
     await startWriter()
     const { inconsistent, pauseSeconds } = dataOf(await succeed('backup', '--out', at('idle.tar.age')))
     await nfs.sh('systemctl stop pod.slice; rm -r /mnt/nfs-share/idle')
-    figure('pause with 100,000 idle files', pauseSeconds, { atMost: longestPauseSeconds }, 's')
+    figure('pause with 100,000 idle files', pauseSeconds, { atMost: maxPauseSeconds }, 's')
     const unpaired = sh`age -d -i ${at('config/andamio/backup.key')} ${at('idle.tar.age')} | tar -xO --wildcards '*/nfs-share/[az]' | sort | uniq -u | wc -l`
     expect(
       Number(execFileSync('bash', ['-o', 'pipefail', '-c', unpaired])),

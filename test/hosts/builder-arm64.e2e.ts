@@ -13,7 +13,7 @@ import { bootstrapDebian } from '../../mirror/debian-image.ts'
 import { registryProgram } from '../../mirror/image-programs.ts'
 import { configOf, packLayer } from '../../mirror/images/image.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { startHub } from '../support/builder/hub.ts'
 import { failureWith, makeOperator, startPrograms } from '../support/builder/operator.ts'
 import { startNativeHosts } from '../support/native-host.ts'
@@ -67,9 +67,9 @@ const { push } = await makeOperator(folder, { static: { sshConfig }, hosts: { ar
 const vars = { 'file-manager': { variant: 'advanced2' } }
 
 beforeAll(async () => {
-  if (!hadMount) await runHere('mounting binfmt_misc', sh`mount -t binfmt_misc none ${binfmt}`)
+  if (!hadMount) await runLocalScript('mounting binfmt_misc', sh`mount -t binfmt_misc none ${binfmt}`)
   if (!hadEmulator)
-    await runHere('registering qemu-user', sh`cat /usr/lib/binfmt.d/qemu-aarch64.conf > ${binfmt}/register`)
+    await runLocalScript('registering qemu-user', sh`cat /usr/lib/binfmt.d/qemu-aarch64.conf > ${binfmt}/register`)
   await host.sh(hub.hostScript)
   await host.sh(sh`mv /usr/bin/uname /usr/bin/real-uname
 printf '#!/bin/sh\nreal-uname "$@" | sed s/x86_64/aarch64/\n' >/usr/bin/uname; chmod +x /usr/bin/uname`)
@@ -98,6 +98,6 @@ done`)
 afterAll(async () => {
   hub.stop()
   await remove()
-  if (!hadEmulator) await runHere('unregistering qemu-user', sh`echo -1 > ${binfmt}/qemu-aarch64`)
-  if (!hadMount) await runHere('unmounting binfmt_misc', sh`umount ${binfmt}`)
+  if (!hadEmulator) await runLocalScript('unregistering qemu-user', sh`echo -1 > ${binfmt}/qemu-aarch64`)
+  if (!hadMount) await runLocalScript('unmounting binfmt_misc', sh`umount ${binfmt}`)
 })

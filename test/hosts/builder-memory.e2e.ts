@@ -8,7 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { failureWith, makeOperator } from '../support/builder/operator.ts'
 import { useHosts } from '../support/hosts-fixture.ts'
 import type { PlaybookResult } from '../support/run-playbook.ts'
@@ -34,7 +34,7 @@ beforeAll(async () => {
     static: { sshConfig },
     hosts: { one: { address, groups: ['registry'] } },
   })
-  await runHere('compiling', sh`printf %s ${allocate} | gcc -static -x c -o ${folder}/allocate -`)
+  await runLocalScript('compiling', sh`printf %s ${allocate} | gcc -static -x c -o ${folder}/allocate -`)
   const program = await readFile(join(folder, 'allocate'))
   buildWith = (mebibytes: number) =>
     build({ Dockerfile: `FROM scratch\nCOPY --chmod=755 program /\nRUN ["/program", "${mebibytes}"]\n`, program })

@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
-import { put } from '../../kube/images/buildah.ts'
+import { writeFileWithParents } from '../../kube/images/buildah.ts'
 import { privateRegistry, startHub } from '../support/builder/hub.ts'
 import { failureWith, makeOperator, runInImage, startPrograms } from '../support/builder/operator.ts'
 import { figure } from '../support/log.ts'
@@ -133,7 +133,10 @@ step('a private base image is pulled with the login of this machine, which the h
     'it asks for a login',
   )
   const auth = btoa(privateRegistry.login)
-  await put(join(env.DOCKER_CONFIG, 'config.json'), JSON.stringify({ auths: { [privateRegistry.name]: { auth } } }))
+  await writeFileWithParents(
+    join(env.DOCKER_CONFIG, 'config.json'),
+    JSON.stringify({ auths: { [privateRegistry.name]: { auth } } }),
+  )
   expect((await build(files)).exit, 'exit status').toBe(0)
   expect(await host.sh('find /run /root /var/lib/andamio -name auth.json'), 'logins on the host').toBe('')
 })

@@ -8,8 +8,8 @@ import assert from 'node:assert'
 import { connect } from 'node:net'
 import { afterAll, expect } from 'vitest'
 import { resources } from '../../engine/resources/catalogue.ts'
-import { obeysLaws } from '../../engine/resources/testing/laws.ts'
-import { listObeysLaws, refusalOf, runAsPredicted } from '../../engine/resources/testing/run-list.ts'
+import { assertResourceContract } from '../../engine/resources/testing/contract.ts'
+import { assertListContract, refusalOf, runAsPredicted } from '../../engine/resources/testing/run-list.ts'
 import { controlFlow, startApplicationBed } from '../support/dry-run/application.ts'
 import { applicationStates } from '../support/dry-run/application-states.ts'
 import { RealHost } from '../support/law-host.ts'
@@ -35,15 +35,16 @@ function isOpen(port: number): Promise<boolean> {
 
 for (const law of bed.cases())
   step(`${law.wish.kind} ${law.wish.id} obeys the laws`, async () => {
-    await obeysLaws(host, law)
+    await assertResourceContract(host, law)
     await host.converge([law.wish])
   })
 
-for (const [what, list] of Object.entries(controlFlow)) step(`${what} obeys the laws`, () => listObeysLaws(host, list))
+for (const [what, list] of Object.entries(controlFlow))
+  step(`${what} obeys the laws`, () => assertListContract(host, list))
 
 step('an attempt that is refused obeys the laws, with its rescue', async () => {
   await host.sh('mkdir -p /srv/spool/job')
-  await listObeysLaws(host, Object.values(controlFlow).flat())
+  await assertListContract(host, Object.values(controlFlow).flat())
   expect(await host.sh('stat -c %a /srv/spool; rm -r /srv/spool'), 'the mode that the rescue sets').toBe('700')
 })
 

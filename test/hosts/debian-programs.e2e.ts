@@ -1,7 +1,7 @@
 /** Debian's PHP, Samba, systemd and cron read what a role writes. */
 import { afterAll, expect, test } from 'vitest'
 import { resources as r } from '../../engine/resources/catalogue.ts'
-import { obeysLaws } from '../../engine/resources/testing/laws.ts'
+import { assertResourceContract } from '../../engine/resources/testing/contract.ts'
 import { refusalOf, runAsPredicted } from '../../engine/resources/testing/run-list.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { startRealHost } from '../support/law-host.ts'
@@ -18,7 +18,7 @@ test('cron runs a command with %, backslashes and a secret as a shell would', as
   await expect
     .poll(() => host.sh('cat /tmp/job'), { timeout: 15_000 })
     .toBe(String.raw`100%|a\%b|c\\d|e\f| a"b%|debian|`)
-  await obeysLaws(host, {
+  await assertResourceContract(host, {
     wish: r.cronJob({ name: 'other', schedule: '0 3 * * sun', run }),
     undo: r.cronJobAbsent('other'),
   })

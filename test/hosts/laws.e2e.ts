@@ -2,7 +2,7 @@ import assert from 'node:assert'
 import { afterAll, beforeAll, expect } from 'vitest'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import * as catalogue from '../../engine/resources/index.ts'
-import { answerOf, obeysLaws } from '../../engine/resources/testing/laws.ts'
+import { assertResourceContract, probeState } from '../../engine/resources/testing/contract.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { useHosts } from '../support/hosts-fixture.ts'
 import { RealHost } from '../support/law-host.ts'
@@ -62,26 +62,28 @@ beforeAll(async () => {
 const invocation = () => host.sh('systemctl show --value -p InvocationID reader')
 
 step('kernel: modules, settings, name, swap', async () => {
-  await obeysLaws(host, {
+  await assertResourceContract(host, {
     wish: kernelModules(['overlay', 'br_netfilter'], { name: 'lab' }),
     undo: kernelModulesAbsent('lab'),
   })
   const unheardOf = kernelModules(['no_such_module'], { name: 'none' })
-  const error = await unheardOf.apply(host.writer, await answerOf(host, unheardOf)).catch(error => error)
+  const error = await unheardOf.apply(host.writer, await probeState(host, unheardOf)).catch(error => error)
   assert(String(error.failure?.stderr).includes('no_such_module'), 'a missing module is named')
-  await obeysLaws(host, { wish: sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }) })
+  await assertResourceContract(host, {
+    wish: sysctl({ 'net.ipv4.ip_forward': 1, 'vm.swappiness': 17 }, { name: '90-lab' }),
+  })
   const asItIs = await host.sh('cat /proc/sys/kernel/panic')
   const same = sysctl({ 'kernel.panic': asItIs }, { name: '91-lab' })
-  await obeysLaws(host, { wish: same, undo: sysctlAbsent('91-lab') })
-  await obeysLaws(host, { wish: hostsEntries([{ address: '127.0.1.1', names: ['renamed', 'one'] }]) })
-  await obeysLaws(host, { wish: hostname('renamed') })
+  await assertResourceContract(host, { wish: same, undo: sysctlAbsent('91-lab') })
+  await assertResourceContract(host, { wish: hostsEntries([{ address: '127.0.1.1', names: ['renamed', 'one'] }]) })
+  await assertResourceContract(host, { wish: hostname('renamed') })
   await host.sh('fallocate -l 8M /swap; chmod 0600 /swap; mkswap /swap; swapon /swap')
-  await obeysLaws(host, { wish: swapOff() })
+  await assertResourceContract(host, { wish: swapOff() })
 })
 
 step('a unit: laws, restart as state, and a run that was killed before the restart', async () => {
   await host.converge([file({ path: '/etc/reader.conf', content: 'one' })])
-  await obeysLaws(host, { wish: reader('one')[1] as AnyResource, undo: systemdUnitAbsent('reader') })
+  await assertResourceContract(host, { wish: reader('one')[1] as AnyResource, undo: systemdUnitAbsent('reader') })
   expect((await host.converge(reader('two'))).outcomes, 'outcome of the first run').toEqual(outcome('changed'))
   const began = await invocation()
   expect((await host.converge(reader('two'))).outcomes, 'the second').toEqual(outcome('ok'))
@@ -190,7 +192,7 @@ step("a unit file of ours overrides a package's, and can be removed again", asyn
 
 step('a mount, also one whose server is gone', async () => {
   const wish = (size: string) => mount({ what: 'tmpfs', where: '/mnt/a-b', type: 'tmpfs', options: [`size=${size}`] })
-  await obeysLaws(host, { wish: wish('4m'), undo: mountAbsent('/mnt/a-b') })
+  await assertResourceContract(host, { wish: wish('4m'), undo: mountAbsent('/mnt/a-b') })
   const reloads = () => host.sh("journalctl -b _PID=1 -o cat | grep -c '^Reloading' || :")
   const before = await reloads()
   await host.converge([wish('4m')])
@@ -223,13 +225,13 @@ step('packages from the archive, a unit that they start, an export: check predic
     'number of different outcomes',
   ).toBe(1)
   const export1 = nfsExport({ path: '/mnt', to: ['10.9.0.7'], options: ['ro', 'fsid=7'] })
-  await obeysLaws(host, { wish: export1, undo: nfsExportAbsent('/mnt') })
+  await assertResourceContract(host, { wish: export1, undo: nfsExportAbsent('/mnt') })
   await host.sh('exportfs -u 127.0.0.1:/srv/share')
   expect((await host.converge(share)).outcomes[2], 'outcome after an export was removed by hand').toBe(
     'nfs-export /srv/share: changed',
   )
-  await obeysLaws(host, { wish: aptHold(['nfs-common']), undo: aptHoldAbsent(['nfs-common']) })
-  await obeysLaws(host, { wish: aptPackages(['tree', 'less']), undo: aptPackagesAbsent(['tree', 'less']) })
+  await assertResourceContract(host, { wish: aptHold(['nfs-common']), undo: aptHoldAbsent(['nfs-common']) })
+  await assertResourceContract(host, { wish: aptPackages(['tree', 'less']), undo: aptPackagesAbsent(['tree', 'less']) })
 })
 
 step('a probe does not hang on a mount whose server is gone', async () => {

@@ -8,7 +8,7 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { recordedProcess } from '../../providers/local/host-process.ts'
 import { labNames } from '../../providers/local/names.ts'
-import { makeNetwork, removeNetwork } from '../../providers/local/network.ts'
+import { createNetworkScript, removeNetworkScript } from '../../providers/local/network.ts'
 import { runApart } from '../support/apart.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { figure } from '../support/log.ts'
@@ -67,8 +67,8 @@ step('without a lab, hosts are absent, and find changes nothing', async () => {
 
 step('the scripts that create and remove networks can run twice, also for two labs with similar names', async () => {
   const labs = ['lab-b', 'lab'].map(labNames)
-  const make = labs.map((names, index) => makeNetwork(names, `10.59.${index}.0/24`))
-  const remove = labs.map(removeNetwork)
+  const make = labs.map((names, index) => createNetworkScript(names, `10.59.${index}.0/24`))
+  const remove = labs.map(removeNetworkScript)
   // Container engines set this policy; the lab's packets must pass nevertheless.
   const look = 'ip netns list | cut -d" " -f1 | sort; nft list tables; ip -o link | wc -l; iptables -S FORWARD'
   const seen = await runApart(`iptables -P FORWARD DROP\n${[...make, ...make, look].join('\n')}`)

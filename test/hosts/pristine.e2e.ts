@@ -7,8 +7,8 @@ import type { Json } from '../../engine/report/events.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { listedFolders, type Recorded, recordFile } from '../../providers/local/pristine.ts'
-import { keyOf, withoutName } from '../../providers/shared/image-record.ts'
+import { listedFolders, type RecordedProbes, recordFile } from '../../providers/local/pristine.ts'
+import { insertHostPlaceholder, keyOf } from '../../providers/shared/image-record.ts'
 import { convergePlan } from '../support/converge-plan.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { say } from '../support/log.ts'
@@ -47,14 +47,14 @@ interface Line {
 const ofNodes = ['kubelet-settings', 'static-pods', 'cluster-settings', 'node-labels']
 
 /** Merges the answers of all hosts into one record. They must be equal except for the host's name. */
-function merge(lines: readonly Line[]): Recorded {
+function merge(lines: readonly Line[]): RecordedProbes {
   const record: Record<string, Answer<Json>> = {}
   const providers = new Set([...(lab?.provider.create().hosts.values() ?? [])].flat().map(({ kind }) => kind))
   for (const { target, kind, id, answer } of lines) {
     // The provider's own resources belong to this machine and are not recorded.
     if (!sorts.includes(target) || providers.has(kind) || ofNodes.includes(kind)) continue
-    const key = withoutName(keyOf(kind, id), target)
-    const general = withoutDebianVersions(forget(withoutName(answer, target)))
+    const key = insertHostPlaceholder(keyOf(kind, id), target)
+    const general = withoutDebianVersions(forget(insertHostPlaceholder(answer, target)))
     const before = record[key]
     if (before && JSON.stringify(before) !== JSON.stringify(general)) {
       expect(withoutHash(general), `${key} on ${target}, compared with earlier hosts`).toEqual(withoutHash(before))
@@ -64,7 +64,7 @@ function merge(lines: readonly Line[]): Recorded {
   return record
 }
 
-const inOrder = (record: Recorded): Recorded =>
+const inOrder = (record: RecordedProbes): RecordedProbes =>
   Object.fromEntries(Object.entries(record).sort(([a], [b]) => (a < b ? -1 : 1)))
 
 /** A file with its host's own name or address differs on each host, and no role declares such content. */
@@ -74,7 +74,7 @@ const withoutHashUnlessEqual = (one: Answer<Json>, other: Answer<Json>): Answer<
   JSON.stringify(one) === JSON.stringify(other) ? one : withoutHash(one)
 
 /** Lists the folders in which an inventory may choose paths; they must be equal on all hosts. */
-async function listings({ provider }: ScratchLab): Promise<Recorded> {
+async function listings({ provider }: ScratchLab): Promise<RecordedProbes> {
   const listed: Record<string, Answer<Json>> = {}
   for (const [host, found] of await provider.find()) {
     for (const folder of listedFolders) {
@@ -106,7 +106,7 @@ function withoutDebianVersions(answer: Answer<Json>): Answer<Json> {
   return present(Object.fromEntries(state))
 }
 
-let found: Recorded = {}
+let found: RecordedProbes = {}
 step('blank hosts answer every probe', async () => {
   const builtin = parse(await readFile(join(project, 'inventory/local.yaml'), 'utf8'))
   const size = ({ memory, cpus }: ScratchSize): ScratchSize => ({ memory, cpus, image })
@@ -136,7 +136,7 @@ step('blank hosts answer every probe', async () => {
 })
 step('the answers are those on record', async () => {
   if (process.argv.includes('--write')) await writeFile(record, `${JSON.stringify(found, undefined, 2)}\n`)
-  const recorded = JSON.parse(await readFile(record, 'utf8')) as Recorded
+  const recorded = JSON.parse(await readFile(record, 'utf8')) as RecordedProbes
   expect(found).toEqual(recorded)
 })
 

@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
-import { installRoles, servicesWork } from '../../bench/roles/install.ts'
+import { installRoles, verifyServicesScript } from '../../bench/roles/install.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { accountOf, Score } from '../support/dry-run/score.ts'
@@ -67,7 +67,7 @@ step('five roles work on a fresh host, as --check listed', async () => {
   say(
     `${happened.steps.length} steps, ${happened.changes.length} changes; listed as unknown: ${predicted.unknown.join(', ')}`,
   )
-  await host.sh(servicesWork)
+  await host.sh(verifyServicesScript)
   const endpoint = { ...host.endpoint, user: 'admin', identityFiles: [join(project, 'admin')] }
   expect(await runOn({ is: 'running', address: host.address, endpoint }, 'whoami'), 'login by the new key').toBe(
     'admin\n',

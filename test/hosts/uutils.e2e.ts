@@ -13,7 +13,11 @@ import { type Sshd, startSshd } from '../../engine/connection/testing/sshd.ts'
 import { upload } from '../../engine/connection/upload.ts'
 import * as catalogue from '../../engine/resources/index.ts'
 import { fingerprints } from '../../engine/resources/openpgp.ts'
-import { type LawCase, type LawHost, obeysLaws } from '../../engine/resources/testing/laws.ts'
+import {
+  assertResourceContract,
+  type ContractCase,
+  type ContractHost,
+} from '../../engine/resources/testing/contract.ts'
 import { openRegistryIdentity } from '../../kube/registry/identity.ts'
 import { staticProvider } from '../../providers/static/static.ts'
 import { base } from '../../roles/base/role.ts'
@@ -88,14 +92,14 @@ echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin`)
     figure('time of a round trip', (performance.now() - began) / 10_000, { atMost: 1 }, 's')
   })
 
-  const lawHost: LawHost = {
+  const lawHost: ContractHost = {
     connection: host.connection,
     writer: host.writer,
     written: () => host.sh(`cd ${written} && find . -printf '%p %y %m %U:%G %T@ %s %l\\n' | sort`),
   }
   for (const lawCase of laws) {
     const { kind, id } = lawCase.wish
-    step(`${kind} ${id} obeys the laws of resources`, () => obeysLaws(lawHost, lawCase))
+    step(`${kind} ${id} obeys the laws of resources`, () => assertResourceContract(lawHost, lawCase))
   }
 
   step('the roles plan the same changes as with GNU coreutils', async () => {
@@ -121,7 +125,7 @@ echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin`)
 const versions = ['stat', 'sync', 'dd'].map(name => `${name} (uutils coreutils) 0.8.0`).join('\n')
 
 /** Resources that need neither systemd nor a package archive. */
-const laws: readonly LawCase[] = [
+const laws: readonly ContractCase[] = [
   { wish: file({ path: '/srv/it', content: 'x', mode: '0640', owner: 'daemon' }), undo: fileAbsent('/srv/it') },
   { wish: directory({ path: '/srv/folder', owner: 10001, mode: '0750' }), undo: directoryAbsent('/srv/folder') },
   { wish: symlink({ path: '/srv/link', target: 'it is elsewhere' }), undo: fileAbsent('/srv/link') },

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { parse } from 'csv-parse/sync'
 import { zipSync } from 'fflate'
 import { afterAll, expect } from 'vitest'
-import { holderOf } from '../../engine/play/lab-lock.ts'
+import { findLockHolder } from '../../engine/play/lab-lock.ts'
 import { type RunOptions, runProgram } from '../../engine/process/run.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { runTool } from '../../kube/images/tool.ts'
@@ -148,7 +148,7 @@ step('the lab of a killed run is removed, and so is one past the time limit; oth
   const stop = new AbortController()
   const onLine = (line: string) => line.includes('Prepare every host') && stop.abort()
   await andamio(grade, { onLine, signal: stop.signal, graceSeconds: 0 })
-  await expect.poll(() => holderOf(stateFolder), { timeout: minutes(2) }).toBeUndefined()
+  await expect.poll(() => findLockHolder(stateFolder), { timeout: minutes(2) }).toBeUndefined()
   expect(await listLeftovers()).not.toEqual([])
 
   const { code } = await andamio([...grade, '--time-limit', '0.25'])

@@ -18,7 +18,7 @@ import { hostImages } from '../../mirror/host-image.ts'
 import { registry } from '../../mirror/registry.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { killWithin, Lengths, type Moment, mirrorStep, resource, wholePlay } from '../support/kill.ts'
 import { smallHosts } from '../support/lab.ts'
 import { useNewLab } from '../support/lab-fixture.ts'
@@ -112,7 +112,9 @@ beforeAll(async () => {
   for (const built of steps) {
     if (await isBuilt(scratchCache, built)) continue
     const [from, to] = [await folderOf(cacheFolder(), built), await folderOf(scratchCache, built)]
-    await runHere(`linking ${built.name}`, sh`mkdir -p ${dirname(to)}; cp -al ${from} ${to}`, { timeoutSeconds: 120 })
+    await runLocalScript(`linking ${built.name}`, sh`mkdir -p ${dirname(to)}; cp -al ${from} ${to}`, {
+      timeoutSeconds: 120,
+    })
   }
 })
 

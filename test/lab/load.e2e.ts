@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { readRecord } from '../../engine/state/subnet.ts'
-import { adminConfPath, readAdminConf, serverName } from '../../kube/api/cluster.ts'
+import { adminConfPath, parseAdminConf, serverName } from '../../kube/api/cluster.ts'
 import { Transport } from '../../kube/api/transport.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
@@ -34,7 +34,7 @@ async function whileBusy<T>(work: () => Promise<T>): Promise<T> {
 
 /** Opens the API of the lab as its administrator. */
 async function api(): Promise<Transport> {
-  const { port, ca, cert, key } = readAdminConf(await lab.on('cp', `cat ${adminConfPath}`))
+  const { port, ca, cert, key } = parseAdminConf(await lab.on('cp', `cat ${adminConfPath}`))
   const host = readRecord(join(lab.stateFolder, 'network.json'))?.addresses.cp
   assert(host !== undefined, 'the control plane has an address')
   return new Transport({ host, port, serverName, ca, cert, key })

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished } from 'vitest'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { labLayout } from '../../engine/state/layout.ts'
-import { addressIn, readRecord, switchNumber } from '../../engine/state/subnet.ts'
+import { addressIn, readRecord, switchAddressIndex } from '../../engine/state/subnet.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
@@ -145,7 +145,7 @@ describe('on an existing host, with packages from upstream', () => {
     async () => {
       const server = await machines.findRunning('server')
       const { subnet } = readRecord(labLayout(machines.stateFolder).network) ?? assert.fail('no network')
-      const addresses = [addressIn(subnet, switchNumber), addressIn(subnet, switchNumber + 1)] as const
+      const addresses = [addressIn(subnet, switchAddressIndex), addressIn(subnet, switchAddressIndex + 1)] as const
       const folder = join(machines.folder, 'campus')
       const campus = await startCampus({
         lab: machines.name,

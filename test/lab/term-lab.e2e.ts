@@ -7,7 +7,7 @@ import { protectionFile } from '../../engine/play/loss-gate.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { endHost } from '../../providers/local/host-process.ts'
+import { killHost } from '../../providers/local/host-process.ts'
 import { smallHosts } from '../support/lab.ts'
 import { useLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
@@ -50,7 +50,7 @@ const world: World = {
     return result
   },
   async loseHost(host) {
-    await endHost(lab.name, host, layoutOf(host))
+    await killHost(lab.name, host, layoutOf(host))
     rmSync(layoutOf(host).disk, { force: true })
   },
   async readFile(host) {

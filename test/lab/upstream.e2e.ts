@@ -12,9 +12,9 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { redact } from '../../engine/shell/redact.ts'
-import { addressIn, readRecord, switchNumber } from '../../engine/state/subnet.ts'
+import { addressIn, readRecord, switchAddressIndex } from '../../engine/state/subnet.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { put } from '../../kube/images/buildah.ts'
+import { writeFileWithParents } from '../../kube/images/buildah.ts'
 import { images, imagesOf } from '../../kube/versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { convergePlan } from '../support/converge-plan.ts'
@@ -73,13 +73,13 @@ beforeAll(async () => {
   campus = await startCampus({
     lab: lab.name,
     folder: join(lab.folder, 'campus'),
-    addresses: [addressIn(subnet, switchNumber), addressIn(subnet, switchNumber + 1)],
+    addresses: [addressIn(subnet, switchAddressIndex), addressIn(subnet, switchAddressIndex + 1)],
     cacheFolder: cacheFolder(),
     release,
     hasExpiredKey: true,
     hasPoorLine,
   })
-  for (const [name, text] of Object.entries(app)) await put(join(lab.folder, 'web', name), text)
+  for (const [name, text] of Object.entries(app)) await writeFileWithParents(join(lab.folder, 'web', name), text)
   await lab.extend({ apps: { web: './web' }, vars: { upstream: campus.variables } })
 }, firstUp)
 afterAll(() => campus?.end())

@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { inNamespaces } from '../../kube/images/buildah.ts'
+import { unshareCommand } from '../../kube/images/buildah.ts'
 import { needImageBuilder } from '../support/image-builder.ts'
 import { useOrdinaryUser } from '../support/ordinary-user.ts'
 
@@ -67,7 +67,7 @@ function listAbilities({ exit, stdout, stderr }: Awaited<ReturnType<typeof run>>
 }
 
 describe.each([
-  ['root', [], inNamespaces],
+  ['root', [], unshareCommand],
   ['user', user.within, ['rootlesskit', '--pidns']],
 ])('as %s', (name, within, namespaces) => {
   test("a project's build has the machine's network and logins, and nothing else of it", async () => {

@@ -11,7 +11,7 @@ import type { Reach } from '../../engine/resource/probe.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { buildsFor } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
-import { image, imagePlace } from '../../kube/images/image.ts'
+import { image, selectImageRegistry } from '../../kube/images/image.ts'
 import type { RegistryReader } from '../../kube/registry/target.ts'
 import { CredentialsStore } from '../../kube/systems/credentials.ts'
 import { buildEnvironmentOf } from '../../lab/steps/mirror.ts'
@@ -55,7 +55,7 @@ step('a registry outside the lab is running', async () => {
 
 for (const context of contexts) {
   step(`${context.name} is pushed to the account, and found there`, async () => {
-    const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
+    const place = selectImageRegistry({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
     const wish = image(context, place, new Late('workshop', () => workshop))
     expect(wish.id, 'the name').toBe(`${registry.name}/${account}/${context.name}`)
     const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
@@ -104,7 +104,7 @@ step('both run on a read-only root, and connect to each other', async () => {
 
 step('a wrong password pushes nothing, and is not printed', async () => {
   await writeFile(passwordFile, 'another password\n')
-  const place = imagePlace({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
+  const place = selectImageRegistry({ registry: registry.name, account, passwordFile, caFile: registry.caFile })
   const session = await place.target.open({ mayWrite: async () => undefined, signal } as Partial<Reach> as Reach)
   if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
   const [context] = contexts

@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect } from 'vitest'
-import { openAuthority } from '../../engine/pki/authority.ts'
+import { openCa } from '../../engine/pki/authority.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { images, versions } from '../../kube/versions.ts'
 import { buildMirror, stepsToBuild } from '../../mirror/build-mirror.ts'
-import { partsOf } from '../../mirror/images/image.ts'
+import { parseImageReference } from '../../mirror/images/image.ts'
 import { mirrorSource, mirrorState, type ServeOptions, startMirror, stopMirror } from '../../mirror/serve.ts'
 import { isBuilt } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
@@ -38,7 +38,7 @@ beforeAll(async () => {
     address,
     stateFolder: folder,
     cacheFolder: cacheFolder(),
-    authority: await openAuthority(folder, 'proof'),
+    authority: await openCa(folder, 'proof'),
   }
 })
 
@@ -143,7 +143,7 @@ async function aptOf(release: DebianRelease): Promise<(...args: string[]) => Pro
 }
 
 async function pull(reference: string): Promise<void> {
-  const { name, tag } = partsOf(reference)
+  const { name, tag } = parseImageReference(reference)
   const accept = ['--header', 'Accept: application/vnd.oci.image.manifest.v1+json']
   const manifest = JSON.parse((await curl(accept, `/v2/${name}/manifests/${tag}`)).toString()) as Manifest
   for (const { digest, size } of [manifest.config, ...manifest.layers]) {

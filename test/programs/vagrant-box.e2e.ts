@@ -57,5 +57,5 @@ test.each(['a URL', 'a file'] as const)('adds a box from %s', async from => {
 
 test('refuses a download with another checksum', async () => {
   const { stderr } = await up('a URL', 'a'.repeat(64)).catch(error => error)
-  expect(vagrant.explains?.find(({ when }) => when.test(stderr))?.next, stderr).toBe(checksumAdvice)
+  expect(vagrant.errorAdvice?.find(({ when }) => when.test(stderr))?.next, stderr).toBe(checksumAdvice)
 })

@@ -1,5 +1,5 @@
 import type { ProviderPlan } from '../../engine/provider/provider.ts'
-import { convergeOnOperator } from '../../providers/testing/converge-here.ts'
+import { convergeOnOperator } from '../../providers/testing/converge-plan.ts'
 
 /** Everything that was changed, as `kind id`, in order. */
 export type Changed = readonly string[]

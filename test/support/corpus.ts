@@ -8,7 +8,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { tryTool } from '../../kube/images/tool.ts'
 import { folderType } from '../../kube/manifest/read/files.ts'
-import { refuseMistakes } from '../../kube/manifest/read/reading.ts'
+import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
 import { readApps } from '../../lab/apps/app.ts'
 import type { Cluster, Lab } from './manifests/cluster.ts'
 
@@ -76,7 +76,7 @@ export async function readWithKubectl(
 export async function labWith(path: string, project?: string): Promise<Lab> {
   const trial = folderType(path) === 'chart' ? { chart: path } : { manifests: [path], folder: project }
   const apps = await readApps({ apps: { trial }, file: 'lab.yaml', groups: new Map([['storage', ['nfs']]]) })
-  refuseMistakes(apps.flatMap(({ mistakes }) => mistakes))
+  assertNoMistakes(apps.flatMap(({ mistakes }) => mistakes))
   return { systems: apps.map(({ system }) => system) }
 }
 

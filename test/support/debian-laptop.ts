@@ -5,7 +5,7 @@ import { basename, join, resolve } from 'node:path'
 import { afterAll, beforeAll } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { debianSite } from '../../mirror/debian.ts'
-import { mappings, mappingsFor, raiseSetting, releaseSetting } from '../../providers/local/machine-setting.ts'
+import { maxMapCount, raiseSysctl, releaseSysctl, requiredMapCount } from '../../providers/local/shared-sysctl.ts'
 import { runScript } from './ordinary-user.ts'
 import { project } from './run-playbook.ts'
 import { minutes } from './step.ts'
@@ -41,7 +41,7 @@ export function useDebianLaptop() {
 
   beforeAll(async () => {
     // No namespace has a value of its own.
-    await raiseSetting(basename(folder), mappingsFor([]), mappings)
+    await raiseSysctl(basename(folder), requiredMapCount([]), maxMapCount)
     if (existsSync(pidFile)) return
     const site = await debianSite((program, args) => runScript([], sh`${program} ${args}`))
     await runScript(
@@ -62,7 +62,7 @@ echo 'APT::Key::GPGVCommand "gpgv";' >/etc/apt/apt.conf.d/90gpgv`,
   afterAll(async () => {
     if (KEEP_LAB) return
     await cutPower()
-    await releaseSetting(basename(folder), mappings)
+    await releaseSysctl(basename(folder), maxMapCount)
     rmSync(folder, { recursive: true })
   })
 

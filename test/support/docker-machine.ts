@@ -13,7 +13,7 @@ import { buildImage, type DebianImage, imageInputs } from '../../mirror/debian-i
 import { hostImages } from '../../mirror/host-image.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { docker, podman } from '../../providers/docker/client.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { readToolOutput } from '../../providers/shared/call-tool.ts'
 import { convergePlan } from './converge-plan.ts'
 import { nameOfThisRun } from './lab-name.ts'
@@ -119,7 +119,7 @@ export async function useCurrentClient(): Promise<void> {
   const version = '29.5.2'
   const prefix = join(cacheFolder(), `docker-cli-${version}`)
   const install = sh`micromamba create --yes --quiet --prefix ${prefix} --channel conda-forge docker-cli=${version}`
-  if (!existsSync(join(prefix, 'bin/docker'))) await runHere('installing the Docker client', install)
+  if (!existsSync(join(prefix, 'bin/docker'))) await runLocalScript('installing the Docker client', install)
   process.env.PATH = `${prefix}/bin:${process.env.PATH}`
 }
 
@@ -169,7 +169,7 @@ async function bootstrapDebian(packages: readonly string[]): Promise<string> {
   ]
   await writeFile(`${root}.sources`, sources)
   const script = sh`unshare --mount mmdebstrap ${options} bookworm ${root}.new.tar ${root}.sources && mv ${root}.new.tar ${root}`
-  await runHere('building the image debian:12', script, { timeoutSeconds: 1200 })
+  await runLocalScript('building the image debian:12', script, { timeoutSeconds: 1200 })
   return root
 }
 
@@ -182,7 +182,10 @@ async function debianTrusting(ca: string, scratch: string): Promise<string> {
   const [root, certificates] = [join(scratch, 'debian.tar'), 'usr/local/share/ca-certificates']
   await mkdir(join(scratch, certificates), { recursive: true })
   await writeFile(join(scratch, certificates, 'upstream.crt'), ca)
-  await runHere("adding the stand-in's CA", sh`cp ${cached} ${root} && tar -C ${scratch} -rf ${root} ./${certificates}`)
+  await runLocalScript(
+    "adding the stand-in's CA",
+    sh`cp ${cached} ${root} && tar -C ${scratch} -rf ${root} ./${certificates}`,
+  )
   return root
 }
 

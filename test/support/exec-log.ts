@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { ExecEntry } from '../../engine/connection/exec-log.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { whyNotRead } from '../../engine/shell/testing/read-only.ts'
+import { whyNotReadOnly } from '../../engine/shell/testing/read-only.ts'
 import { udpProbeScript } from '../../lab/commands/doctor/network.ts'
 
 /** This command only sends packets. */
@@ -15,7 +15,7 @@ export async function readExecLog(file: string): Promise<{ commands: number; wri
   const lines = (await readFile(file, 'utf8')).split('\n').filter(Boolean)
   const entries = lines.map(line => JSON.parse(line) as ExecEntry)
   const writes = entries.flatMap(({ host, purpose, why, script, text }) => {
-    const reason = purpose === 'write' ? why : text && !isKnock(text) && whyNotRead(text)
+    const reason = purpose === 'write' ? why : text && !isKnock(text) && whyNotReadOnly(text)
     return !reason ? [] : [`${host}: ${reason} (${script})`]
   })
   return { commands: entries.length, writes }

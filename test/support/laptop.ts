@@ -4,7 +4,7 @@ import { runForText } from '../../engine/process/testing/children.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import manifest from '../../package.json' with { type: 'json' }
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { type PlaybookResult, project, type RunningPlaybook, startCommand } from './run-playbook.ts'
 
 export interface LaptopOptions {
@@ -58,7 +58,7 @@ ln -s ../package/images/file-manager/client/clienteFileManager.mjs bin/clienteFi
 cp ${join(project, 'test/support/laptop-preload.cjs')} preload.cjs
 touch programs.log
 chown ${uid}:${uid} home programs.log`
-    await runHere('setting up the laptop', script)
+    await runLocalScript('setting up the laptop', script)
     await laptop.install()
     return laptop
   }
@@ -79,7 +79,7 @@ cp -a ${shipped} ${copy}
 mkdir ${copy}/node_modules
 sed -i ${pins.join(';')} ${copy}/kube/upstream.ts
 chmod +x ${folder}/bin/andamio ${folder}/bin/clienteFileManager`
-    await runHere('installing on the laptop', script)
+    await runLocalScript('installing on the laptop', script)
   }
 
   /** Starts `andamio COMMAND --json ARGS`. */

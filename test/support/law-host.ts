@@ -1,10 +1,10 @@
 import type { Connection, SshEndpoint } from '../../engine/connection/connection.ts'
-import { reconnecting } from '../../engine/connection/reconnect.ts'
+import { connectWithReconnect } from '../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { factsScript, readFacts } from '../../engine/resource/facts.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
-import { compose } from '../../engine/resource/questions.ts'
+import { compose } from '../../engine/resource/host-query.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { type ListResult, runList } from '../../engine/resources/testing/run-list.ts'
@@ -40,7 +40,7 @@ export class RealHost {
 
   static async reach(name: string, found: Found | undefined): Promise<RealHost> {
     if (found?.is !== 'running') throw new Error(`${name} is ${found?.is}`)
-    const connection = await reconnecting(() => connectSsh(name, found.endpoint))
+    const connection = await connectWithReconnect(() => connectSsh(name, found.endpoint))
     const batch = compose([{ script: factsScript, timeoutSeconds: 20 }], false)
     const { stdout, stderr } = await connection.exec('sh -s', { stdin: batch.script, timeoutSeconds: 30 })
     const [answer] = batch.parse(stdout, stderr)

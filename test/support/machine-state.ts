@@ -1,5 +1,5 @@
 import { readdir, readlink, stat } from 'node:fs/promises'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { labNames } from '../../providers/local/names.ts'
 
 /**
@@ -7,7 +7,7 @@ import { labNames } from '../../providers/local/names.ts'
  * because other labs may come and go; `leftOfLab` finds that.
  */
 export async function machineState(): Promise<Readonly<Record<string, string>>> {
-  const read = (script: string) => runHere('reading the state of this machine', script)
+  const read = (script: string) => runLocalScript('reading the state of this machine', script)
   return {
     links: await read("ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -v '^ am-' | sort"),
     routes: await read("ip route show table all | grep -v 'dev am-' | sort"),
@@ -27,7 +27,7 @@ export async function leftOfLab(lab: string): Promise<string[]> {
       () => true,
       () => false,
     )
-  const rules = await runHere('reading the firewall', 'if command -v nft >/dev/null; then nft list tables; fi')
+  const rules = await runLocalScript('reading the firewall', 'if command -v nft >/dev/null; then nft list tables; fi')
   return [
     ...((await exists(`/run/netns/${namespace}`)) ? [`namespace ${namespace}`] : []),
     ...((await exists(`/sys/class/net/${uplink}`)) ? [`link ${uplink}`] : []),

@@ -22,7 +22,7 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import { machineArchives, sourcesFor } from '../../engine/provider/apt-sources.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { write } from '../../engine/testing/files.ts'
-import { runHere } from '../../providers/local/command.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { say } from './log.ts'
 
 export interface NativeHost {
@@ -192,7 +192,7 @@ unshare --mount mmdebstrap --quiet --variant=minbase --include=${packages} --ski
   --dpkgopt=force-unsafe-io --aptopt='Acquire::Languages "none"' --customize-hook=${sh`chroot "$1" sh -euc ${customize}`} \
   bookworm "$root.new" "$root.sources"
 mv "$root.new" "$root"`
-  await runHere('building the root of native hosts', script, { timeoutSeconds: 1200 })
+  await runLocalScript('building the root of native hosts', script, { timeoutSeconds: 1200 })
   return root
 }
 

@@ -64,9 +64,9 @@ export const leaseOver = (connection: Connection, name: string): Lease =>
   new Lease({
     signal: new AbortController().signal,
     host: 'cp',
-    me: { id: name, seat: '', who: name, what: 'a race' },
+    me: { id: name, stateFolderId: '', who: name, what: 'a race' },
     connect: async () => connection,
-    without: cause => {
+    onUnreachable: cause => {
       throw new Error(`cp was not reached: ${cause}`)
     },
   })

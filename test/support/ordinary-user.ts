@@ -13,8 +13,8 @@ import { debianGo } from '../../mirror/go-toolchain.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
-import { runHere } from '../../providers/local/command.ts'
-import { mappings, mappingsFor, raiseSetting, releaseSetting } from '../../providers/local/machine-setting.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
+import { maxMapCount, raiseSysctl, releaseSysctl, requiredMapCount } from '../../providers/local/shared-sysctl.ts'
 import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
 
 export function useOrdinaryUser(compiled: readonly MirrorStep[], name?: string) {
@@ -69,10 +69,11 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
       return isOwn && state !== 'Z' ? [Number(pid)] : []
     })
   }
-  const killAll = () => runHere("ending the user's processes", sh`kill -KILL ${listProcesses()} 2>/dev/null || :`)
+  const killAll = () =>
+    runLocalScript("ending the user's processes", sh`kill -KILL ${listProcesses()} 2>/dev/null || :`)
 
   async function create(): Promise<void> {
-    await raiseSetting(basename(folder), mappingsFor([]), mappings)
+    await raiseSysctl(basename(folder), requiredMapCount([]), maxMapCount)
     if (existsSync(join(folder, 'subuid'))) return
     await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
     const parts = await Promise.all(compiled.map(step => folderOf(cacheFolder(), step)))
@@ -84,14 +85,14 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
 mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
 { cat /etc/passwd; echo ${`andamio-user:x:${uid}:${uid}::${home}:/bin/sh`}; } >passwd
 { cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
-    await runHere('creating the user', [...copies, script].join('\n'))
+    await runLocalScript('creating the user', [...copies, script].join('\n'))
     setSubordinateIds(65536)
   }
 
   async function remove(): Promise<void> {
     if (KEEP_LAB) return
     await killAll()
-    await releaseSetting(basename(folder), mappings)
+    await releaseSysctl(basename(folder), maxMapCount)
     rmSync(folder, { recursive: true })
   }
 

@@ -11,7 +11,7 @@ import { hostImages, type ImageFlavour } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
-import { type Boots, type HostImage, localProvider } from '../../providers/local/provider.ts'
+import { type BootFiles, type HostImage, localProvider } from '../../providers/local/provider.ts'
 import { say } from './log.ts'
 import { recordStarted } from './started.ts'
 
@@ -77,7 +77,7 @@ export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
 }
 
 /** Returns kernel and images from the mirror; `SCRATCH_KERNEL` selects another kernel. */
-async function boots(emit: Emit, spec: ScratchSpec): Promise<Boots> {
+async function boots(emit: Emit, spec: ScratchSpec): Promise<BootFiles> {
   const { hosts, release = 'bookworm', diskImage, wrapKernel } = spec
   const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
   async function build(step: MirrorStep): Promise<string> {

@@ -2,8 +2,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
 import type { BenchHost } from '../bench-host.ts'
-import { mountOptions, type Work } from '../work.ts'
-import { type Files, show } from './files.ts'
+import { mountOptions, type Workload } from '../work.ts'
+import { type Files, toLiteral } from './files.ts'
 
 const project = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -20,16 +20,20 @@ await playbook('work', { summary: 'Does the work.' }, words => [
 /**
  * Returns a playbook with one role, as a user would write it with the catalogue's resources, and a static inventory.
  */
-export function renderAndamio(work: Work, hosts: readonly BenchHost[], key: string): Files {
+export function renderAndamio(work: Workload, hosts: readonly BenchHost[], key: string): Files {
   const list = [
-    ...(work.packages.length > 0 ? [`aptPackages(${show(work.packages)}, { starts: ${show(work.units)} })`] : []),
-    ...work.directories.map(each => `directory(${show(each)})`),
-    ...work.files.map(each => `file(${show(each)})`),
-    ...work.units.map(name => `systemdUnit({ name: ${show(name)}, enabled: true, running: true })`),
-    ...work.sysctls.map(({ key, value, file }) => `sysctl({ ${show(key)}: ${value} }, { name: ${show(file)} })`),
+    ...(work.packages.length > 0
+      ? [`aptPackages(${toLiteral(work.packages)}, { starts: ${toLiteral(work.units)} })`]
+      : []),
+    ...work.directories.map(each => `directory(${toLiteral(each)})`),
+    ...work.files.map(each => `file(${toLiteral(each)})`),
+    ...work.units.map(name => `systemdUnit({ name: ${toLiteral(name)}, enabled: true, running: true })`),
+    ...work.sysctls.map(
+      ({ key, value, file }) => `sysctl({ ${toLiteral(key)}: ${value} }, { name: ${toLiteral(file)} })`,
+    ),
     ...work.mounts.map(
       each =>
-        `mount({ what: ${show(each.source)}, where: ${show(each.path)}, type: 'tmpfs', options: ${show(mountOptions(each))} })`,
+        `mount({ what: ${toLiteral(each.source)}, where: ${toLiteral(each.path)}, type: 'tmpfs', options: ${toLiteral(mountOptions(each))} })`,
     ),
   ]
   return {

@@ -1,6 +1,6 @@
 import { stringify } from 'yaml'
 import type { BenchHost } from '../bench-host.ts'
-import { mountOptions, type Work } from '../work.ts'
+import { mountOptions, type Workload } from '../work.ts'
 import { type Files, sourceOf } from './files.ts'
 
 export interface AnsibleSpec {
@@ -16,7 +16,7 @@ export interface AnsibleSpec {
  * Returns a playbook with Ansible's own modules, and its configurations. They have Ansible's fastest settings: forks
  * for all hosts, no facts, an explicit interpreter, and only the required collection.
  */
-export function renderAnsible(work: Work, hosts: readonly BenchHost[], spec: AnsibleSpec): Files {
+export function renderAnsible(work: Workload, hosts: readonly BenchHost[], spec: AnsibleSpec): Files {
   const owned = ({ mode, owner }: { mode: string; owner: string }) => ({ mode, owner, group: owner })
   const tasks = [
     ...(work.packages.length > 0

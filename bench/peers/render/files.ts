@@ -5,4 +5,4 @@ export type Files = Readonly<Record<string, string>>
 export const sourceOf = (path: string): string => `files/${path.slice(1).replaceAll('/', '-')}`
 
 /** Returns a literal of JavaScript or Python. */
-export const show = (value: unknown): string => JSON.stringify(value)
+export const toLiteral = (value: unknown): string => JSON.stringify(value)

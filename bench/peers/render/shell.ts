@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
-import { type Directory, type Mount, mountOptions, type Work } from '../work.ts'
+import { type Directory, type Mount, mountOptions, type Workload } from '../work.ts'
 
 /** Last line of the check script if it found no difference. */
 export const noDifferences = 'all as wished'
@@ -10,7 +10,7 @@ export const noDifferences = 'all as wished'
  * The lower bound for a check: a careful script for exactly this work, with as few processes as possible. Prints the
  * differences, or `noDifferences`.
  */
-export function checkScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
+export function checkScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
   const paths = [...directories, ...files]
   const stats = [
     ...directories.map(each => `directory ${each.mode.slice(1)} ${each.owner}:${each.owner} ${each.path}`),
@@ -49,18 +49,18 @@ export const mountUnitFile = ({ path }: Mount): string =>
   `/etc/systemd/system/${path.slice(1).replaceAll('-', '\\x2d').replaceAll('/', '-')}.mount`
 
 /** Printed with the milliseconds of the one step that every tool leaves to apt. */
-export const aptTook = 'apt-get took'
+export const aptTimePrefix = 'apt-get took'
 
 /**
  * The lower bound for blank hosts: a careful script for exactly this work, with as few processes as possible and no
  * checks.
  */
-export function applyScript({ packages, directories, files, units, sysctls, mounts }: Work): string {
-  const put = ({ path, content }: Work['files'][number]): string => sh`printf %s ${content} > ${path}`
+export function applyScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
+  const put = ({ path, content }: Workload['files'][number]): string => sh`printf %s ${content} > ${path}`
   return `set -eu; export DEBIAN_FRONTEND=noninteractive
 began=$(date +%s%3N)
 apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends ${packages.join(' ')} >/dev/null 2>&1
-echo "${aptTook} $(($(date +%s%3N) - began)) ms"
+echo "${aptTimePrefix} $(($(date +%s%3N) - began)) ms"
 ${perModeAndOwner(directories, ({ mode, owner }, paths) => sh`install -d -m ${mode} -o ${owner} -g ${owner} ${paths}`)}
 ${files.map(put).join('\n')}
 ${perModeAndOwner(files, ({ mode, owner }, paths) => sh`chown ${`${owner}:${owner}`} ${paths}; chmod ${mode} ${paths}`)}

@@ -12,9 +12,9 @@ export interface FakeHostOptions {
   /** User of this machine that runs the commands; default: the current one. */
   readonly uid?: number
   /** Ignores requests for a stream, instead of refusing them. */
-  readonly swallowsForwards?: boolean
+  readonly ignoresForwards?: boolean
   /** Closes every session without an exit status. */
-  readonly keepsStatus?: boolean
+  readonly omitsExitStatus?: boolean
 }
 
 export interface FakeHost {
@@ -38,7 +38,7 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
     client.on('ready', () => state.logins++)
     client.on('error', () => undefined)
     client.on('close', () => clients.delete(client))
-    if (options.swallowsForwards) client.on('tcpip', () => undefined)
+    if (options.ignoresForwards) client.on('tcpip', () => undefined)
     client.on('session', (accept, reject) => {
       if (sessions >= (options.maxSessions ?? Number.POSITIVE_INFINITY)) return reject()
       state.mostSessions = Math.max(state.mostSessions, ++sessions)
@@ -69,7 +69,7 @@ export async function startFakeHost(options: FakeHostOptions): Promise<FakeHost>
   }
 }
 
-function run(command: string, channel: ssh2.ServerChannel, { uid, keepsStatus }: FakeHostOptions): ChildProcess {
+function run(command: string, channel: ssh2.ServerChannel, { uid, omitsExitStatus }: FakeHostOptions): ChildProcess {
   const child = spawn('sh', ['-c', command], { ...(uid === undefined ? {} : { uid, gid: uid }), cwd: '/' })
   channel.pipe(child.stdin).on('error', () => undefined)
   child.stdout.pipe(channel, { end: false })
@@ -77,7 +77,7 @@ function run(command: string, channel: ssh2.ServerChannel, { uid, keepsStatus }:
   channel.on('error', () => undefined)
   channel.on('close', () => child.kill('SIGKILL'))
   return child.on('close', (code, signal) => {
-    if (keepsStatus) channel.close()
+    if (omitsExitStatus) channel.close()
     else if (signal) channel.exit(signal.slice('SIG'.length))
     else channel.exit(code ?? 0)
     channel.end()

@@ -6,12 +6,12 @@ export interface FaultyProxy {
   readonly port: number
   /** Number of connections that it has cut. */
   readonly cuts: number
-  /** Number of client packets dropped since `fallSilent`. */
-  readonly swallowed: number
+  /** Number of client packets dropped since `dropAllTraffic`. */
+  readonly droppedPackets: number
   /** Cuts all connections once this many more bytes have passed, in both directions together. */
   cutAfter(bytes: number): void
   /** Drops everything in both directions without closing anything, like a peer without power. */
-  fallSilent(): void
+  dropAllTraffic(): void
   close(): Promise<void>
 }
 
@@ -21,7 +21,7 @@ export async function startFaultyProxy(target: number, port = 0): Promise<Faulty
   let bytesLeft = Number.POSITIVE_INFINITY
   let silent = false
   let cuts = 0
-  let swallowed = 0
+  let droppedPackets = 0
   const server = createServer(client => {
     const upstream = connect(target, '127.0.0.1')
     for (const socket of [client, upstream]) {
@@ -35,7 +35,7 @@ export async function startFaultyProxy(target: number, port = 0): Promise<Faulty
     }
     const relay = (from: Socket, to: Socket): void => {
       from.on('data', data => {
-        if (silent && from === client) swallowed++
+        if (silent && from === client) droppedPackets++
         if (silent) return
         to.write(data.subarray(0, Math.max(0, bytesLeft)))
         bytesLeft -= data.length
@@ -52,13 +52,13 @@ export async function startFaultyProxy(target: number, port = 0): Promise<Faulty
     get cuts() {
       return cuts
     },
-    get swallowed() {
-      return swallowed
+    get droppedPackets() {
+      return droppedPackets
     },
     cutAfter: bytes => {
       bytesLeft = bytes
     },
-    fallSilent: () => {
+    dropAllTraffic: () => {
       silent = true
     },
     close: async () => {

@@ -19,7 +19,7 @@ export function labOf(names: readonly string[], groups: Readonly<Record<string, 
   }
 }
 
-export const runningHere: Found = { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' }
+export const runningOnLocalhost: Found = { is: 'running', endpoint: sshEndpoint(), address: '127.0.0.1' }
 
 const refuse = () => {
   throw new Error('unexpected call of the provider')

@@ -13,15 +13,20 @@ export interface PythonSpec {
   readonly name: string
   /** With versions: `moto==5.2.1`. Another list makes another environment. */
   readonly packages: readonly string[]
-  /** Names what `finish` installs. Part of the cache key, like `packages`. */
-  readonly besides?: readonly string[]
+  /** Names what `postInstall` installs. Part of the cache key, like `packages`. */
+  readonly extraCacheKeys?: readonly string[]
   /** Runs after `pip install`; `bin` is the environment's folder of executables. */
-  finish?(folder: string, bin: string): Promise<void>
+  postInstall?(folder: string, bin: string): Promise<void>
 }
 
 /** Returns the folder of a virtual environment in the cache, which is created once, completely or not at all. */
-export async function pythonEnvironment({ name, packages, besides = [], finish }: PythonSpec): Promise<string> {
-  const wanted = JSON.stringify([packages, besides])
+export async function pythonEnvironment({
+  name,
+  packages,
+  extraCacheKeys = [],
+  postInstall,
+}: PythonSpec): Promise<string> {
+  const wanted = JSON.stringify([packages, extraCacheKeys])
   const key = createHash('sha256').update(wanted).digest('hex').slice(0, 16)
   const folder = join(cacheFolder(), 'python', `${name}-${key}`)
   const doneMarker = join(folder, 'whole')
@@ -32,7 +37,7 @@ export async function pythonEnvironment({ name, packages, besides = [], finish }
   const bin = join(folder, 'bin')
   await run('python3', ['-m', 'venv', folder], limit)
   await run(join(bin, 'pip'), ['install', '--quiet', ...packages], limit)
-  await finish?.(folder, bin)
+  await postInstall?.(folder, bin)
   await writeFile(`${doneMarker}.new`, '')
   await rename(`${doneMarker}.new`, doneMarker)
   return folder

@@ -4,10 +4,10 @@ import type { ExitCode } from '../../errors.ts'
 import type { Event } from '../../report/events.ts'
 import { type PlaybookContext, perform } from '../playbook.ts'
 import { Run } from '../run.ts'
-import type { RunOptions, RunParts } from '../run-parts.ts'
+import type { RunDependencies, RunOptions } from '../run-parts.ts'
 import type { Step } from '../step.ts'
 import type { Build } from '../unfinished-run.ts'
-import { labOf, runningHere, strictProvider } from './lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from './lab.ts'
 
 type Overrides<Parts> = Partial<Omit<Parts, 'options'>> & { readonly options?: Partial<RunOptions> }
 
@@ -15,7 +15,7 @@ const defaultOptions: RunOptions = { playbook: 'up', traits: { buildsLab: true }
 const refuseConnection = (): Promise<never> => Promise.reject(new Error('unexpected connection'))
 
 /** A run to pass to a single step. By default its lab has no hosts. */
-export function createRun({ options, ...parts }: Overrides<RunParts>): Run {
+export function createRun({ options, ...parts }: Overrides<RunDependencies>): Run {
   return new Run({
     options: { ...defaultOptions, ...options },
     lab: labOf([]),
@@ -42,7 +42,7 @@ export async function performSteps(
       lab: labOf(['a']),
       warnings: [],
       command: 'the same again',
-      provider: async () => strictProvider({ a: runningHere }),
+      provider: async () => strictProvider({ a: runningOnLocalhost }),
       connect: () => refuseConnection,
       ...context,
       options,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Event } from '../events.ts'
+import { RunBuilder } from '../samples/run-builder.ts'
 import { runs } from '../samples/runs.ts'
-import { Script } from '../samples/script.ts'
 import { renderPage } from './html.ts'
 
 describe('the page', () => {
@@ -72,7 +72,7 @@ describe('the page', () => {
   })
 
   it('stays small for a large lab', async () => {
-    const script = new Script()
+    const script = new RunBuilder()
     const hosts = Array.from({ length: 50 }, (_, i) => `worker${i}`)
     script.emit({ type: 'run.start', playbook: 'up', lab: 'large', inventory: 'large.yaml', check: false, hosts })
     for (let id = 0; id < 100; id++) {

@@ -1,7 +1,7 @@
 import { describeChanges } from '../changes.ts'
 import type { Event, HostCount, ResourceEnd, RunEnd, RunStart } from '../events.ts'
 import { lossSummary, lossText, lossVerb } from '../losses.ts'
-import { add, type FailedAt, formatCounts, placeIn, Tally, zero } from '../tally.ts'
+import { addToCount, describeResource, emptyCount, formatCounts, type LocatedFailure, Tally } from '../tally.ts'
 import { duration, withThousands } from '../text.ts'
 import { isNoticeable, type PlaySpan, type Span, Timeline } from '../timeline.ts'
 
@@ -11,7 +11,7 @@ export interface Page {
   readonly subtitle: string
   readonly verdict: { readonly tone: 'good' | 'notice' | 'bad'; readonly summary: string }
   readonly stats: readonly { readonly label: string; readonly value: string; readonly tone: string }[]
-  readonly failures: readonly FailedAt[]
+  readonly failures: readonly LocatedFailure[]
   readonly losses: readonly { readonly verb: string; readonly host: string; readonly text: string }[]
   readonly lossSummary: string
   readonly warnings: readonly string[]
@@ -213,8 +213,8 @@ function groupsOf(events: readonly Event[], check: boolean): Page['groups'] {
     else plays.set(event.play, [event])
   }
   return [...plays].map(([play, ends]) => {
-    const count = zero()
-    for (const { outcome } of ends) add(count, outcome === 'would-change' ? 'changed' : outcome)
+    const count = emptyCount()
+    for (const { outcome } of ends) addToCount(count, outcome === 'would-change' ? 'changed' : outcome)
     const rows = ends.filter(({ outcome }) => outcome !== 'ok' && outcome !== 'assumed').map(rowOf)
     return { play, summary: formatCounts(count, check), rows }
   })
@@ -232,7 +232,7 @@ function rowOf(event: ResourceEnd): Row {
     tone: event.outcome,
     word: event.outcome.replace('-', ' '),
     host: event.host,
-    what: placeIn(event),
+    what: describeResource(event),
     details: details.join(', '),
     time: event.seconds < 0.05 ? '' : duration(event.seconds),
     diffs: event.changes.flatMap(({ text }) => (text === undefined ? [] : [text])),

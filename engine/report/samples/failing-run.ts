@@ -1,6 +1,6 @@
 import type { Event, Failure } from '../events.ts'
-import { base, configChanges, ended, hosts, starts } from './parts.ts'
-import { Script } from './script.ts'
+import { base, configChanges, emitResourceEnd, emitResourceStart, hosts } from './parts.ts'
+import { RunBuilder } from './run-builder.ts'
 
 const refused: Failure = {
   code: 'command-failed',
@@ -26,7 +26,7 @@ const lost: Failure = {
 
 /** A first run in which one host fails in the middle and another stops answering. */
 export function failingRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   const [prepare, install] = ['Prepare every host', 'Install the store']
   const startup = [
     { what: 'npx', seconds: 0.41 },
@@ -55,12 +55,12 @@ export function failingRun(began?: number): readonly Event[] {
   }
   script.at(6).emit({ type: 'progress', task: 'kernel', detail: '7.2, 11 MB', seconds: 5, ended: 'ok' })
   for (const [i, host] of hosts.entries()) {
-    starts(script, 'Create the hosts', host, 'local', `machine ${host}`)
+    emitResourceStart(script, 'Create the hosts', host, 'local', `machine ${host}`)
     script.at(8 + i).emit({ type: 'wait', host, what: 'sshd to answer', limitSeconds: 120, seconds: 0 })
   }
   for (const [i, host] of hosts.entries()) {
     script.at(14 + i)
-    ended(script, 'Create the hosts', host, 'local', `machine ${host}`, 'changed', {
+    emitResourceEnd(script, 'Create the hosts', host, 'local', `machine ${host}`, 'changed', {
       seconds: 8,
       changes: [
         { attribute: 'memory', before: null, after: '2G' },
@@ -75,9 +75,9 @@ export function failingRun(began?: number): readonly Event[] {
   for (const { kind, id } of base) {
     for (const host of hosts) {
       script.at(18)
-      starts(script, prepare, host, 'base', `${kind} ${id}`)
+      emitResourceStart(script, prepare, host, 'base', `${kind} ${id}`)
       const changes = kind === 'sysctl' ? [{ attribute: 'value', before: '0', after: '1' }] : []
-      ended(script, prepare, host, 'base', `${kind} ${id}`, changes.length > 0 ? 'changed' : 'ok', {
+      emitResourceEnd(script, prepare, host, 'base', `${kind} ${id}`, changes.length > 0 ? 'changed' : 'ok', {
         changes,
         seconds: 0.1,
       })
@@ -87,7 +87,7 @@ export function failingRun(began?: number): readonly Event[] {
 
   script.emit({ type: 'play.start', play: install, hosts: ['worker1', 'worker2', 'store'] })
   for (const host of ['worker1', 'worker2', 'store'])
-    starts(script, install, host, 'store', 'apt-packages store-server')
+    emitResourceStart(script, install, host, 'store', 'apt-packages store-server')
   script.at(20).emit({
     type: 'wait',
     host: 'worker1',
@@ -100,19 +100,22 @@ export function failingRun(began?: number): readonly Event[] {
     .at(24)
     .emit({ type: 'wait', host: 'worker1', what: 'the apt lock', detail: 'dpkg (930)', limitSeconds: 300, seconds: 4 })
   script.at(30)
-  ended(script, install, 'worker2', 'store', 'apt-packages store-server', 'failed', { seconds: 11, failure: refused })
+  emitResourceEnd(script, install, 'worker2', 'store', 'apt-packages store-server', 'failed', {
+    seconds: 11,
+    failure: refused,
+  })
   script.at(33)
-  ended(script, install, 'worker1', 'store', 'apt-packages store-server', 'changed', {
+  emitResourceEnd(script, install, 'worker1', 'store', 'apt-packages store-server', 'changed', {
     seconds: 14,
     changes: [{ attribute: 'store-server', before: '2.3.6-1', after: '2.3.7-1' }],
   })
-  starts(script, install, 'worker1', 'store', 'file /etc/store/config.toml')
+  emitResourceStart(script, install, 'worker1', 'store', 'file /etc/store/config.toml')
   script.at(33.4)
-  ended(script, install, 'worker1', 'store', 'file /etc/store/config.toml', 'changed', {
+  emitResourceEnd(script, install, 'worker1', 'store', 'file /etc/store/config.toml', 'changed', {
     seconds: 0.4,
     changes: configChanges,
   })
-  ended(script, install, 'worker1', 'store', 'systemd-unit store', 'changed', {
+  emitResourceEnd(script, install, 'worker1', 'store', 'systemd-unit store', 'changed', {
     by: 'apt-packages store-server',
     changes: [{ attribute: 'fresh', before: false, after: true }],
   })

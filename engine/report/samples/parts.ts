@@ -1,5 +1,5 @@
 import type { Change, Event, Outcome } from '../events.ts'
-import type { Script } from './script.ts'
+import type { RunBuilder } from './run-builder.ts'
 
 export const hosts = ['front', 'worker1', 'worker2', 'store']
 export const base = ['hostname front', 'file /etc/hosts', 'sysctl net.ipv4.ip_forward', 'service ssh'].map(text => {
@@ -19,8 +19,8 @@ export const configChanges: Change[] = [
   { attribute: 'content', before: 'a'.repeat(64), after: 'b'.repeat(64), text: configText },
   { attribute: 'mode', before: '0644', after: '0600' },
 ]
-export function ended(
-  script: Script,
+export function emitResourceEnd(
+  script: RunBuilder,
   play: string,
   host: string,
   role: string,
@@ -43,7 +43,7 @@ export function ended(
   })
 }
 
-export function starts(script: Script, play: string, host: string, role: string, name: string): void {
+export function emitResourceStart(script: RunBuilder, play: string, host: string, role: string, name: string): void {
   const [kind = '', ...id] = name.split(' ')
   script.emit({ type: 'resource.start', play, host, role, kind, id: id.join(' ') })
 }

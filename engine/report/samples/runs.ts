@@ -1,18 +1,20 @@
 import type { Event } from '../events.ts'
 import { failingRun } from './failing-run.ts'
-import { base, configChanges, ended, hosts, starts } from './parts.ts'
-import { Script } from './script.ts'
+import { base, configChanges, emitResourceEnd, emitResourceStart, hosts } from './parts.ts'
+import { RunBuilder } from './run-builder.ts'
 
 /** A dry run on a lab of which a part exists. */
 export function checkRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   const play = 'Install the store'
   script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: true, hosts })
   script.emit({ type: 'play.start', play, hosts })
   for (const host of ['front', 'worker1']) {
-    ended(script, play, host, 'store', 'apt-packages store-server', 'ok')
-    ended(script, play, host, 'store', 'file /etc/store/config.toml', 'would-change', { changes: configChanges })
-    ended(
+    emitResourceEnd(script, play, host, 'store', 'apt-packages store-server', 'ok')
+    emitResourceEnd(script, play, host, 'store', 'file /etc/store/config.toml', 'would-change', {
+      changes: configChanges,
+    })
+    emitResourceEnd(
       script,
       play,
       host,
@@ -27,18 +29,18 @@ export function checkRun(began?: number): readonly Event[] {
         })),
       },
     )
-    ended(script, play, host, 'store', 'systemd-unit store', 'would-change', {
+    emitResourceEnd(script, play, host, 'store', 'systemd-unit store', 'would-change', {
       by: 'file /etc/store/config.toml',
       changes: [],
     })
   }
-  ended(script, play, 'store', 'local', 'machine store', 'would-change', {
+  emitResourceEnd(script, play, 'store', 'local', 'machine store', 'would-change', {
     changes: [
       { attribute: 'memory', before: null, after: '2G' },
       { attribute: 'address', before: null, after: { late: 'address of store' } },
     ],
   })
-  ended(script, play, 'store', 'store', 'exports /srv/store', 'unknown', { why: 'until store exists' })
+  emitResourceEnd(script, play, 'store', 'store', 'exports /srv/store', 'unknown', { why: 'until store exists' })
   script.at(0.6).emit({ type: 'play.end', play, seconds: 0.6 })
   script.emit({
     type: 'run.end',
@@ -53,12 +55,12 @@ export function checkRun(began?: number): readonly Event[] {
 
 /** A second run without changes, and a verification with one failed check. */
 export function quietRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts })
   for (const host of hosts) script.emit({ type: 'host.ready', host, address: '10.20.0.10', seconds: 0.2 })
   script.emit({ type: 'play.start', play: 'Prepare every host', hosts })
   for (const host of hosts)
-    for (const { kind, id } of base) ended(script, 'Prepare every host', host, 'base', `${kind} ${id}`, 'ok')
+    for (const { kind, id } of base) emitResourceEnd(script, 'Prepare every host', host, 'base', `${kind} ${id}`, 'ok')
   script.at(0.9).emit({ type: 'play.end', play: 'Prepare every host', seconds: 0.7 })
   script.emit({
     type: 'run.end',
@@ -72,7 +74,7 @@ export function quietRun(began?: number): readonly Event[] {
 }
 
 export function verifyRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   script.emit({
     type: 'run.start',
     playbook: 'verify',
@@ -100,7 +102,7 @@ export function verifyRun(began?: number): readonly Event[] {
 
 /** A run with a play that reports nothing, two parallel plays, and a play on the cluster. */
 export function sideBySideRun(began?: number, check = false): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   const [share, prepare] = ['Share a folder', 'Prepare the workers']
   const outcome = check ? 'would-change' : 'changed'
   const changes = [{ attribute: 'mode', before: null, after: '0644' }]
@@ -115,19 +117,19 @@ export function sideBySideRun(began?: number, check = false): readonly Event[] {
     for (const [i, host] of workers.entries()) {
       const seconds = 0.6 + i
       script.at(2 * at + seconds)
-      starts(script, prepare, host, 'base', `file /etc/${id}/${host}`)
-      ended(script, prepare, host, 'base', `file /etc/${id}/${host}`, outcome, { changes, seconds })
+      emitResourceStart(script, prepare, host, 'base', `file /etc/${id}/${host}`)
+      emitResourceEnd(script, prepare, host, 'base', `file /etc/${id}/${host}`, outcome, { changes, seconds })
     }
-    ended(script, share, 'store', 'share', `directory /srv/${id}`, outcome, { changes })
+    emitResourceEnd(script, share, 'store', 'share', `directory /srv/${id}`, outcome, { changes })
   }
   script.at(4).emit({ type: 'play.end', play: share, seconds: 3.9 })
-  ended(script, prepare, 'worker1', 'base', 'file /etc/late', outcome, { changes })
+  emitResourceEnd(script, prepare, 'worker1', 'base', 'file /etc/late', outcome, { changes })
   script.at(11)
-  ended(script, prepare, 'worker2', 'base', 'file /etc/late', outcome, { changes })
+  emitResourceEnd(script, prepare, 'worker2', 'base', 'file /etc/late', outcome, { changes })
   script.at(12).emit({ type: 'play.end', play: prepare, seconds: 12 })
   script.emit({ type: 'play.start', play: 'Apply manifests', hosts: ['cluster'] })
-  starts(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo')
-  ended(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo', outcome, { changes })
+  emitResourceStart(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo')
+  emitResourceEnd(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo', outcome, { changes })
   script.at(12.5).emit({ type: 'play.end', play: 'Apply manifests', seconds: 0.5 })
   const { cluster, ...counts } = script.counts()
   const end = { exit: check ? 2 : 0, seconds: 12.5, roundTrips: 9, memoryBytes: 92_000_000, hosts: counts }
@@ -137,7 +139,7 @@ export function sideBySideRun(began?: number, check = false): readonly Event[] {
 
 /** A run of `status`, which has no plays. */
 export function readOnlyRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   const start = { playbook: 'status', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts }
   script.emit({ type: 'run.start', ...start })
   script.emit({ type: 'notice', level: 'info', text: 'front  running 10.20.0.10', data: { host: 'front' } })
@@ -147,13 +149,13 @@ export function readOnlyRun(began?: number): readonly Event[] {
 
 /** Ended by a second interrupt, in the middle of a play. */
 export function abandonedRun(began?: number): readonly Event[] {
-  const script = new Script(began)
+  const script = new RunBuilder(began)
   const play = 'Install the store'
   script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts })
   script.emit({ type: 'play.start', play, hosts: ['store'] })
-  starts(script, play, 'store', 'store', 'directory /srv')
-  ended(script.at(2), play, 'store', 'store', 'directory /srv', 'changed', { seconds: 2 })
-  starts(script, play, 'store', 'store', 'apt-packages store-server')
+  emitResourceStart(script, play, 'store', 'store', 'directory /srv')
+  emitResourceEnd(script.at(2), play, 'store', 'store', 'directory /srv', 'changed', { seconds: 2 })
+  emitResourceStart(script, play, 'store', 'store', 'apt-packages store-server')
   script
     .at(60)
     .emit({ type: 'notice', level: 'warning', text: 'Still under way on store: apt-get install store-server' })

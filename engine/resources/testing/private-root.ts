@@ -8,10 +8,10 @@ import { connectLocal } from '../../connection/local.ts'
 import { waitForOutput } from '../../process/testing/children.ts'
 import { factsScript, readFacts } from '../../resource/facts.ts'
 import type { HostWriter } from '../../resource/host.ts'
-import { askHost } from '../../resource/questions.ts'
+import { queryHost } from '../../resource/host-query.ts'
 import { HostWriterOverSsh } from '../../resource/writer.ts'
 import { suiteNeeds } from '../../testing/needs.ts'
-import { writesToMemory } from './overlay.ts'
+import { tmpfsOverlayScript } from './overlay.ts'
 
 /**
  * For tests: this machine in its own namespaces. All writes to disks go to an overlay in memory, the host name and
@@ -58,7 +58,7 @@ class PrivateRoot {
   }
 
   /** Command prefix that runs a program in this mount namespace, but with this machine's network. */
-  get withItsFiles(): readonly string[] {
+  get mountNamespacePrefix(): readonly string[] {
     return ['nsenter', '--target', String(this.#namespaceHolder.pid), '--mount']
   }
 
@@ -83,7 +83,7 @@ class PrivateRoot {
 }
 
 async function factsOf(connection: Connection): Promise<HostWriter['facts']> {
-  const [answer] = await askHost(connection, [{ script: factsScript, timeoutSeconds: 10 }])
+  const [answer] = await queryHost(connection, [{ script: factsScript, timeoutSeconds: 10 }])
   if (!answer) throw new Error('no facts: the answer was incomplete')
   return readFacts(answer)
 }
@@ -93,7 +93,7 @@ async function factsOf(connection: Connection): Promise<HostWriter['facts']> {
  * its input, so it cannot outlive its creator.
  */
 const setup = `set -eu; scratch=$1
-${writesToMemory}
+${tmpfsOverlayScript}
 mkdir -p /run/lock
 : >>/run/lock/andamio
 ip link set lo up

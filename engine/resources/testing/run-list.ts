@@ -1,10 +1,10 @@
 import { deepStrictEqual, notDeepStrictEqual } from 'node:assert/strict'
 import { AndamioError } from '../../errors.ts'
 import type { Change, Failure } from '../../report/events.ts'
-import { ask } from '../../resource/ask.ts'
 import { convergeList } from '../../resource/converge.ts'
+import { probeResources } from '../../resource/probe-runner.ts'
 import type { AnyResource } from '../../resource/resource.ts'
-import type { LawHost } from './laws.ts'
+import type { ContractHost } from './contract.ts'
 
 export interface ListResult {
   /** `kind id: outcome`, in the order of the list. */
@@ -15,21 +15,21 @@ export interface ListResult {
 }
 
 /** Converges a list on a host, as a play does. */
-export async function runList(host: LawHost, list: readonly AnyResource[], check = false): Promise<ListResult> {
+export async function runList(host: ContractHost, list: readonly AnyResource[], check = false): Promise<ListResult> {
   const outcomes: string[] = []
   const changes: (Change & { of: string })[] = []
   const warnings: string[] = []
   const session = () => Promise.reject(new Error('no API here'))
   const target = {
     check,
-    ask: (resources: readonly AnyResource[]) => ask(resources, { host: host.connection, session }),
+    ask: (resources: readonly AnyResource[]) => probeResources(resources, { host: host.connection, session }),
     writerFor: () =>
       check ? Promise.reject(new Error('check mode asked for a writer')) : Promise.resolve(host.writer),
     changed: new Set<string>(),
   }
   await convergeList(list, target, {
-    starts: () => {},
-    ends: ({ kind, id }, verdict) => {
+    onStart: () => {},
+    onEnd: ({ kind, id }, verdict) => {
       outcomes.push(`${kind} ${id}: ${verdict.outcome}`)
       warnings.push(...(verdict.warnings ?? []))
       changes.push(...verdict.changes.map(change => ({ of: `${kind} ${id}`, ...change })))
@@ -39,7 +39,10 @@ export async function runList(host: LawHost, list: readonly AnyResource[], check
 }
 
 /** Checks, runs and checks again. Throws unless the run did what was predicted and left nothing to do. */
-export async function runAsPredicted(host: LawHost, ...list: readonly AnyResource[]): Promise<ListResult['changes']> {
+export async function runAsPredicted(
+  host: ContractHost,
+  ...list: readonly AnyResource[]
+): Promise<ListResult['changes']> {
   const predicted = await runList(host, list, true)
   const { changes } = await runList(host, list)
   deepStrictEqual(changes, predicted.changes)
@@ -52,7 +55,7 @@ export async function runAsPredicted(host: LawHost, ...list: readonly AnyResourc
  * Checks the contract of a `read` or an `attempt`, which are stateless: check mode writes nothing and predicts the
  * run, and a second run writes nothing.
  */
-export async function listObeysLaws(host: LawHost, list: readonly AnyResource[]): Promise<void> {
+export async function assertListContract(host: ContractHost, list: readonly AnyResource[]): Promise<void> {
   const untouched = await host.written()
   const predicted = await runList(host, list, true)
   deepStrictEqual(await host.written(), untouched, 'check mode wrote something')
@@ -65,7 +68,7 @@ export async function listObeysLaws(host: LawHost, list: readonly AnyResource[])
 
 /** Returns the failure with which a list ends; undefined if it succeeds. */
 export async function failureOf(
-  host: LawHost,
+  host: ContractHost,
   list: readonly AnyResource[],
   check = false,
 ): Promise<Failure | undefined> {
@@ -79,7 +82,7 @@ export async function failureOf(
 }
 
 /** Returns the code with which check mode and the run both refuse a list. Throws if they disagree. */
-export async function refusalOf(host: LawHost, ...list: readonly AnyResource[]): Promise<string | undefined> {
+export async function refusalOf(host: ContractHost, ...list: readonly AnyResource[]): Promise<string | undefined> {
   const predicted = await failureOf(host, list, true)
   deepStrictEqual(await failureOf(host, list), predicted)
   return predicted?.code

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { quote } from '../quote.ts'
-import { whyNotRead } from './read-only.ts'
+import { whyNotReadOnly } from './read-only.ts'
 
 /** One script per line. */
 const fixture = (name: string): readonly string[] =>
@@ -15,12 +15,12 @@ const writes = [...fixture('writes'), 'awk \'# "\n  { print > "x" }\'', 'true\nr
 
 describe('a script that only reads', () => {
   test.each(reads)('is %j', script => {
-    expect(whyNotRead('sh -s', script)).toBeUndefined()
+    expect(whyNotReadOnly('sh -s', script)).toBeUndefined()
   })
 
   test.each(writes)('is not %j', script => {
-    expect(whyNotRead('sh -s', script)).toBeTypeOf('string')
-    expect(whyNotRead(script)).toBeTypeOf('string')
+    expect(whyNotReadOnly('sh -s', script)).toBeTypeOf('string')
+    expect(whyNotReadOnly(script)).toBeTypeOf('string')
   })
 
   const wraps: readonly ((script: string) => string)[] = [
@@ -42,14 +42,14 @@ describe('a script that only reads', () => {
 
   test('detects a write at any depth', () => {
     fc.assert(
-      fc.property(nested(writes), script => whyNotRead('sh -s', script) !== undefined),
+      fc.property(nested(writes), script => whyNotReadOnly('sh -s', script) !== undefined),
       { numRuns: 2000 },
     )
   })
 
   test('accepts a read at any depth', () => {
     fc.assert(
-      fc.property(nested(reads), script => whyNotRead('sh -s', script) === undefined),
+      fc.property(nested(reads), script => whyNotReadOnly('sh -s', script) === undefined),
       { numRuns: 1000 },
     )
   })
@@ -65,7 +65,7 @@ describe('a script that only reads', () => {
   function stepsFor(script: string): number {
     const spy = vi.spyOn(RegExp.prototype, 'exec')
     try {
-      expect(whyNotRead('sh -s', script)).toBeUndefined()
+      expect(whyNotReadOnly('sh -s', script)).toBeUndefined()
       return spy.mock.calls.length
     } finally {
       spy.mockRestore()

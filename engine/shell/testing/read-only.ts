@@ -1,10 +1,10 @@
-import { altersCommands, runners, verbs } from './read-only-verbs.ts'
+import { readOnlyCommands, unsafeVariables, wrapperCommands } from './read-only-commands.ts'
 import { parseScript, ScriptError, type SimpleCommand, type Word } from './script.ts'
 
 const isScriptByStdin = (command: string): boolean => /^sh -[a-z]*s$/.test(command)
 
 /** Returns why a command, with the script on its stdin, may change something; undefined if it only reads. */
-export function whyNotRead(command: string, stdin?: string | Uint8Array): string | undefined {
+export function whyNotReadOnly(command: string, stdin?: string | Uint8Array): string | undefined {
   const script = isScriptByStdin(command) ? Buffer.from(stdin ?? '').toString('utf8') : command
   try {
     return problemOf(script)
@@ -27,7 +27,7 @@ function problemOf(source: string): string | undefined {
 function problemOfCommand(command: SimpleCommand, functions: ReadonlySet<string>): string | undefined {
   const written = command.redirects.find(redirect => !isHarmless(redirect.operator, redirect.target))
   if (written) return `it writes with ${written.operator}${written.target.source}`
-  const loaded = command.assignments.find(({ name }) => altersCommands.test(name))
+  const loaded = command.assignments.find(({ name }) => unsafeVariables.test(name))
   if (loaded) return `it sets ${loaded.name}, which changes what commands mean`
   return problemOfWords(command.words, functions)
 }
@@ -42,14 +42,14 @@ function problemOfWords(words: readonly Word[], functions: ReadonlySet<string>):
   if (name === undefined) return `the command ${head.source} is known only when it runs`
   if (functions.has(name)) return undefined
   if (args.length === 1 && args[0]?.text === '--version') return undefined
-  const runner = runners.get(name)
+  const runner = wrapperCommands.get(name)
   if (runner) {
     const inner = runner(args)
     if (inner === undefined)
       return `the command that ${[name, ...args.map(arg => arg.source)].join(' ')} runs cannot be determined`
     return 'script' in inner ? problemOf(inner.script) : problemOfWords(inner.words, functions)
   }
-  const verb = verbs.get(name)
+  const verb = readOnlyCommands.get(name)
   if (!verb) return `${name} is not known to only read`
   return verb(args) ? undefined : `${[name, ...args.map(arg => arg.source)].join(' ')} may change something`
 }

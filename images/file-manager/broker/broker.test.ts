@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { times } from '../protocol/limits.ts'
-import { serving } from '../testing/serving.ts'
+import { useServers } from '../testing/serving.ts'
 import { Register } from './broker.ts'
 
 suiteNeeds('openssl')
 
-const { made, lines, folder, broker, server, session } = serving()
+const { made, lines, folder, broker, server, session } = useServers()
 
 const toBroker = (port: number) => ({ broker: { host: '127.0.0.1', port } })
 const registrations = (): string[] => lines.filter(line => line.startsWith('server registered'))

@@ -18,7 +18,7 @@ export interface AccessOptions {
   readonly plainText?: boolean | undefined
 }
 
-const shape = z.object({
+const credentialsSchema = z.object({
   lab: z.string(),
   nodes: z.array(z.string()).default([]),
   ca: z.string().default(''),
@@ -26,10 +26,10 @@ const shape = z.object({
   plainText: z.boolean().default(false),
 })
 
-type Stored = z.infer<typeof shape>
+type StoredCredentials = z.infer<typeof credentialsSchema>
 
 const fileName = 'file-manager.json'
-const writtenByUp =
+const credentialsHint =
   'Build the lab with up on this machine, which writes them, or name a copy of that file: --config FILE.'
 
 /** Folder in which labs store the credentials for this user's programs. */
@@ -54,7 +54,7 @@ export function findAccess(
   const found = stored.find(({ nodes }) => nodes.includes(host)) ?? (stored.length === 1 ? stored[0] : undefined)
   if (found !== undefined) return accessOf(found, options)
   if (options.plainText) return { authority: undefined, token: undefined }
-  if (labs.length === 0) throw new Problem(`there are no credentials of a lab in ${folder}`, writtenByUp)
+  if (labs.length === 0) throw new Problem(`there are no credentials of a lab in ${folder}`, credentialsHint)
   throw usageProblem(
     `${host} is not known as a node of a lab`,
     `Say which lab it is: --lab ${labs.join(' or --lab ')}.`,
@@ -62,17 +62,17 @@ export function findAccess(
 }
 
 /** Omits the CA for plain text, if the lab or the caller asks for it. */
-function accessOf(stored: Stored, options: AccessOptions): Access {
+function accessOf(stored: StoredCredentials, options: AccessOptions): Access {
   const plainText = stored.plainText || options.plainText === true
   return { authority: plainText ? undefined : stored.ca, token: stored.token }
 }
 
 function labsIn(folder: string): string[] {
-  const isThere = (lab: string): boolean =>
+  const hasCredentials = (lab: string): boolean =>
     statSync(join(folder, lab, fileName), { throwIfNoEntry: false }) !== undefined
   try {
     return readdirSync(folder, { withFileTypes: true })
-      .filter(entry => entry.isDirectory() && isThere(entry.name))
+      .filter(entry => entry.isDirectory() && hasCredentials(entry.name))
       .map(entry => entry.name)
       .sort()
   } catch {
@@ -85,23 +85,23 @@ function checkLab(lab: string): string {
   throw usageProblem(`${JSON.stringify(lab)} is not a valid lab name`, 'It has letters, digits, dots and dashes.')
 }
 
-function read(path: string, warn: (line: string) => void): Stored {
+function read(path: string, warn: (line: string) => void): StoredCredentials {
   let text: string
   try {
     if ((statSync(path).mode & 0o077) !== 0 && process.platform !== 'win32')
       warn(`others can read ${path}, which holds a token: chmod 600 makes it yours alone`)
     text = readFileSync(path, 'utf8')
   } catch (error) {
-    throw new Problem(`the credentials ${path} cannot be read: ${(error as Error).message}`, writtenByUp, 70, {
+    throw new Problem(`the credentials ${path} cannot be read: ${(error as Error).message}`, credentialsHint, 70, {
       cause: error,
     })
   }
-  const stored = shape.safeParse(json(text))
+  const stored = credentialsSchema.safeParse(tryParseJson(text))
   if (stored.success) return stored.data
-  throw new Problem(`${path} does not hold credentials of a file manager`, writtenByUp)
+  throw new Problem(`${path} does not hold credentials of a file manager`, credentialsHint)
 }
 
-function json(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {

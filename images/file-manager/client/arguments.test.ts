@@ -1,7 +1,7 @@
 import { describe, expect, it, test } from 'vitest'
 import { readArguments, wrapped } from './arguments.mjs'
 import type { ClientEvent } from './events.ts'
-import { forPeople } from './people.ts'
+import { createTextReporter } from './people.ts'
 import { Problem } from './problem.ts'
 import { widthOf } from './words.ts'
 
@@ -27,7 +27,7 @@ describe('wrapping a line', () => {
 function printed(stream: { readonly isTTY: boolean; readonly columns: number }, event: ClientEvent): string {
   const writes: string[] = []
   const written = { ...stream, write: (text: string) => writes.push(text) }
-  forPeople({ out: written, err: written }).tell(event)
+  createTextReporter({ out: written, err: written }).emit(event)
   return writes.join('')
 }
 

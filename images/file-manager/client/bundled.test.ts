@@ -2,19 +2,19 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { clientSources, type Ended, homeOf, startClient } from '../testing/client.ts'
-import { serving } from '../testing/serving.ts'
+import { clientSources, createHome, type ProcessResult, startClient } from '../testing/client.ts'
+import { useServers } from '../testing/serving.ts'
 
 suiteNeeds('openssl')
 
-const { made, folder } = serving()
+const { made, folder } = useServers()
 
-const refused: Ended = { exit: 69, out: '', err: expect.stringContaining('127.0.0.1 port 1 cannot be reached') }
+const refused: ProcessResult = { exit: 69, out: '', err: expect.stringContaining('127.0.0.1 port 1 cannot be reached') }
 
 test('the first command bundles the client into one file, and later ones run that file', async () => {
   const home = folder()
   const cache = join(home, 'cache', 'andamio', 'file-manager-client')
-  const env = { ...homeOf(home, made, '127.0.0.1'), XDG_CACHE_HOME: join(home, 'cache') }
+  const env = { ...createHome(home, made, '127.0.0.1'), XDG_CACHE_HOME: join(home, 'cache') }
   const client = (...words: string[]) => startClient([clientSources, ...words], home, env).ended
   expect(await client('--help')).toMatchObject({ exit: 0, err: '' })
   expect(readdirSync(home)).not.toContain('cache')
@@ -33,7 +33,7 @@ test('the first command bundles the client into one file, and later ones run tha
 
 test('the client runs from its sources if the cache is not writable', async () => {
   const home = folder()
-  const env = { ...homeOf(home, made, '127.0.0.1'), XDG_CACHE_HOME: '/dev/null' }
+  const env = { ...createHome(home, made, '127.0.0.1'), XDG_CACHE_HOME: '/dev/null' }
   const ended = await startClient([clientSources, '127.0.0.1:1', 'lls'], home, env).ended
   expect(ended).toEqual(refused)
   expect(ended.err).toContain('This program starts slowly')

@@ -7,12 +7,12 @@ import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { credentialsOf } from '../protocol/credentials.ts'
 import { partialPrefix } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
-import { labs } from '../testing/lab.ts'
+import { useLabs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
 
 suiteNeeds('openssl')
 
-const { lab, folder, broker: startBroker, server: startServer, lines, made } = labs()
+const { lab, folder, broker: startBroker, server: startServer, lines, made } = useLabs()
 
 async function start() {
   const there = await lab()

@@ -8,79 +8,89 @@ import { damaged, receiveRange } from '../protocol/incoming.ts'
 import { checkName, partialPrefix } from '../protocol/messages.ts'
 import type { Session } from '../protocol/session.ts'
 import { Problem, problemOf } from './problem.ts'
-import type { Moved, Moving } from './upload.ts'
+import type { TransferProgress, TransferResult } from './upload.ts'
 
-export interface Into {
+export interface Destination {
   readonly folder: string
-  readonly leftovers: Leftovers
+  readonly leftovers: PartialDownloads
   /** Whether another file may be replaced. */
   readonly replace: boolean
 }
 
-export interface Downloaded extends Moved {
+export interface Downloaded extends TransferResult {
   /** An identical file already existed. */
   readonly same: boolean
 }
 
 /**
  * Downloads one file to a hidden file beside its destination, then renames it. Resumes an earlier attempt. Throws
- * `InTheWay` if another file exists and may not be replaced.
+ * `FileExistsError` if another file exists and may not be replaced.
  */
-export async function downloadFile(session: Session, name: string, into: Into, moving: Moving): Promise<Downloaded> {
+export async function downloadFile(
+  session: Session,
+  name: string,
+  into: Destination,
+  progress: TransferProgress,
+): Promise<Downloaded> {
   const target = targetOf(into.folder, name)
-  const there = standing(target)
-  if (there === 'folder') throw isFolder(name)
-  if (there !== 'nothing' && !into.replace) return compare(session, name, target, there, moving)
+  const existingType = fileTypeAt(target)
+  if (existingType === 'folder') throw isFolderError(name)
+  if (existingType !== 'nothing' && !into.replace) return compare(session, name, target, existingType, progress)
   const claimed = into.leftovers.claim(name)
   try {
-    const moved = await receive(session, name, claimed, moving)
-    putInPlace(claimed.path, target, name, into.replace)
+    const moved = await receive(session, name, claimed, progress)
+    commitDownload(claimed.path, target, name, into.replace)
     return { ...moved, same: false }
   } catch (error) {
-    into.leftovers.leave(name, claimed.path)
+    into.leftovers.release(name, claimed.path)
     throw error
   }
 }
 
-type Claimed = ReturnType<Leftovers['claim']>
+type Claimed = ReturnType<PartialDownloads['claim']>
 
 /** Requests the data after the existing file's: none if the files are identical. */
 async function compare(
   session: Session,
   name: string,
   target: string,
-  there: string,
-  moving: Moving,
+  existingType: string,
+  progress: TransferProgress,
 ): Promise<Downloaded> {
-  if (there !== 'file') throw new InTheWay(name)
-  const file = await openHere(target)
-  const { size, hash } = await hashOf(file, moving.signal).finally(() => file.close())
+  if (existingType !== 'file') throw new FileExistsError(name)
+  const file = await openLocalFile(target)
+  const { size, hash } = await hashOf(file, progress.signal).finally(() => file.close())
   const sha256 = hash.digest('hex')
-  const download = await session.openDownload({ type: 'download', name, ...from(size, sha256) }, moving)
+  const download = await session.openDownload({ type: 'download', name, ...from(size, sha256) }, progress)
   if (download.size !== size || download.offset !== size) {
     download.cancel()
-    throw new InTheWay(name)
+    throw new FileExistsError(name)
   }
   if ((await download.read()) !== undefined || download.sha256 !== sha256) throw damaged()
   return { size, sha256, resumed: 0, same: true }
 }
 
-async function receive(session: Session, name: string, { path, left }: Claimed, moving: Moving): Promise<Moved> {
+async function receive(
+  session: Session,
+  name: string,
+  { path, left }: Claimed,
+  progress: TransferProgress,
+): Promise<TransferResult> {
   const { O_CREAT, O_EXCL, O_NOFOLLOW, O_RDWR } = constants
   const file = await open(path, O_RDWR | O_NOFOLLOW | (left ? 0 : O_CREAT | O_EXCL))
   try {
-    const before = left ? await hashOf(file, moving.signal) : { size: 0, hash: createHash('sha256') }
+    const before = left ? await hashOf(file, progress.signal) : { size: 0, hash: createHash('sha256') }
     const prefix = before.hash.copy().digest('hex')
-    const download = await session.openDownload({ type: 'download', name, ...from(before.size, prefix) }, moving)
+    const download = await session.openDownload({ type: 'download', name, ...from(before.size, prefix) }, progress)
     const { size, offset } = download
     if (offset !== 0 && offset !== before.size) throw damaged()
     if (offset === 0) await file.truncate(0)
     const hash = offset > 0 ? before.hash : createHash('sha256')
-    moving.resumed(offset)
+    progress.resumed(offset)
     const write = (pieces: readonly Buffer[], at: number): Promise<void> => writeAll(file.fd, pieces, at)
     await receiveRange(download, write, offset, size, piece => {
       hash.update(piece)
-      moving.moved(piece.length)
+      progress.moved(piece.length)
     })
     const sha256 = hash.digest('hex')
     if (sha256 !== download.sha256) throw damaged()
@@ -97,16 +107,16 @@ async function receive(session: Session, name: string, { path, left }: Claimed, 
 const from = (size: number, prefix: string) => (size > 0 ? { offset: size, prefix } : {})
 
 /** Partial downloads are removed after this time without progress. */
-const life = 24 * 3600_000
+const maxPartialAgeMs = 24 * 3600_000
 
-const ours = /^([0-9a-f]{32})(?:\.(\d+)-[0-9a-f]{8})?$/
+const partialNamePattern = /^([0-9a-f]{32})(?:\.(\d+)-[0-9a-f]{8})?$/
 
 /**
  * Hidden files for partial downloads into one folder. While a process writes one, the file name contains the process
  * id: so two processes that download the same file never write to the same partial file, and leftovers of a killed
  * process are recognised.
  */
-export class Leftovers {
+export class PartialDownloads {
   readonly #folder: string
   #count = randomBytes(4).readUInt32BE()
   /** Partial files by the name that they belong to. */
@@ -116,21 +126,21 @@ export class Leftovers {
   constructor(folder: string, now = Date.now()) {
     this.#folder = folder
     for (const name of namesIn(folder)) {
-      const [, of, process] = ours.exec(name.slice(partialPrefix.length)) ?? []
-      if (of === undefined || (process !== undefined && isAlive(Number(process)))) continue
+      const [, key, process] = partialNamePattern.exec(name.slice(partialPrefix.length)) ?? []
+      if (key === undefined || (process !== undefined && isAlive(Number(process)))) continue
       const path = join(folder, name)
       const stats = statSync(path, { throwIfNoEntry: false })
-      if (stats !== undefined && now - stats.mtimeMs > life) rmSync(path, { force: true })
-      else this.#found.set(of, [...(this.#found.get(of) ?? []), name])
+      if (stats !== undefined && now - stats.mtimeMs > maxPartialAgeMs) rmSync(path, { force: true })
+      else this.#found.set(key, [...(this.#found.get(key) ?? []), name])
     }
   }
 
   /** Returns an unused path for the data of `name`, and whether it now contains data of an earlier attempt. */
   claim(name: string): { readonly path: string; readonly left: boolean } {
-    const of = keyOf(name)
-    const path = `${this.#folder}/${partialPrefix}${of}.${process.pid}-${this.#next()}`
-    const left = (this.#found.get(of) ?? []).some(before => taken(join(this.#folder, before), path))
-    this.#found.delete(of)
+    const key = keyOf(name)
+    const path = `${this.#folder}/${partialPrefix}${key}.${process.pid}-${this.#next()}`
+    const left = (this.#found.get(key) ?? []).some(before => tryRename(join(this.#folder, before), path))
+    this.#found.delete(key)
     return { path, left }
   }
 
@@ -141,12 +151,12 @@ export class Leftovers {
   }
 
   /** Releases `path` from an earlier `claim` for a later download of `name`; deletes it if it is empty. */
-  leave(name: string, path: string): void {
-    const of = keyOf(name)
+  release(name: string, path: string): void {
+    const key = keyOf(name)
     if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0) rmSync(path, { force: true })
     else {
-      renameSync(path, join(this.#folder, partialPrefix + of))
-      this.#found.set(of, [partialPrefix + of])
+      renameSync(path, join(this.#folder, partialPrefix + key))
+      this.#found.set(key, [partialPrefix + key])
     }
   }
 }
@@ -157,7 +167,7 @@ function namesIn(folder: string): string[] {
   return readdirSync(folder).filter(name => name.startsWith(partialPrefix))
 }
 
-function taken(from: string, to: string): boolean {
+function tryRename(from: string, to: string): boolean {
   try {
     renameSync(from, to)
     return true
@@ -176,46 +186,46 @@ function isAlive(pid: number): boolean {
 }
 
 /** A different file with this name exists. */
-export class InTheWay extends Problem {
+export class FileExistsError extends Problem {
   constructor(name: string) {
     super(`${name} is here already, and is not the same`, 'Rename it, or replace it: download --force.')
-    this.name = 'InTheWay'
+    this.name = 'FileExistsError'
   }
 }
 
-const isFolder = (name: string): Problem =>
+const isFolderError = (name: string): Problem =>
   new Problem(`${name} is a folder here`, 'Rename the folder, or go elsewhere.')
 
 /** Path in `folder` for a name from a server or a user, never outside it. Throws if the name is invalid. */
 export const targetOf = (folder: string, name: string): string => `${folder}/${checkName(name)}`
 
 /** Type of the existing file at a path. Never follows links. */
-function standing(path: string): 'nothing' | 'file' | 'folder' | 'other' {
+function fileTypeAt(path: string): 'nothing' | 'file' | 'folder' | 'other' {
   const stats = lstatSync(path, { throwIfNoEntry: false })
   if (stats === undefined) return 'nothing'
   return stats.isFile() ? 'file' : stats.isDirectory() ? 'folder' : 'other'
 }
 
-/** Renames a finished download; replaces another file only on request. Throws `InTheWay`. */
-export function putInPlace(arrived: string, target: string, name: string, replace: boolean): void {
-  if (!replace && linked(arrived, target, name)) {
-    unlinkSync(arrived)
+/** Renames a finished download; replaces another file only on request. Throws `FileExistsError`. */
+export function commitDownload(partialPath: string, target: string, name: string, replace: boolean): void {
+  if (!replace && tryLink(partialPath, target, name)) {
+    unlinkSync(partialPath)
     return
   }
-  const there = standing(target)
-  if (there === 'folder') throw isFolder(name)
-  if (there !== 'nothing' && !replace) throw new InTheWay(name)
-  renameSync(arrived, target)
+  const existingType = fileTypeAt(target)
+  if (existingType === 'folder') throw isFolderError(name)
+  if (existingType !== 'nothing' && !replace) throw new FileExistsError(name)
+  renameSync(partialPath, target)
 }
 
 /** Creates a hard link, which fails atomically if the name exists. False if the file system has no links. */
-function linked(arrived: string, target: string, name: string): boolean {
+function tryLink(partialPath: string, target: string, name: string): boolean {
   try {
-    linkSync(arrived, target)
+    linkSync(partialPath, target)
     return true
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'EEXIST') throw standing(target) === 'folder' ? isFolder(name) : new InTheWay(name)
+    if (code === 'EEXIST') throw fileTypeAt(target) === 'folder' ? isFolderError(name) : new FileExistsError(name)
     if (code === 'EPERM' || code === 'ENOTSUP' || code === 'EOPNOTSUPP' || code === 'ENOSYS') return false
     throw problemOf(error, name)
   }
@@ -232,5 +242,5 @@ async function hashOf(file: FileHandle, signal: AbortSignal): Promise<{ size: nu
 }
 
 /** Opens a regular file for reading, never through a link. */
-const openHere = (path: string): Promise<FileHandle> =>
+const openLocalFile = (path: string): Promise<FileHandle> =>
   open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)

@@ -39,12 +39,12 @@ export type ClientEvent =
       readonly problem: Problem
       readonly place?: string | undefined
     }
-  | { readonly type: 'transfers.end'; readonly tally: Tally }
+  | { readonly type: 'transfers.end'; readonly tally: TransferStats }
   | { readonly type: 'problem'; readonly problem: Problem; readonly place?: string | undefined }
   | { readonly type: 'note'; readonly text: string }
 
 /** Progress of the transfers of one command. */
-export interface Tally {
+export interface TransferStats {
   readonly direction: Direction
   readonly files: number
   readonly began: number
@@ -63,9 +63,9 @@ export interface Tally {
 }
 
 export interface Reporter {
-  tell(event: ClientEvent): void
+  emit(event: ClientEvent): void
   /** Shows `tally` as it changes, until the returned function is called. */
-  watch(tally: Tally): () => void
+  watch(tally: TransferStats): () => void
   /** Asks the user; undefined without a terminal. */
   ask?(question: string, signal: AbortSignal): Promise<string>
 }

@@ -4,13 +4,13 @@ import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix, record } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
-import { type Answer, pairs } from '../testing/pair.ts'
+import { type Answer, useConnections } from '../testing/pair.ts'
 import { sha256 } from '../testing/transfer.ts'
-import { forPeople } from './people.ts'
+import { createTextReporter } from './people.ts'
 
 suiteNeeds('openssl')
 
-const { scratch, server, made } = pairs()
+const { scratch, server, made } = useConnections()
 const content = Buffer.from('content')
 
 /** Connects a client to a fake broker and server that answers downloads with `download` and lists `names`. */
@@ -82,10 +82,10 @@ describe('a server that sends bad names', () => {
     const one = await client([...attacks, 'good'])
     let written = ''
     const stream = { isTTY: true, columns: 80, write: (text: string) => (written += text) }
-    const people = forPeople({ out: stream, err: stream })
+    const people = createTextReporter({ out: stream, err: stream })
     for (const command of ['lls', 'download *', 'download "\x1b[31mred"']) {
       await one.run(command)
-      for (const event of one.events) people.tell(event)
+      for (const event of one.events) people.emit(event)
     }
     expect(written).toContain('\\x1b[2J')
     expect(written).toContain('good')

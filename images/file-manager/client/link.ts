@@ -16,15 +16,21 @@ interface LinkOptions {
   readonly access: Access
   /** 32 hex digits: see `Identity`. */
   readonly client: string
-  readonly report: Pick<Reporter, 'tell'>
+  readonly report: Pick<Reporter, 'emit'>
 }
 
 /** Connection attempts are staggered and may overlap; each may reach a different server. */
-const attempts = 4
-const patience = 2_000
-const shortPause = 250
+const maxAttempts = 4
+const attemptDelayMs = 2_000
+const retryDelayMs = 250
 /** Errors that another attempt would not change. */
-const final: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'not-trusted', 'version', 'bad-frame', 'bad-message'])
+const permanentErrors: ReadonlySet<ErrorCode> = new Set([
+  'unauthorized',
+  'not-trusted',
+  'version',
+  'bad-frame',
+  'bad-message',
+])
 
 /**
  * Connection to a server of the lab, found through the broker. Connects on first use and again after a failure;
@@ -58,12 +64,12 @@ export class Link {
 
   async #open(): Promise<Session> {
     const server = await this.#locate()
-    const session = await this.#reach(this.#options.server ?? server)
+    const session = await this.#connectToServer(this.#options.server ?? server)
     this.#server = server
     this.#current = session
-    this.#keep(session)
+    this.#track(session)
     const { node, access, report } = this.#options
-    report.tell({
+    report.emit({
       type: 'connected',
       node: node.host,
       server: session.welcome.name,
@@ -82,37 +88,37 @@ export class Link {
         void broker.close()
       }
     } catch (error) {
-      if (this.#server === undefined || !mayPass(error)) throw error
+      if (this.#server === undefined || !isTransient(error)) throw error
       return this.#server
     }
   }
 
   /** Races several attempts, because a NodePort may briefly route to a terminated pod. */
-  #reach(server: Address): Promise<Session> {
+  #connectToServer(server: Address): Promise<Session> {
     return new Promise((resolve, reject) => {
-      let [begun, failed, over] = [0, 0, false]
+      let [started, failed, settled] = [0, 0, false]
       let timer: NodeJS.Timeout | undefined
       const next = (): void => {
-        if (over || begun === attempts) return
-        begun++
+        if (settled || started === maxAttempts) return
+        started++
         clearTimeout(timer)
-        timer = setTimeout(next, patience)
-        this.#connect(server).then(won, lost)
+        timer = setTimeout(next, attemptDelayMs)
+        this.#connect(server).then(onConnected, onFailed)
       }
-      const won = (session: Session): void => {
-        if (over) void session.close()
+      const onConnected = (session: Session): void => {
+        if (settled) void session.close()
         else finish(() => resolve(session))
       }
-      const lost = (error: unknown): void => {
+      const onFailed = (error: unknown): void => {
         failed++
-        if (!mayPass(error) || failed === attempts) finish(() => reject(error))
-        else if (failed === begun) setTimeout(next, shortPause)
+        if (!isTransient(error) || failed === maxAttempts) finish(() => reject(error))
+        else if (failed === started) setTimeout(next, retryDelayMs)
       }
-      const finish = (tell: () => void): void => {
-        if (over) return
-        over = true
+      const finish = (settle: () => void): void => {
+        if (settled) return
+        settled = true
         clearTimeout(timer)
-        tell()
+        settle()
       }
       next()
     })
@@ -129,39 +135,40 @@ export class Link {
     return connect({ ...address, authority: access.authority, hello })
   }
 
-  #keep(session: Session): void {
+  #track(session: Session): void {
     this.#sessions.add(session)
     void session.closed.then(why => {
       this.#sessions.delete(session)
       if (this.#closed || this.#current !== session) return
       this.#current = undefined
-      this.#options.report.tell({ type: 'lost', server: session.welcome.name, why: why.message })
+      this.#options.report.emit({ type: 'lost', server: session.welcome.name, why: why.message })
     })
   }
 }
 
-const mayPass = (error: unknown): boolean => error instanceof FileManagerError && !final.has(error.errorCode)
+const isTransient = (error: unknown): boolean =>
+  error instanceof FileManagerError && !permanentErrors.has(error.errorCode)
 
 async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return promise
-  const over = new AbortController()
+  const settled = new AbortController()
   const aborted = new Promise<never>((_, reject) => {
     const stop = (): void => reject(interrupted())
     if (signal.aborted) stop()
-    signal.addEventListener('abort', stop, { signal: over.signal })
+    signal.addEventListener('abort', stop, { signal: settled.signal })
   })
   try {
     return await Promise.race([promise, aborted])
   } finally {
-    over.abort()
+    settled.abort()
   }
 }
 
 /** Limit for names in memory, whatever a server sends. */
-const most = 1_000_000
+const maxListedFiles = 1_000_000
 
 /** Most names that a server may send in one page. */
-const page = 1000
+const pageSize = 1000
 
 /** Lists all files of the server, page by page. Names are unchecked: check them before using them as paths. */
 export async function listRemote(session: Session, signal: AbortSignal): Promise<readonly FileEntry[]> {
@@ -169,12 +176,12 @@ export async function listRemote(session: Session, signal: AbortSignal): Promise
   let after: string | undefined
   do {
     const listed = await session.request(
-      { type: 'list', limit: page, ...(after !== undefined && { after }) },
+      { type: 'list', limit: pageSize, ...(after !== undefined && { after }) },
       { signal },
     )
     for (const file of listed.files) files.push(file)
     const endless = listed.next !== undefined && after !== undefined && listed.next <= after
-    if (endless || files.length > most)
+    if (endless || files.length > maxListedFiles)
       throw new FileManagerError('bad-message', 'the server lists files without an end')
     after = listed.next
   } while (after !== undefined)
@@ -184,7 +191,7 @@ export async function listRemote(session: Session, signal: AbortSignal): Promise
 /**
  * Files that a word refers to: the one with this name, else all that match it as a pattern. Throws if there are none.
  */
-export function finderOf(files: readonly FileEntry[]): (word: Word) => readonly FileEntry[] {
+export function createFileFinder(files: readonly FileEntry[]): (word: Word) => readonly FileEntry[] {
   const byName = new Map(files.map(file => [file.name, file]))
   return ({ text, pattern }) => {
     const named = byName.get(text)

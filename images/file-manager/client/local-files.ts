@@ -44,7 +44,7 @@ function walk(pattern: string, folder: string): string[] {
   for (const [index, step] of steps.entries()) {
     const last = index === steps.length - 1
     found = found.flatMap(before => {
-      const names = isPattern(step) ? namesIn(pathFrom(folder, before)).filter(matcher(step)) : [plain(step)]
+      const names = isPattern(step) ? namesIn(pathFrom(folder, before)).filter(matcher(step)) : [unescapePattern(step)]
       const paths = names.map(name => `${before}${name}`)
       if (last) return isPattern(step) ? paths : paths.filter(path => statLocal(folder, path) !== undefined)
       return paths.filter(path => statLocal(folder, path)?.isDirectory()).map(path => `${path}/`)
@@ -58,18 +58,18 @@ function walk(pattern: string, folder: string): string[] {
 export const isPattern = (pattern: string): boolean => /[*?]|\[[^\]]+\]/.test(pattern.replace(/\\./g, ''))
 
 /** Removes the backslashes. */
-const plain = (pattern: string): string => pattern.replace(/\\(.)/g, '$1')
+const unescapePattern = (pattern: string): string => pattern.replace(/\\(.)/g, '$1')
 
 /** Returns a matcher for names. Hidden names only match patterns that begin with a dot. */
 export function matcher(pattern: string): (name: string) => boolean {
   const tokens = pattern.match(/\\.|\[!?\]?[^\]]*\]|[\s\S]/gu) ?? []
-  const expression = compiled(tokens.map(expressionOf).join(''))
+  const expression = tryCompile(tokens.map(expressionOf).join(''))
   const showsHidden = pattern.startsWith('.')
-  return name => (showsHidden || !name.startsWith('.')) && (expression?.test(name) ?? name === plain(pattern))
+  return name => (showsHidden || !name.startsWith('.')) && (expression?.test(name) ?? name === unescapePattern(pattern))
 }
 
 /** Undefined for an invalid pattern: `[z-a]`. */
-function compiled(source: string): RegExp | undefined {
+function tryCompile(source: string): RegExp | undefined {
   try {
     return new RegExp(`^${source}$`, 'su')
   } catch {
@@ -85,7 +85,7 @@ function expressionOf(token: string): string {
     const set = token.slice(not ? 2 : 1, -1)
     return `[${not ? '^' : ''}${set.replace(/[\\\]^[&~|]/g, '\\$&')}]`
   }
-  return ordinary(token.startsWith('\\') && token.length > 1 ? token.slice(1) : token)
+  return escapeRegExp(token.startsWith('\\') && token.length > 1 ? token.slice(1) : token)
 }
 
-const ordinary = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&')
+const escapeRegExp = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&')

@@ -5,10 +5,10 @@ import { FileManagerError } from '../protocol/errors.ts'
 import { damaged, PartReader } from '../protocol/incoming.ts'
 import { readRecord } from '../protocol/messages.ts'
 import type { Session } from '../protocol/session.ts'
-import { InTheWay, type Into, putInPlace, targetOf } from './download.ts'
+import { commitDownload, type Destination, FileExistsError, targetOf } from './download.ts'
 import type { PackResult } from './upload.ts'
 
-export interface PackInto extends Omit<Into, 'replace'> {
+export interface PackDestination extends Omit<Destination, 'replace'> {
   /** Writes the files while more of them arrive. */
   readonly thread: FileThread
   readonly sync: FolderSync
@@ -21,31 +21,31 @@ export interface PackInto extends Omit<Into, 'replace'> {
 const mode = 0o666
 
 /** A received file and its destination. */
-interface Arrived extends NewFile {
+interface ReceivedFile extends NewFile {
   readonly name: string
   readonly target: string
   /** Set once the file is renamed or has failed. */
   result?: PackResult
 }
 
-const isArrived = (one: Arrived | PackResult): one is Arrived => typeof one === 'object' && 'path' in one
+const isReceivedFile = (one: ReceivedFile | PackResult): one is ReceivedFile => typeof one === 'object' && 'path' in one
 
 /** Downloads files in one request, each with the same checks as a single download. Throws if the connection is lost. */
 export async function downloadPack(
   session: Session,
   names: readonly string[],
-  into: PackInto,
+  into: PackDestination,
   signal: AbortSignal,
 ): Promise<readonly PackResult[]> {
-  const results = names.map((name): PackResult | undefined => whyNotNow(name, into))
+  const results = names.map((name): PackResult | undefined => precheck(name, into))
   const wanted = names.filter((_, i) => results[i] === undefined)
   const arrived = wanted.length === 0 ? [] : await fetchAll(session, wanted, into, signal)
-  await place(arrived.filter(isArrived), into)
-  const fetched = arrived.map(one => (isArrived(one) ? one.result : one))
+  await commitAll(arrived.filter(isReceivedFile), into)
+  const fetched = arrived.map(one => (isReceivedFile(one) ? one.result : one))
   return results.map(result => result ?? fetched.shift() ?? 'alone')
 }
 
-function whyNotNow(name: string, { folder, mayReplace, wasHere }: PackInto): PackResult | undefined {
+function precheck(name: string, { folder, mayReplace, wasHere }: PackDestination): PackResult | undefined {
   try {
     targetOf(folder, name)
     return wasHere(name) && !mayReplace(name) ? 'alone' : undefined
@@ -58,25 +58,25 @@ function whyNotNow(name: string, { folder, mayReplace, wasHere }: PackInto): Pac
 async function fetchAll(
   session: Session,
   names: readonly string[],
-  { folder, leftovers, thread, sync }: PackInto,
+  { folder, leftovers, thread, sync }: PackDestination,
   signal: AbortSignal,
-): Promise<readonly (Arrived | PackResult)[]> {
-  const arrived: Arrived[] = []
+): Promise<readonly (ReceivedFile | PackResult)[]> {
+  const arrived: ReceivedFile[] = []
   const writer = new Writer(thread, mode)
   try {
     const syncFiles = await sync.begin()
     const { read } = await session.fetch({ type: 'fetch', names: [...names] }, { signal })
     const stream = new PartReader(read)
-    const results: (Arrived | PackResult)[] = []
+    const results: (ReceivedFile | PackResult)[] = []
     for (const name of names) {
       const { head } = await readRecord(stream, size => writer.room(size))
       const { path, left } = 'code' in head ? { path: '', left: false } : leftovers.claim(name)
-      if (left) leftovers.leave(name, path)
+      if (left) leftovers.release(name, path)
       if ('code' in head && head.code !== 'too-big')
         results.push({ error: new FileManagerError(head.code, head.message) })
       else if ('code' in head || left) results.push('alone')
       else {
-        const one: Arrived = { name, path, target: targetOf(folder, name), size: head.size, sha256: head.sha256 }
+        const one: ReceivedFile = { name, path, target: targetOf(folder, name), size: head.size, sha256: head.sha256 }
         writer.add(one)
         arrived.push(one)
         results.push(one)
@@ -84,9 +84,9 @@ async function fetchAll(
     }
     await stream.end()
     await writer.flush()
-    const whole = arrived.filter(({ outcome }) => outcome === undefined)
-    const errors = await syncFiles(whole.map(({ path }) => path))
-    for (const [i, one] of whole.entries())
+    const complete = arrived.filter(({ outcome }) => outcome === undefined)
+    const errors = await syncFiles(complete.map(({ path }) => path))
+    for (const [i, one] of complete.entries())
       if (errors[i] !== undefined) one.outcome = (errors[i] as NodeJS.ErrnoException).code ?? 'EIO'
     return results
   } catch (error) {
@@ -96,30 +96,30 @@ async function fetchAll(
 }
 
 /** Renames the complete files, and removes the others. */
-async function place(arrived: readonly Arrived[], { thread, mayReplace }: PackInto): Promise<void> {
+async function commitAll(arrived: readonly ReceivedFile[], { thread, mayReplace }: PackDestination): Promise<void> {
   for (const replace of [false, true]) {
-    const some = arrived.filter(({ name, outcome }) => outcome === undefined && mayReplace(name) === replace)
-    if (some.length === 0) continue
-    const [from, to] = [some.map(({ path }) => path), some.map(({ target }) => target)]
-    const outcomes = await thread[replace ? 'rename' : 'place'](from, to).catch(() => some.map((): Outcome => 'EIO'))
-    for (const [i, one] of some.entries()) if (outcomes[i] === undefined) one.result = moved(one)
+    const batch = arrived.filter(({ name, outcome }) => outcome === undefined && mayReplace(name) === replace)
+    if (batch.length === 0) continue
+    const [from, to] = [batch.map(({ path }) => path), batch.map(({ target }) => target)]
+    const outcomes = await thread[replace ? 'rename' : 'place'](from, to).catch(() => batch.map((): Outcome => 'EIO'))
+    for (const [i, one] of batch.entries()) if (outcomes[i] === undefined) one.result = moved(one)
   }
-  for (const one of arrived) one.result ??= placeAlone(one, mayReplace(one.name))
+  for (const one of arrived) one.result ??= commitOne(one, mayReplace(one.name))
 }
 
-const moved = ({ size, sha256 }: Arrived): PackResult => ({ moved: { size, sha256, resumed: 0 } })
+const moved = ({ size, sha256 }: ReceivedFile): PackResult => ({ moved: { size, sha256, resumed: 0 } })
 
 /** Tries again if the name is in use, or if the file system has no links; returns earlier errors. */
-function placeAlone(one: Arrived, replace: boolean): PackResult {
+function commitOne(one: ReceivedFile, replace: boolean): PackResult {
   const { path, target, name, outcome } = one
   try {
     if (outcome === 'checksum') throw damaged()
     if (outcome !== undefined)
       throw Object.assign(new Error(`the file system has failed with ${outcome}`), { code: outcome })
-    putInPlace(path, target, name, replace)
+    commitDownload(path, target, name, replace)
     return moved(one)
   } catch (error) {
     rmSync(path, { force: true })
-    return error instanceof InTheWay ? 'alone' : { error }
+    return error instanceof FileExistsError ? 'alone' : { error }
   }
 }

@@ -6,15 +6,15 @@ import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import type { AnyExchange } from '../protocol/guest.ts'
 import { record } from '../protocol/messages.ts'
 import { TestClient } from '../testing/client.ts'
-import { labs } from '../testing/lab.ts'
-import { pairs } from '../testing/pair.ts'
+import { useLabs } from '../testing/lab.ts'
+import { useConnections } from '../testing/pair.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { sha256 } from '../testing/transfer.ts'
 
 suiteNeeds('openssl')
 
-const { lab, lines } = labs()
-const { server, made, scratch } = pairs()
+const { lab, lines } = useLabs()
+const { server, made, scratch } = useConnections()
 
 const names = Array.from({ length: 300 }, (_, i) => `small ${i}.txt`).sort()
 

@@ -1,7 +1,7 @@
 import { wrapped } from './arguments.mjs'
-import type { ClientEvent, ListedFile, Reporter, Tally } from './events.ts'
+import type { ClientEvent, ListedFile, Reporter, TransferStats } from './events.ts'
 import type { Problem } from './problem.ts'
-import { counted, fitted, shownDate, shownSize, shownTime, visible, widthOf } from './words.ts'
+import { escapeControls, formatDate, formatDuration, formatSize, pluralize, truncateMiddle, widthOf } from './words.ts'
 
 /** An output stream for lines. */
 export interface Stream {
@@ -10,7 +10,7 @@ export interface Stream {
   write(text: string): unknown
 }
 
-interface PeopleOptions {
+interface TextReporterOptions {
   /** Results. */
   readonly out: Stream
   /** Everything else. */
@@ -23,100 +23,104 @@ interface PeopleOptions {
 }
 
 /** Up to this many files, each one is reported. */
-const toldSingly = 20
-const repaint = 100
+const maxReportedFiles = 20
+const repaintIntervalMs = 100
 
 /** Text output for people: results to one stream, progress and problems to the other. */
-export function forPeople({ out, err, connection, ask, idle }: PeopleOptions): Reporter {
+export function createTextReporter({ out, err, connection, ask, idle }: TextReporterOptions): Reporter {
   let erase: (() => unknown) | undefined
-  let held = false
-  let told: { files: number; failures: number } = { files: 0, failures: 0 }
+  let isPrompting = false
+  let counts: { files: number; failures: number } = { files: 0, failures: 0 }
   /** Output that waits until a question is answered. */
-  const later: (() => void)[] = []
+  const deferred: (() => void)[] = []
   const line = (stream: Stream, text: string): void => {
-    if (held) {
-      later.push(() => line(stream, text))
+    if (isPrompting) {
+      deferred.push(() => line(stream, text))
       return
     }
     erase?.()
     stream.write(`${text}\n`)
   }
   /** Wraps text to the terminal's width. File listings bypass this. */
-  const say = (stream: Stream, text: string): void =>
+  const print = (stream: Stream, text: string): void =>
     line(stream, (stream.isTTY && stream.columns ? wrapped(text, stream.columns, widthOf) : [text]).join('\n'))
   const problem = (what: Problem, place?: string): void =>
-    say(err, `error: ${place === undefined ? '' : `${place}: `}${visible(what.message)}. ${visible(what.next)}`)
+    print(
+      err,
+      `error: ${place === undefined ? '' : `${place}: `}${escapeControls(what.message)}. ${escapeControls(what.next)}`,
+    )
   const ended = (event: ClientEvent & { type: 'transfer.end' }): void => {
     if (event.outcome === 'failed') {
-      if (++told.failures <= toldSingly) problem(event.problem, event.place)
-    } else if (told.files <= toldSingly) say(out, sentence(event))
+      if (++counts.failures <= maxReportedFiles) problem(event.problem, event.place)
+    } else if (counts.files <= maxReportedFiles) print(out, formatTransfer(event))
   }
-  const tell = (event: ClientEvent): void => {
-    if (event.type === 'connected' && connection !== undefined) say(connection === 'out' ? out : err, connected(event))
-    else if (event.type === 'lost') say(err, lost(event, idle?.() === true))
+  const emit = (event: ClientEvent): void => {
+    if (event.type === 'connected' && connection !== undefined)
+      print(connection === 'out' ? out : err, formatConnected(event))
+    else if (event.type === 'lost') print(err, formatLost(event, idle?.() === true))
     else if (event.type === 'listed')
       for (const text of listing(event.files, out.isTTY === true, event.where)) line(out, text)
-    else if (event.type === 'transfers.begin') told = { files: event.files, failures: 0 }
+    else if (event.type === 'transfers.begin') counts = { files: event.files, failures: 0 }
     else if (event.type === 'transfer.end') ended(event)
-    else if (event.type === 'transfers.end') for (const text of summary(event.tally)) say(out, text)
+    else if (event.type === 'transfers.end') for (const text of summary(event.tally)) print(out, text)
     else if (event.type === 'problem') problem(event.problem, event.place)
-    else if (event.type === 'note') say(out, event.text)
+    else if (event.type === 'note') print(out, event.text)
   }
-  const watch = (tally: Tally): (() => void) => {
+  const watch = (tally: TransferStats): (() => void) => {
     if (!err.isTTY) return () => undefined
     const rate = new Rate()
     erase = () => err.write('\r\x1b[K')
     const paint = (): void => {
-      if (held) return
+      if (isPrompting) return
       // Without wrapping, a character that is wider than expected does no harm. Leaves room for the terminal's own ^C.
       const text = progressLine(tally, rate.mark(performance.now(), tally.moved), (err.columns || 80) - 3)
       err.write(`\r\x1b[?7l${text}\x1b[K\x1b[?7h`)
     }
-    const timer = setInterval(paint, repaint)
+    const timer = setInterval(paint, repaintIntervalMs)
     return () => {
       clearInterval(timer)
       erase?.()
       erase = undefined
     }
   }
-  if (ask === undefined) return { tell, watch }
-  const answered = async (question: string, signal: AbortSignal): Promise<string> => {
-    held = true
+  if (ask === undefined) return { emit, watch }
+  const promptUser = async (question: string, signal: AbortSignal): Promise<string> => {
+    isPrompting = true
     erase?.()
     try {
       return await ask(question, signal)
     } finally {
-      held = false
-      for (const say of later.splice(0)) say()
+      isPrompting = false
+      for (const print of deferred.splice(0)) print()
     }
   }
-  return { tell, watch, ask: answered }
+  return { emit, watch, ask: promptUser }
 }
 
-function connected({ node, server, plainText }: ClientEvent & { type: 'connected' }): string {
+function formatConnected({ node, server, plainText }: ClientEvent & { type: 'connected' }): string {
   const how = plainText ? ' in plain text: whoever is on the way can read all of it' : ''
-  return `Connected to ${node}, served by ${visible(server)}${how}.`
+  return `Connected to ${node}, served by ${escapeControls(server)}${how}.`
 }
 
-function lost({ server, why }: ClientEvent & { type: 'lost' }, idle: boolean): string {
-  return `The connection to ${visible(server)} was lost: ${visible(why)}.${idle ? ' The next command connects again.' : ''}`
+function formatLost({ server, why }: ClientEvent & { type: 'lost' }, idle: boolean): string {
+  return `The connection to ${escapeControls(server)} was lost: ${escapeControls(why)}.${idle ? ' The next command connects again.' : ''}`
 }
 
-function sentence(event: ClientEvent & { type: 'transfer.end'; outcome: 'done' | 'same' }): string {
+function formatTransfer(event: ClientEvent & { type: 'transfer.end'; outcome: 'done' | 'same' }): string {
   const { direction, name, outcome, size, seconds, resumed } = event
-  if (outcome === 'same') return `${visible(name)} is here already, the same to the byte.`
+  if (outcome === 'same') return `${escapeControls(name)} is here already, the same to the byte.`
   const rate =
-    seconds > 1 && size > 2 ** 20 ? `, ${shownTime(seconds)}, ${shownSize((size - resumed) / seconds)}/s` : ''
-  const from = resumed > 0 ? `, ${shownSize(resumed)} of it earlier` : ''
-  return `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${visible(name)} (${shownSize(size)}${from}${rate}).`
+    seconds > 1 && size > 2 ** 20 ? `, ${formatDuration(seconds)}, ${formatSize((size - resumed) / seconds)}/s` : ''
+  const from = resumed > 0 ? `, ${formatSize(resumed)} of it earlier` : ''
+  return `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${escapeControls(name)} (${formatSize(size)}${from}${rate}).`
 }
 
-function* summary(tally: Tally): Generator<string> {
+function* summary(tally: TransferStats): Generator<string> {
   const { direction, files, done, same, failed, untried, moved, began } = tally
-  if (files === 1 || (files <= toldSingly && untried === 0)) return
+  if (files === 1 || (files <= maxReportedFiles && untried === 0)) return
   const seconds = (performance.now() - began) / 1000
   const parts = [
-    `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${counted(done, 'file')} (${shownSize(moved)} in ${shownTime(seconds)})`,
+    `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${pluralize(done, 'file')} (${formatSize(moved)} in ${formatDuration(seconds)})`,
     ...(same > 0 ? [`${same.toLocaleString('en')} the same already`] : []),
     ...(failed > 0 ? [`${failed.toLocaleString('en')} failed`] : []),
     ...(untried > 0 ? [`${untried.toLocaleString('en')} not finished`] : []),
@@ -125,26 +129,28 @@ function* summary(tally: Tally): Generator<string> {
 }
 
 function* listing(files: readonly ListedFile[], table: boolean, where: 'here' | 'remote'): Generator<string> {
-  const shown = (file: ListedFile): string => visible(file.name) + (file.size === undefined ? '/' : '')
+  const shown = (file: ListedFile): string => escapeControls(file.name) + (file.size === undefined ? '/' : '')
   if (!table) {
     for (const file of files) yield shown(file)
     return
   }
-  const sizes = files.map(({ size }) => (size === undefined ? '' : shownSize(size)))
+  const sizes = files.map(({ size }) => (size === undefined ? '' : formatSize(size)))
   const widest = Math.max(0, ...sizes.map(size => size.length))
   for (const [index, file] of files.entries())
-    yield `${(sizes[index] ?? '').padStart(widest)}  ${shownDate(file.modified)}  ${shown(file)}`
+    yield `${(sizes[index] ?? '').padStart(widest)}  ${formatDate(file.modified)}  ${shown(file)}`
   const bytes = files.reduce((sum, { size }) => sum + (size ?? 0), 0)
   const place = where === 'here' ? 'here' : 'on the server'
   const plain = files.filter(({ size }) => size !== undefined).length
-  const folders = plain < files.length ? ` and ${counted(files.length - plain, 'folder')}` : ''
-  yield files.length === 0 ? `No files ${place}.` : `${counted(plain, 'file')}${folders} ${place}, ${shownSize(bytes)}`
+  const folders = plain < files.length ? ` and ${pluralize(files.length - plain, 'folder')}` : ''
+  yield files.length === 0
+    ? `No files ${place}.`
+    : `${pluralize(plain, 'file')}${folders} ${place}, ${formatSize(bytes)}`
 }
 
-const everySecond = 1_000
+const progressIntervalMs = 1_000
 
-/** JSON output, one object per line; messages for people go to `people`. */
-export function asJson(out: Stream, people: Reporter): Reporter & { end(exit: number): void } {
+/** JSON output, one object per line; messages for people go to `textReporter`. */
+export function createJsonReporter(out: Stream, textReporter: Reporter): Reporter & { end(exit: number): void } {
   let lines = ''
   /** Writes lines in batches: a system call for each of thousands of lines would take longer than the files. */
   const flush = (): void => {
@@ -161,22 +167,25 @@ export function asJson(out: Stream, people: Reporter): Reporter & { end(exit: nu
     if (now !== when) [when, shown] = [now, new Date(now).toISOString()]
     return shown
   }
-  const tell = (event: ClientEvent): void => {
-    for (const each of flat(event)) write({ ...each, at: at() })
-    if (event.type === 'problem' || event.type === 'lost') people.tell(event)
-    else if (event.type === 'transfer.end' && event.outcome === 'failed') people.tell(event)
+  const emit = (event: ClientEvent): void => {
+    for (const each of toJsonEvents(event)) write({ ...each, at: at() })
+    if (event.type === 'problem' || event.type === 'lost') textReporter.emit(event)
+    else if (event.type === 'transfer.end' && event.outcome === 'failed') textReporter.emit(event)
   }
-  const watch = (tally: Tally): (() => void) => {
-    const unwatch = people.watch(tally)
-    const timer = setInterval(() => write({ type: 'transfers.progress', ...figures(tally), at: at() }), everySecond)
+  const watch = (tally: TransferStats): (() => void) => {
+    const unwatch = textReporter.watch(tally)
+    const timer = setInterval(
+      () => write({ type: 'transfers.progress', ...statistics(tally), at: at() }),
+      progressIntervalMs,
+    )
     return () => {
       clearInterval(timer)
       unwatch()
     }
   }
-  const ask = people.ask === undefined ? {} : { ask: people.ask }
+  const ask = textReporter.ask === undefined ? {} : { ask: textReporter.ask }
   return {
-    tell,
+    emit,
     watch,
     ...ask,
     end: exit => {
@@ -186,7 +195,7 @@ export function asJson(out: Stream, people: Reporter): Reporter & { end(exit: nu
   }
 }
 
-function flat(event: ClientEvent): object[] {
+function toJsonEvents(event: ClientEvent): object[] {
   if (event.type === 'listed') {
     const { where, files } = event
     return [
@@ -194,23 +203,34 @@ function flat(event: ClientEvent): object[] {
       { type: 'listed', where, files: files.length },
     ]
   }
-  if (event.type === 'transfers.end') return [{ type: event.type, ...figures(event.tally) }]
-  if ('problem' in event) return [{ ...event, problem: readable(event.problem) }]
+  if (event.type === 'transfers.end') return [{ type: event.type, ...statistics(event.tally) }]
+  if ('problem' in event) return [{ ...event, problem: serializeProblem(event.problem) }]
   return [event]
 }
 
-const readable = ({ message, next, exit, errorCode }: Problem) => ({ message, next, exit, errorCode })
+const serializeProblem = ({ message, next, exit, errorCode }: Problem) => ({ message, next, exit, errorCode })
 
-const figures = ({ direction, files, done, same, failed, untried, moved, resumed, expected, began }: Tally) => {
+const statistics = ({
+  direction,
+  files,
+  done,
+  same,
+  failed,
+  untried,
+  moved,
+  resumed,
+  expected,
+  began,
+}: TransferStats) => {
   const seconds = Math.round(performance.now() - began) / 1000
   return { direction, files, done, same, failed, untried, moved, resumed, expected, seconds }
 }
 
 /** Period for the transfer rate, and the minimum before one is shown. */
-const window = 4_000
-const least = 1_000
-const widestBar = 40
-const leastBar = 8
+const rateWindowMs = 4_000
+const minRateWindowMs = 1_000
+const maxBarWidth = 40
+const minBarWidth = 8
 
 /** Recent bytes per second; undefined at first. Ignores the time before the first byte. */
 export class Rate {
@@ -219,38 +239,38 @@ export class Rate {
   mark(at: number, bytes: number): number | undefined {
     if (bytes === 0) this.#marks = []
     this.#marks.push({ at, bytes })
-    while (this.#marks.length > 2 && at - (this.#marks[0]?.at ?? at) > window) this.#marks.shift()
+    while (this.#marks.length > 2 && at - (this.#marks[0]?.at ?? at) > rateWindowMs) this.#marks.shift()
     const first = this.#marks[0]
-    const passed = at - (first?.at ?? at)
-    return passed < least ? undefined : ((bytes - (first?.bytes ?? bytes)) / passed) * 1000
+    const elapsed = at - (first?.at ?? at)
+    return elapsed < minRateWindowMs ? undefined : ((bytes - (first?.bytes ?? bytes)) / elapsed) * 1000
   }
 }
 
 /** Progress line of at most `columns`: file, bytes transferred, rate (bytes per second) and remaining time. */
-export function progressLine(tally: Tally, rate: number | undefined, columns: number): string {
-  const there = tally.moved + tally.resumed
-  const expected = Math.max(tally.expected, there)
-  const part = expected === 0 ? 0 : there / expected
-  const figures = [
-    tally.expected === 0 ? shownSize(there) : `${shownSize(there)} of ${shownSize(expected)}`,
-    ...(rate === undefined ? [] : [rate > 0 ? `${shownSize(rate)}/s` : 'waiting']),
-    ...(rate && tally.expected > 0 ? [`${shownTime((expected - there) / rate)} left`] : []),
+export function progressLine(tally: TransferStats, rate: number | undefined, columns: number): string {
+  const transferred = tally.moved + tally.resumed
+  const expected = Math.max(tally.expected, transferred)
+  const part = expected === 0 ? 0 : transferred / expected
+  const statistics = [
+    tally.expected === 0 ? formatSize(transferred) : `${formatSize(transferred)} of ${formatSize(expected)}`,
+    ...(rate === undefined ? [] : [rate > 0 ? `${formatSize(rate)}/s` : 'waiting']),
+    ...(rate && tally.expected > 0 ? [`${formatDuration((expected - transferred) / rate)} left`] : []),
   ].join('  ')
   const what = subject(tally)
   const percent = tally.expected === 0 ? '' : `${String(Math.floor(part * 100)).padStart(3)}%  `
-  const room = columns - percent.length - figures.length - 2
-  const label = fitted(what, Math.max(8, Math.min(widthOf(what), room - leastBar - 4)))
-  const bar = Math.min(widestBar, room - widthOf(label) - 4)
-  const drawn = tally.expected > 0 && bar >= leastBar ? `[${drawing(part, bar)}]  ` : ''
-  return fitted(`${label}  ${drawn}${percent}${figures}`, columns)
+  const room = columns - percent.length - statistics.length - 2
+  const label = truncateMiddle(what, Math.max(8, Math.min(widthOf(what), room - minBarWidth - 4)))
+  const bar = Math.min(maxBarWidth, room - widthOf(label) - 4)
+  const drawn = tally.expected > 0 && bar >= minBarWidth ? `[${drawBar(part, bar)}]  ` : ''
+  return truncateMiddle(`${label}  ${drawn}${percent}${statistics}`, columns)
 }
 
-function subject({ files, done, same, failed, name }: Tally): string {
-  const current = visible(name)
+function subject({ files, done, same, failed, name }: TransferStats): string {
+  const current = escapeControls(name)
   return files === 1 ? current : `${done + same + failed} of ${files} files  ${current}`
 }
 
-function drawing(part: number, width: number): string {
+function drawBar(part: number, width: number): string {
   const full = Math.min(width, Math.floor(part * width))
   return '#'.repeat(full) + (full < width ? '>' : '') + '.'.repeat(Math.max(0, width - full - 1))
 }

@@ -27,20 +27,20 @@ export const usageProblem = (message: string, next: string): Problem => new Prob
 export const interrupted = (): Problem =>
   new Problem('interrupted', 'The same command goes on where it stopped.', exits.interrupted)
 
-const newAccess = 'Run up again on this machine: it renews the credentials of this lab.'
-const again = 'Try again in a few seconds.'
-const serverLog = 'The log of the server says more.'
+const renewHint = 'Run up again on this machine: it renews the credentials of this lab.'
+const retryHint = 'Try again in a few seconds.'
+const serverLogHint = 'The log of the server says more.'
 
-const nexts: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]>> = {
-  'not-trusted': [`Is this a node of this lab? If it is: ${lower(newAccess)}`, exits.refused],
-  unauthorized: [newAccess, exits.refused],
+const hintsByCode: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]>> = {
+  'not-trusted': [`Is this a node of this lab? If it is: ${lowerFirst(renewHint)}`, exits.refused],
+  unauthorized: [renewHint, exits.refused],
   unreachable: ['Check the address; any node of the lab will do.', exits.unreachable],
-  lost: [again, exits.unreachable],
-  idle: [again, exits.unreachable],
+  lost: [retryHint, exits.unreachable],
+  idle: [retryHint, exits.unreachable],
   slow: ['Try again when the network is faster; what has arrived is kept.', exits.unreachable],
-  busy: [again, exits.unreachable],
+  busy: [retryHint, exits.unreachable],
   'not-ready': ['Its storage does not answer; try again in a minute.', exits.unreachable],
-  'shutting-down': [again, exits.unreachable],
+  'shutting-down': [retryHint, exits.unreachable],
   'no-server': ['Servers need some seconds after the start of the lab; try again then.', exits.unreachable],
   'not-found': ['lls lists what there is.', exits.failed],
   name: ['Names on the server are single names, without folders; lls lists them.', exits.failed],
@@ -52,7 +52,7 @@ const nexts: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]>> = {
   version: ['Update the client and the lab to the same version.', exits.failed],
 }
 
-function lower(sentence: string): string {
+function lowerFirst(sentence: string): string {
   return sentence.charAt(0).toLowerCase() + sentence.slice(1)
 }
 
@@ -62,16 +62,16 @@ export function problemOf(thrown: unknown, about?: string): Problem {
   const start = about === undefined ? '' : `${about}: `
   if (thrown instanceof FileManagerError) {
     if (thrown.errorCode === 'cancelled') return interrupted()
-    const [next, exit] = nexts[thrown.errorCode] ?? [serverLog, exits.failed]
+    const [next, exit] = hintsByCode[thrown.errorCode] ?? [serverLogHint, exits.failed]
     return new Problem(start + thrown.message, next, exit, { cause: thrown })
   }
   const { code, message } = thrown as NodeJS.ErrnoException
-  const [what, next] = local[code ?? ''] ?? [message, 'Nothing else is known about it.']
+  const [what, next] = localErrors[code ?? ''] ?? [message, 'Nothing else is known about it.']
   return new Problem(start + what, next, exits.failed, { cause: thrown })
 }
 
 /** Errors of this machine's file system. */
-const local: Readonly<Record<string, readonly [what: string, next: string]>> = {
+const localErrors: Readonly<Record<string, readonly [what: string, next: string]>> = {
   ENOENT: ['there is no such file here', 'ls lists what there is.'],
   EACCES: ['you may not do this here', 'Look at the owner and mode of the file and its folder.'],
   EPERM: ['you may not do this here', 'Look at the owner and mode of the file and its folder.'],

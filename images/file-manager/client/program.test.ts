@@ -5,23 +5,23 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix } from '../protocol/messages.ts'
-import { clientSources, homeOf, performed, startClient } from '../testing/client.ts'
+import { clientSources, createHome, runInProcess, startClient } from '../testing/client.ts'
 import { makeCredentials } from '../testing/credentials.ts'
-import { labs } from '../testing/lab.ts'
-import { oneFile } from '../testing/one-file.ts'
+import { useLabs } from '../testing/lab.ts'
+import { bundleProgram } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
 
 suiteNeeds('openssl')
 
-const { lab, folder, made } = labs()
-const program = await oneFile('client', folder())
+const { lab, folder, made } = useLabs()
+const program = await bundleProgram('client', folder())
 
 async function start() {
   const there = await lab()
   const here = folder()
-  const env = homeOf(folder(), made, '127.0.0.1')
+  const env = createHome(folder(), made, '127.0.0.1')
   const node = `127.0.0.1:${there.broker.port}`
-  const run = (args: readonly string[], input = '') => performed([node, ...args], here, env, input)
+  const run = (args: readonly string[], input = '') => runInProcess([node, ...args], here, env, input)
   const begin = (args: readonly string[], input = '') => startClient([program, node, ...args], here, env, input)
   return { ...there, here, env, node, run, begin }
 }
@@ -131,9 +131,9 @@ describe('the program', () => {
 
 describe('exit status', () => {
   test('64 for invalid arguments, before it connects', async () => {
-    const env = homeOf(folder(), made, '10.0.0.1')
+    const env = createHome(folder(), made, '10.0.0.1')
     const byProcess = (args: readonly string[]) => startClient([program, ...args], folder(), env).ended
-    const within = (args: readonly string[]) => performed(args, folder(), env)
+    const within = (args: readonly string[]) => runInProcess(args, folder(), env)
     for (const [run, args, said] of [
       [byProcess, [], "missing required argument 'NODE_IP'"],
       [byProcess, ['10.0.0.1', '--forse'], "unknown option '--forse'"],
@@ -153,7 +153,7 @@ describe('exit status', () => {
       { ...made, authority: other.authority },
     ]
     for (const one of strangers) {
-      const { exit, err } = await performed([node, 'lls'], here, homeOf(folder(), one, '127.0.0.1'))
+      const { exit, err } = await runInProcess([node, 'lls'], here, createHome(folder(), one, '127.0.0.1'))
       expect([exit, err]).toEqual([65, expect.stringContaining('un up again on this machine')])
       expect(err.trim().split('\n')).toHaveLength(1)
     }
@@ -163,7 +163,7 @@ describe('exit status', () => {
     const { exit, err } = await startClient(
       [program, '127.0.0.1:1', 'lls'],
       folder(),
-      homeOf(folder(), made, '127.0.0.1'),
+      createHome(folder(), made, '127.0.0.1'),
     ).ended
     expect([exit, err]).toEqual([69, expect.stringContaining('127.0.0.1 port 1 cannot be reached')])
   })

@@ -8,13 +8,13 @@ import { type Address, parseAddress } from '../protocol/dial.ts'
 import { brokerPort, serverPort } from '../protocol/limits.ts'
 import { findAccess } from './access.ts'
 import type { Context } from './commands/command.ts'
-import { commandOf, perform } from './commands/index.ts'
+import { requireCommand, runCommand } from './commands/index.ts'
 import type { Reporter } from './events.ts'
 import { Link } from './link.ts'
-import { asJson, forPeople } from './people.ts'
+import { createJsonReporter, createTextReporter } from './people.ts'
 import { exits, problemOf, usageProblem } from './problem.ts'
 import { Prompt, runScript } from './prompt.ts'
-import { CutOff } from './upload.ts'
+import { InterruptedUploads } from './upload.ts'
 import { wordOf } from './words.ts'
 
 /** Parsed command line. */
@@ -32,48 +32,48 @@ export interface Call {
 }
 
 /** Input, output and environment of the program; usually those of the process. */
-export type Surroundings = Pick<NodeJS.Process, 'stdin' | 'stdout' | 'stderr' | 'env' | 'cwd'>
+export type ProcessIo = Pick<NodeJS.Process, 'stdin' | 'stdout' | 'stderr' | 'env' | 'cwd'>
 
 /** Runs the program and returns its exit status. */
-export async function program(call: Call, around: Surroundings = process): Promise<number> {
+export async function program(call: Call, io: ProcessIo = process): Promise<number> {
   const { words, flags } = call
-  const { stdin, stdout, stderr } = around
+  const { stdin, stdout, stderr } = io
   // Ignore EPIPE: `lls | head`.
   for (const stream of [stdout, stderr]) stream.on('error', () => process.exit(exits.failed))
   const isSession = words.length === 0 && stdin.isTTY && stdout.isTTY && !flags.json
   const prompt = isSession ? new Prompt(stdin, stdout) : undefined
-  const json = flags.json ? asJson(stdout, people(around, false)) : undefined
-  const report = prompt?.report ?? json ?? people(around, words.length === 0)
-  const exit = await told(report, () => connected(call, around, report, prompt))
+  const json = flags.json ? createJsonReporter(stdout, textReporterFor(io, false)) : undefined
+  const report = prompt?.report ?? json ?? textReporterFor(io, words.length === 0)
+  const exit = await withErrorReporting(report, () => connectAndRun(call, io, report, prompt))
   json?.end(exit)
   return exit
 }
 
-const people = (around: Surroundings, isScript: boolean): Reporter =>
-  forPeople({
-    out: around.stdout,
-    err: around.stderr,
+const textReporterFor = (io: ProcessIo, isScript: boolean): Reporter =>
+  createTextReporter({
+    out: io.stdout,
+    err: io.stderr,
     ...(isScript && { connection: 'err' }),
-    ...(around.stdin.isTTY && around.stderr.isTTY && { ask: asking(around) }),
+    ...(io.stdin.isTTY && io.stderr.isTTY && { ask: createPrompter(io) }),
   })
 
-async function told(report: Reporter, act: () => Promise<number>): Promise<number> {
+async function withErrorReporting(report: Reporter, act: () => Promise<number>): Promise<number> {
   try {
     return await act()
   } catch (error) {
     const problem = problemOf(error)
-    if (problem.exit !== exits.interrupted) report.tell({ type: 'problem', problem })
+    if (problem.exit !== exits.interrupted) report.emit({ type: 'problem', problem })
     return problem.exit
   }
 }
 
-async function connected(
+async function connectAndRun(
   { node, words, flags }: Call,
-  { stdin, stderr, env, cwd }: Surroundings,
+  { stdin, stderr, env, cwd }: ProcessIo,
   report: Reporter,
   prompt: Prompt | undefined,
 ): Promise<number> {
-  if (words[0] !== undefined) commandOf(words[0])
+  if (words[0] !== undefined) requireCommand(words[0])
   const address = readAddress(node, brokerPort)
   const server = flags.server === undefined ? undefined : readAddress(flags.server, serverPort)
   const warn = (line: string): unknown => stderr.write(`note: ${line}\n`)
@@ -83,52 +83,52 @@ async function connected(
   const context: Context = {
     link,
     report,
-    cutOff: new CutOff(),
+    cutOff: new InterruptedUploads(),
     nonce,
     folder: cwd(),
     force: flags.force === true,
   }
   const abort = new AbortController()
-  let heedNoMore = (): void => undefined
+  let removeSignalHandlers = (): void => undefined
   try {
     if (prompt !== undefined) {
       await link.session()
       return await prompt.run(context)
     }
-    heedNoMore = stopOn(abort, stderr)
-    const exit = await told(report, async () => {
+    removeSignalHandlers = abortOnSignals(abort, stderr)
+    const exit = await withErrorReporting(report, async () => {
       await link.session(abort.signal)
       return words.length > 0
-        ? perform(words.map(wordOf), context, abort.signal)
+        ? runCommand(words.map(wordOf), context, abort.signal)
         : runScript(stdin, context, abort.signal)
     })
     return abort.signal.aborted ? exits.interrupted : exit
   } finally {
     await link.close()
-    heedNoMore()
+    removeSignalHandlers()
   }
 }
 
-const endings = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /**
  * The first signal ends the current command gracefully, the second at once. Active until the returned function is
  * called.
  */
-function stopOn(abort: AbortController, stderr: NodeJS.WritableStream): () => void {
+function abortOnSignals(abort: AbortController, stderr: NodeJS.WritableStream): () => void {
   const stop = (): void => {
     if (abort.signal.aborted) process.exit(exits.interrupted)
     stderr.write('\nInterrupted. The same command goes on where it stopped.\n')
     abort.abort()
   }
-  for (const name of endings) process.on(name, stop)
+  for (const name of stopSignals) process.on(name, stop)
   return () => {
-    for (const name of endings) process.off(name, stop)
+    for (const name of stopSignals) process.off(name, stop)
   }
 }
 
-const asking =
-  ({ stdin, stderr }: Surroundings) =>
+const createPrompter =
+  ({ stdin, stderr }: ProcessIo) =>
   async (question: string, signal: AbortSignal): Promise<string> => {
     const reader = createInterface({ input: stdin, output: stderr })
     reader.on('SIGINT', () => process.kill(process.pid, 'SIGINT'))
@@ -153,11 +153,11 @@ export interface Identity {
 export function openIdentity(environment: NodeJS.ProcessEnv): Identity {
   const folder = join(environment.XDG_STATE_HOME || join(homedir(), '.local', 'state'), 'andamio-file-manager')
   const file = join(folder, 'identity')
-  const nonce = read(file) ?? make(folder, file)
+  const nonce = readNonce(file) ?? createNonce(folder, file)
   return { nonce, client: createHash('sha256').update(`client ${nonce}`).digest('hex').slice(0, 32) }
 }
 
-function read(file: string): string | undefined {
+function readNonce(file: string): string | undefined {
   try {
     return /^[0-9a-f]{64}$/.exec(readFileSync(file, 'utf8').trim())?.[0]
   } catch {
@@ -166,13 +166,13 @@ function read(file: string): string | undefined {
 }
 
 /** Creates the file atomically, and only once if several programs start at the same time. */
-function make(folder: string, file: string): string {
+function createNonce(folder: string, file: string): string {
   const nonce = randomBytes(32).toString('hex')
   const draft = `${file}.${nonce.slice(0, 8)}`
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
     writeFileSync(draft, `${nonce}\n`, { mode: 0o600, flag: 'wx' })
-    if (read(file) === undefined) rmSync(file, { force: true })
+    if (readNonce(file) === undefined) rmSync(file, { force: true })
     try {
       linkSync(draft, file)
     } finally {
@@ -180,7 +180,7 @@ function make(folder: string, file: string): string {
     }
     return nonce
   } catch {
-    return read(file) ?? nonce
+    return readNonce(file) ?? nonce
   }
 }
 

@@ -4,16 +4,16 @@ import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix } from '../protocol/messages.ts'
-import { homeOf } from '../testing/client.ts'
-import { labs } from '../testing/lab.ts'
-import { oneFile } from '../testing/one-file.ts'
+import { createHome } from '../testing/client.ts'
+import { useLabs } from '../testing/lab.ts'
+import { bundleProgram } from '../testing/one-file.ts'
 import { everythingIn } from '../testing/serving.ts'
 import { keys, Terminal } from '../testing/terminal.ts'
 
 suiteNeeds('linux', 'openssl')
 
-const { lab, folder, made } = labs()
-const program = await oneFile('client', folder())
+const { lab, folder, made } = useLabs()
+const program = await bundleProgram('client', folder())
 const terminals: Terminal[] = []
 afterEach(() => {
   for (const terminal of terminals.splice(0)) terminal.close()
@@ -25,7 +25,11 @@ const { tab, enter, up, ctrlC, ctrlD } = keys
 async function startPrompt() {
   const there = await lab()
   const here = folder()
-  const terminal = new Terminal([program, `127.0.0.1:${there.broker.port}`], here, homeOf(folder(), made, '127.0.0.1'))
+  const terminal = new Terminal(
+    [program, `127.0.0.1:${there.broker.port}`],
+    here,
+    createHome(folder(), made, '127.0.0.1'),
+  )
   terminals.push(terminal)
   expect(await terminal.waitFor(/^> /m)).toBe('Connected to 127.0.0.1, served by one.\n> ')
   const run = async (line: string): Promise<string> => {

@@ -2,15 +2,15 @@ import { createInterface, type Interface } from 'node:readline'
 import type { ReadStream } from 'node:tty'
 import { whyNotName } from '../protocol/messages.ts'
 import type { Context } from './commands/command.ts'
-import { commandOf, commands, perform } from './commands/index.ts'
+import { commands, requireCommand, runCommand } from './commands/index.ts'
 import type { Reporter } from './events.ts'
 import { type Link, listRemote } from './link.ts'
 import { namesIn, pathFrom, statLocal } from './local-files.ts'
-import { forPeople, type Stream } from './people.ts'
+import { createTextReporter, type Stream } from './people.ts'
 import { exits, problemOf } from './problem.ts'
-import { quoted, split, visible, type Word, wordsOf } from './words.ts'
+import { escapeControls, parseWords, quoted, split, type Word } from './words.ts'
 
-const sign = '> '
+const promptText = '> '
 const hint = '(Ctrl-C again, Ctrl-D or exit to leave)'
 
 /** An interactive session: one command after the other, until the user leaves. */
@@ -19,10 +19,10 @@ export class Prompt {
   readonly #input: ReadStream
   readonly #output: Stream
   #lines: string[] = []
-  #arrived: (() => void) | undefined
+  #onInput: (() => void) | undefined
   #reader: Interface | undefined
-  #asking = false
-  #left: number | undefined
+  #isAtPrompt = false
+  #exitCode: number | undefined
   /** Whether the last input was Ctrl-C: another one ends the program. */
   #warned = false
   /** Aborts the running command. */
@@ -36,13 +36,13 @@ export class Prompt {
       get columns() {
         return output.columns
       },
-      write: text => this.#say(text),
+      write: text => this.#print(text),
     }
-    this.report = forPeople({
+    this.report = createTextReporter({
       out: above,
       err: above,
       connection: 'out',
-      idle: () => this.#asking,
+      idle: () => this.#isAtPrompt,
       ask: (question, signal) => this.#ask(question, signal),
     })
   }
@@ -54,7 +54,7 @@ export class Prompt {
     const reader = createInterface({
       input: this.#input,
       output: process.stdout,
-      prompt: sign,
+      prompt: promptText,
       historySize: 1000,
       removeHistoryDuplicates: true,
       completer: (line: string, done: (error: null, result: [string[], string]) => void) =>
@@ -68,19 +68,19 @@ export class Prompt {
       const line = await this.#next(reader)
       if (line === undefined) break
       this.#warned = false
-      if (await this.#isLast(line, context)) break
+      if (await this.#runLine(line, context)) break
     }
     reader.close()
-    return this.#left ?? exits.done
+    return this.#exitCode ?? exits.done
   }
 
-  async #isLast(line: string, context: Context): Promise<boolean> {
+  async #runLine(line: string, context: Context): Promise<boolean> {
     let words: readonly Word[]
     try {
-      words = wordsOf(line)
-      if (words[0] !== undefined && commandOf(words[0].text).name === 'exit') return true
+      words = parseWords(line)
+      if (words[0] !== undefined && requireCommand(words[0].text).name === 'exit') return true
     } catch (error) {
-      this.report.tell({ type: 'problem', problem: problemOf(error) })
+      this.report.emit({ type: 'problem', problem: problemOf(error) })
       return false
     }
     if (words.length > 0) await this.#perform(words, context)
@@ -98,7 +98,7 @@ export class Prompt {
     this.#reader?.pause()
     this.#input.setRawMode(false)
     process.on('SIGINT', stop)
-    const exit = await perform(words, { ...context, report: this.report }, abort.signal)
+    const exit = await runCommand(words, { ...context, report: this.report }, abort.signal)
     process.off('SIGINT', stop)
     this.#stop = undefined
     if (exit === exits.interrupted) this.#output.write('Interrupted. The same command goes on where it stopped.\n')
@@ -108,30 +108,30 @@ export class Prompt {
 
   /** The next line; undefined at the end of the input. */
   async #next(reader: Interface): Promise<string | undefined> {
-    if (this.#lines.length === 0 && this.#left === undefined) {
-      this.#asking = true
+    if (this.#lines.length === 0 && this.#exitCode === undefined) {
+      this.#isAtPrompt = true
       reader.prompt()
       await new Promise<void>(resolve => {
-        this.#arrived = resolve
+        this.#onInput = resolve
       })
-      this.#asking = false
+      this.#isAtPrompt = false
     }
     return this.#lines.shift()
   }
 
   #push(line: string): void {
     this.#lines.push(line)
-    this.#asking = false
-    this.#arrived?.()
+    this.#isAtPrompt = false
+    this.#onInput?.()
   }
 
   #leave(exit: number): void {
-    if (this.#left !== undefined) return
+    if (this.#exitCode !== undefined) return
     // Ctrl-D leaves the cursor behind the prompt.
-    if (this.#asking) this.#output.write('\n')
-    this.#left = exit
-    this.#asking = false
-    this.#arrived?.()
+    if (this.#isAtPrompt) this.#output.write('\n')
+    this.#exitCode = exit
+    this.#isAtPrompt = false
+    this.#onInput?.()
   }
 
   #interrupt(reader: Interface): void {
@@ -154,8 +154,8 @@ export class Prompt {
   }
 
   /** Prints above the line that is being typed, if there is one. */
-  #say(text: string): void {
-    if (!this.#asking) {
+  #print(text: string): void {
+    if (!this.#isAtPrompt) {
       this.#output.write(text)
       return
     }
@@ -193,12 +193,12 @@ export async function runScript(input: NodeJS.ReadableStream, context: Context, 
     let words: readonly Word[] = []
     let exit: number = exits.done
     try {
-      words = line.trimStart().startsWith('#') ? [] : wordsOf(line)
-      if (words[0] !== undefined && commandOf(words[0].text).name === 'exit') break
-      exit = await perform(words, placed(context, place), signal)
+      words = line.trimStart().startsWith('#') ? [] : parseWords(line)
+      if (words[0] !== undefined && requireCommand(words[0].text).name === 'exit') break
+      exit = await runCommand(words, withLocation(context, place), signal)
     } catch (error) {
       const problem = problemOf(error)
-      placed(context, place).report.tell({ type: 'problem', problem })
+      withLocation(context, place).report.emit({ type: 'problem', problem })
       exit = problem.exit
     }
     if (first === exits.done) first = exit
@@ -208,11 +208,11 @@ export async function runScript(input: NodeJS.ReadableStream, context: Context, 
 }
 
 /** Adds the line number to problems. */
-function placed(context: Context, place: string): Context {
+function withLocation(context: Context, place: string): Context {
   const { report } = context
   return {
     ...context,
-    report: { ...report, tell: event => report.tell('problem' in event ? { ...event, place } : event) },
+    report: { ...report, emit: event => report.emit('problem' in event ? { ...event, place } : event) },
   }
 }
 
@@ -226,9 +226,9 @@ interface Names {
 }
 
 /** Time limit for completions, after which the user gets none. */
-const patience = 2_000
+const completionTimeoutMs = 2_000
 /** Time for which a list of the server's files is reused. */
-const fresh = 3_000
+const listCacheTtlMs = 3_000
 
 /** Completes commands first, then the names that the command takes, quoted as necessary. */
 async function complete(line: string, names: Names): Promise<Completions> {
@@ -257,7 +257,7 @@ function localNames(folder: string, start: string): readonly string[] {
   const path = start.slice(0, start.lastIndexOf('/') + 1)
   const begin = start.slice(path.length)
   return namesIn(pathFrom(folder, path || '.'))
-    .filter(name => name.startsWith(begin) && (begin !== '' || !name.startsWith('.')) && visible(name) === name)
+    .filter(name => name.startsWith(begin) && (begin !== '' || !name.startsWith('.')) && escapeControls(name) === name)
     .map(name => path + name + (statLocal(folder, path + name)?.isDirectory() ? '/' : ''))
 }
 
@@ -265,8 +265,8 @@ function localNames(folder: string, start: string): readonly string[] {
 function remoteNames(link: Link): () => Promise<readonly string[]> {
   let known: { readonly at: number; readonly names: readonly string[] } | undefined
   return async () => {
-    if (known !== undefined && performance.now() - known.at < fresh) return known.names
-    const signal = AbortSignal.timeout(patience)
+    if (known !== undefined && performance.now() - known.at < listCacheTtlMs) return known.names
+    const signal = AbortSignal.timeout(completionTimeoutMs)
     try {
       const files = await listRemote(await link.session(signal), signal)
       known = {

@@ -5,13 +5,13 @@ import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { flow } from '../protocol/limits.ts'
 import { partialPrefix } from '../protocol/messages.ts'
-import { labs } from '../testing/lab.ts'
+import { useLabs } from '../testing/lab.ts'
 import { everythingIn } from '../testing/serving.ts'
-import { Leftovers } from './download.ts'
+import { PartialDownloads } from './download.ts'
 
 suiteNeeds('openssl')
 
-const { lab, folder } = labs()
+const { lab, folder } = useLabs()
 
 const early = 2_000_000
 /** Larger than what is in flight after `early` bytes: a sender is never more than one window ahead of its reader. */
@@ -22,10 +22,10 @@ const shown = (where: string): string[] => everythingIn(where).filter(name => !n
 
 describe('an upload', () => {
   test('resumes by itself on another server after a lost connection', async () => {
-    const { data, gate, client: start, another } = await lab()
+    const { data, gate, client: start, addServer } = await lab()
     const client = start()
     client.write('big', content)
-    const { port } = await another()
+    const { port } = await addServer()
     gate.after(early, () => {
       gate.target = port
       gate.cut()
@@ -42,14 +42,14 @@ describe('an upload', () => {
   })
 
   test('leaves no visible file after an interrupt, and resumes later on another server', async () => {
-    const { data, gate, client: start, another } = await lab()
+    const { data, gate, client: start, addServer } = await lab()
     const client = start()
     client.write('big', content)
     const abort = new AbortController()
     gate.after(early, () => abort.abort())
     expect(await client.run('upload big', abort.signal)).toBe(130)
     expect(shown(data)).toEqual([])
-    gate.target = (await another()).port
+    gate.target = (await addServer()).port
     gate.cut()
     expect(await client.run('upload big')).toBe(0)
     expect(client.eventsOf('transfer.end')[0]).toMatchObject({ resumed: expect.toSatisfy(n => n > 0) })
@@ -153,7 +153,8 @@ describe('a download', () => {
 })
 
 describe('the partial file of an interrupted download', () => {
-  const pathOf = (where: string): string => new Leftovers(where).claim('name').path.replace(/\.\d+-[0-9a-f]+$/, '')
+  const pathOf = (where: string): string =>
+    new PartialDownloads(where).claim('name').path.replace(/\.\d+-[0-9a-f]+$/, '')
 
   test.each([
     ['after a clean end', '', true],
@@ -164,29 +165,29 @@ describe('the partial file of an interrupted download', () => {
     const where = folder()
     const path = pathOf(where) + end
     writeFileSync(path, 'part')
-    const claimed = new Leftovers(where).claim('name')
+    const claimed = new PartialDownloads(where).claim('name')
     expect([claimed.left, existsSync(path)]).toEqual([taken, !taken])
-    expect(new Leftovers(where).claim('another').left).toBe(false)
+    expect(new PartialDownloads(where).claim('another').left).toBe(false)
   })
 
   test('is removed after a day, unless a running process writes it', () => {
     const where = folder()
     const paths = ['', '.4194305-00000000', `.${process.pid}-00000000`].map(end => pathOf(where) + end)
     for (const path of paths) writeFileSync(path, 'part')
-    new Leftovers(where, Date.now() + 23 * 3600_000)
+    new PartialDownloads(where, Date.now() + 23 * 3600_000)
     expect(paths.map(path => existsSync(path))).toEqual([true, true, true])
-    new Leftovers(where, Date.now() + 25 * 3600_000)
+    new PartialDownloads(where, Date.now() + 25 * 3600_000)
     expect(paths.map(path => existsSync(path))).toEqual([false, false, true])
   })
 })
 
 test('a session continues after its server and its broker were stopped', async () => {
-  const { data, gate, broker, client: start, another } = await lab()
+  const { data, gate, broker, client: start, addServer } = await lab()
   const client = start()
   writeFileSync(join(data, 'a'), 'x')
   expect(await client.run('lls')).toBe(0)
   await broker.close(0)
-  gate.target = (await another()).port
+  gate.target = (await addServer()).port
   gate.cut()
   expect(await client.run('lls')).toBe(0)
   expect(client.eventsOf('listed')).toMatchObject([{ files: [{ name: 'a' }] }])

@@ -31,13 +31,13 @@ export interface Source {
 const flags = constants.O_RDONLY | constants.O_NONBLOCK
 
 /** State of a file when it was checked. */
-export type Seen = Pick<Stats, 'dev' | 'ino' | 'size' | 'mtimeMs'>
+export type FileState = Pick<Stats, 'dev' | 'ino' | 'size' | 'mtimeMs'>
 
 /**
  * Reads a small, unchanged file to the beginning of `into`. False if it has changed. Synchronous, because for thousands
  * of files that is several times faster.
  */
-export function readInto(into: Buffer, path: string, shown: string, seen: Seen): boolean {
+export function readInto(into: Buffer, path: string, shown: string, seen: FileState): boolean {
   try {
     const fd = openSync(path, flags)
     try {

@@ -5,20 +5,20 @@ import pRetry from 'p-retry'
 import { FileManagerError } from '../protocol/errors.ts'
 import { packLimits, smallUpload } from '../protocol/limits.ts'
 import type { Session } from '../protocol/session.ts'
-import type { Direction, Reporter, Tally } from './events.ts'
+import type { Direction, Reporter, TransferStats } from './events.ts'
 import type { Link } from './link.ts'
 import { type Exit, exits, type Problem, problemOf } from './problem.ts'
-import type { Moved, Moving, PackResult } from './upload.ts'
+import type { PackResult, TransferProgress, TransferResult } from './upload.ts'
 
-type Result = Moved & { readonly same?: boolean }
+type Result = TransferResult & { readonly same?: boolean }
 
 /** One file to transfer. */
 export interface Transfer extends Sized {
   readonly name: string
   /** One attempt. */
-  run(session: Session, moving: Moving): Promise<Result>
+  run(session: Session, progress: TransferProgress): Promise<Result>
   /** Called after a failed attempt: true to try again in another way. */
-  again?(error: unknown): Promise<boolean>
+  shouldRetry?(error: unknown): Promise<boolean>
 }
 
 interface TransferOptions<T extends Transfer = Transfer> {
@@ -30,9 +30,9 @@ interface TransferOptions<T extends Transfer = Transfer> {
 }
 
 /** Concurrent transfers: small files mostly wait for a disk, large ones fill the connection alone. */
-const atOnce = { small: 64, large: 2, unknown: 4 }
+const concurrency = { small: 64, large: 2, unknown: 4 }
 /** The same for packs, which are kept in memory. */
-const packsAtOnce = { upload: packLimits.open, download: 8 }
+const packConcurrency = { upload: packLimits.open, download: 8 }
 
 /**
  * Transfers all `files`, each again after a lost connection. Returns the exit status of the first failure, or `done`.
@@ -44,50 +44,54 @@ export async function transferAll<T extends Transfer>(
   transfers: Iterable<T>,
   options: TransferOptions<T>,
 ): Promise<Exit> {
-  const tally = tallyOf(direction, files)
+  const tally = initialStats(direction, files)
   const { report, signal } = options
-  report.tell({ type: 'transfers.begin', direction, files })
+  report.emit({ type: 'transfers.begin', direction, files })
   const unwatch = report.watch(tally)
   // Every pending request listens to the signal, and there may be thousands.
   setMaxListeners(0, signal)
-  const limits = { small: pLimit(atOnce.small), large: pLimit(atOnce.large), unknown: pLimit(atOnce.unknown) }
-  const packLimit = pLimit(packsAtOnce[direction])
+  const limits = {
+    small: pLimit(concurrency.small),
+    large: pLimit(concurrency.large),
+    unknown: pLimit(concurrency.unknown),
+  }
+  const packLimit = pLimit(packConcurrency[direction])
   let first: Problem | undefined
   const met = (problem: Problem | undefined): void => {
     if (problem !== undefined) first ??= problem
   }
-  const alone = (transfer: Transfer): Promise<void> =>
+  const queueSingle = (transfer: Transfer): Promise<void> =>
     limits[kindOf(transfer)](async () => {
-      if (signal.aborted || stops(first)) tally.untried++
-      else met(await one(transfer, tally, options))
+      if (signal.aborted || isFatal(first)) tally.untried++
+      else met(await transferOne(transfer, tally, options))
     })
-  const packed = async (pack: readonly T[]): Promise<void> => {
-    const left = await packLimit(() => together(pack, tally, options, { met, stopped: () => stops(first) }))
-    await Promise.all(left.map(alone))
+  const queuePack = async (pack: readonly T[]): Promise<void> => {
+    const left = await packLimit(() => transferPack(pack, tally, options, { met, stopped: () => isFatal(first) }))
+    await Promise.all(left.map(queueSingle))
   }
   const all: Promise<void>[] = []
   for (const group of groupsOf(transfers)) {
     for (const { size = 0 } of group) tally.expected += size
     const [only] = group
-    const done = only !== undefined && group.length === 1 ? alone(only) : packed(group)
+    const done = only !== undefined && group.length === 1 ? queueSingle(only) : queuePack(group)
     done.catch(() => undefined) // it is awaited below
     all.push(done)
     await setImmediate()
   }
   await Promise.all(all)
   unwatch()
-  report.tell({ type: 'transfers.end', tally })
+  report.emit({ type: 'transfers.end', tally })
   return signal.aborted ? exits.interrupted : (first?.exit ?? exits.done)
 }
 
 /** Errors that the other files would have, too. */
-const stops = (problem: Problem | undefined): boolean =>
+const isFatal = (problem: Problem | undefined): boolean =>
   problem !== undefined && (problem.exit === exits.refused || problem.exit === exits.unreachable)
 
 /** Transfers a pack, and returns the files that need a request of their own. */
-async function together<T extends Transfer>(
+async function transferPack<T extends Transfer>(
   pack: readonly T[],
-  tally: Tally,
+  tally: TransferStats,
   options: TransferOptions<T>,
   { met, stopped }: { met(problem: Problem): void; stopped(): boolean },
 ): Promise<readonly T[]> {
@@ -101,7 +105,7 @@ async function together<T extends Transfer>(
     tally.name = pack.at(-1)?.name ?? ''
     return session.welcome.version < 2 ? [] : options.pack(session, pack)
   }
-  const results = await persistently(link, attempt, signal).catch(error => pack.map((): PackResult => ({ error })))
+  const results = await withRetries(link, attempt, signal).catch(error => pack.map((): PackResult => ({ error })))
   const alone: T[] = []
   for (const [i, transfer] of pack.entries()) {
     const result = results[i] ?? 'alone'
@@ -118,28 +122,38 @@ async function together<T extends Transfer>(
 }
 
 /** Returns the problem if the transfer failed. */
-async function one(transfer: Transfer, tally: Tally, options: TransferOptions): Promise<Problem | undefined> {
+async function transferOne(
+  transfer: Transfer,
+  tally: TransferStats,
+  options: TransferOptions,
+): Promise<Problem | undefined> {
   const began = performance.now()
   try {
-    done(transfer, await persistent(transfer, tally, options), began, tally, options)
+    done(transfer, await transferWithRetries(transfer, tally, options), began, tally, options)
     return undefined
   } catch (error) {
     return failed(transfer, error, tally, options)
   }
 }
 
-function done({ name }: Transfer, result: Result, began: number, tally: Tally, { report }: TransferOptions): void {
+function done(
+  { name }: Transfer,
+  result: Result,
+  began: number,
+  tally: TransferStats,
+  { report }: TransferOptions,
+): void {
   const { same, ...moved } = result
   const outcome = same === true ? 'same' : 'done'
   tally[outcome]++
   const seconds = (performance.now() - began) / 1000
-  report.tell({ type: 'transfer.end', direction: tally.direction, name, outcome, ...moved, seconds })
+  report.emit({ type: 'transfer.end', direction: tally.direction, name, outcome, ...moved, seconds })
 }
 
 function failed(
   { name }: Transfer,
   error: unknown,
-  tally: Tally,
+  tally: TransferStats,
   { report, signal }: TransferOptions,
 ): Problem | undefined {
   if (signal.aborted) {
@@ -148,16 +162,16 @@ function failed(
   }
   tally.failed++
   const problem = problemOf(error, name)
-  report.tell({ type: 'transfer.end', direction: tally.direction, name, outcome: 'failed', problem })
+  report.emit({ type: 'transfer.end', direction: tally.direction, name, outcome: 'failed', problem })
   return problem
 }
 
 /** Continues after a lost connection, because there are other servers. */
-function persistent(transfer: Transfer, tally: Tally, { link, signal }: TransferOptions) {
+function transferWithRetries(transfer: Transfer, tally: TransferStats, { link, signal }: TransferOptions) {
   const attempt = async (session: Session): ReturnType<Transfer['run']> => {
     tally.name = transfer.name
     let [moved, resumed] = [0, 0]
-    const moving: Moving = {
+    const progress: TransferProgress = {
       signal,
       moved: bytes => {
         moved += bytes
@@ -169,21 +183,21 @@ function persistent(transfer: Transfer, tally: Tally, { link, signal }: Transfer
       },
     }
     try {
-      return await transfer.run(session, moving)
+      return await transfer.run(session, progress)
     } catch (error) {
       // Count the bytes again: they are now either resumed or sent again.
       tally.moved -= moved
       tally.resumed -= resumed
-      if (!signal.aborted && (await transfer.again?.(error))) return attempt(session)
+      if (!signal.aborted && (await transfer.shouldRetry?.(error))) return attempt(session)
       throw error
     }
   }
-  return persistently(link, attempt, signal)
+  return withRetries(link, attempt, signal)
 }
 
-function tallyOf(direction: Direction, files: number): Tally {
-  const nothing = { done: 0, same: 0, failed: 0, untried: 0, moved: 0, expected: 0, resumed: 0, name: '' }
-  return { direction, files, began: performance.now(), ...nothing }
+function initialStats(direction: Direction, files: number): TransferStats {
+  const zeroCounts = { done: 0, same: 0, failed: 0, untried: 0, moved: 0, expected: 0, resumed: 0, name: '' }
+  return { direction, files, began: performance.now(), ...zeroCounts }
 }
 
 /** Decides which files are transferred together. */
@@ -221,7 +235,7 @@ function* groupsOf<T extends Sized>(transfers: Iterable<T>): Generator<readonly 
 const retries = { retries: 4, minTimeout: 250, factor: 2, randomize: true }
 
 /** Errors after which a retry, maybe with another server, may succeed. */
-const passing: ReadonlySet<string> = new Set([
+const transientErrors: ReadonlySet<string> = new Set([
   'lost',
   'unreachable',
   'shutting-down',
@@ -233,9 +247,9 @@ const passing: ReadonlySet<string> = new Set([
 ])
 
 /** Retries an idempotent operation after transient errors. Throws the last attempt's error. */
-export function persistently<T>(link: Link, act: (session: Session) => Promise<T>, signal: AbortSignal): Promise<T> {
+export function withRetries<T>(link: Link, act: (session: Session) => Promise<T>, signal: AbortSignal): Promise<T> {
   const attempt = async (): Promise<T> => act(await link.session(signal))
   const shouldRetry = ({ error }: { error: unknown }): boolean =>
-    !signal.aborted && error instanceof FileManagerError && passing.has(error.errorCode)
+    !signal.aborted && error instanceof FileManagerError && transientErrors.has(error.errorCode)
   return pRetry(attempt, { ...retries, shouldRetry, signal })
 }

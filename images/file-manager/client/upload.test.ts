@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { FileManagerError } from '../protocol/errors.ts'
-import { type Answer, pairs } from '../testing/pair.ts'
+import { type Answer, useConnections } from '../testing/pair.ts'
 import { openSource } from './source.ts'
-import { CutOff, uploadFile } from './upload.ts'
+import { InterruptedUploads, uploadFile } from './upload.ts'
 
 suiteNeeds('openssl')
 
-const { server, session, scratch } = pairs()
+const { server, session, scratch } = useConnections()
 
 const content = Buffer.from('small')
 const sha256 = createHash('sha256').update(content).digest('hex')
@@ -36,7 +36,7 @@ describe('a small upload that the server rejects as superseded', () => {
     writeFileSync(path, content)
     const source = await openSource(path, 'nonce')
     const opened = await session(await server(answer))
-    return uploadFile(opened, source, new CutOff(), moving).finally(() => source.file.close())
+    return uploadFile(opened, source, new InterruptedUploads(), moving).finally(() => source.file.close())
   }
 
   test('is repeated as a new attempt, and its bytes are counted once', async () => {
@@ -54,7 +54,7 @@ describe('a small upload that the server rejects as superseded', () => {
 })
 
 test('an upload with an unknown result is replaced by the next one, unless that resumes it', async () => {
-  const cutOff = new CutOff()
+  const cutOff = new InterruptedUploads()
   const first = { name: 'a', upload: '1', attempt: 'x', offset: 0 }
   const other = { name: 'a', upload: '2', attempt: 'z', offset: 0 }
   const replaces = { replaces: [{ upload: '1', attempt: 'x' }] }

@@ -6,9 +6,9 @@ import type { PackEntry, RequestOf, ResponseOf } from '../protocol/messages.ts'
 import { sendRange } from '../protocol/outgoing.ts'
 import type { Session } from '../protocol/session.ts'
 import { Problem } from './problem.ts'
-import { readInto, remoteName, type Seen, type Source } from './source.ts'
+import { type FileState, readInto, remoteName, type Source } from './source.ts'
 
-export interface Moving {
+export interface TransferProgress {
   readonly signal: AbortSignal
   /** Called with the number of bytes sent or received. */
   moved(bytes: number): void
@@ -16,7 +16,7 @@ export interface Moving {
   resumed(bytes: number): void
 }
 
-export interface Moved {
+export interface TransferResult {
   readonly size: number
   readonly sha256: string
   readonly resumed: number
@@ -25,41 +25,54 @@ export interface Moved {
 const newAttempt = (): string => randomBytes(16).toString('hex')
 
 /** Uploads one file; resumes an earlier attempt if it is large. */
-export async function uploadFile(session: Session, source: Source, cutOff: CutOff, moving: Moving): Promise<Moved> {
+export async function uploadFile(
+  session: Session,
+  source: Source,
+  cutOff: InterruptedUploads,
+  progress: TransferProgress,
+): Promise<TransferResult> {
   const isSmall = source.size <= smallUpload
   // For a small file, asking how much the server already has would cost more than sending it again.
-  const { offset } = isSmall ? { offset: 0 } : await session.request({ type: 'partial', ...wish(source) }, moving)
+  const { offset } = isSmall
+    ? { offset: 0 }
+    : await session.request({ type: 'partial', ...uploadIdentity(source) }, progress)
   const usable = offset <= source.size ? offset : 0
-  return send(session, source, usable, cutOff, moving).catch(error => {
+  return send(session, source, usable, cutOff, progress).catch(error => {
     // This client has made no later attempt, so `superseded` means that the storage lost the temporary file.
-    const passing = isSmall ? 'superseded' : 'prefix'
-    if (!(error instanceof FileManagerError) || error.errorCode !== passing) throw error
-    return send(session, source, 0, cutOff, moving)
+    const retryableCode = isSmall ? 'superseded' : 'prefix'
+    if (!(error instanceof FileManagerError) || error.errorCode !== retryableCode) throw error
+    return send(session, source, 0, cutOff, progress)
   })
 }
 
-async function send(session: Session, source: Source, offset: number, cutOff: CutOff, moving: Moving): Promise<Moved> {
+async function send(
+  session: Session,
+  source: Source,
+  offset: number,
+  cutOff: InterruptedUploads,
+  progress: TransferProgress,
+): Promise<TransferResult> {
   const { file, size } = source
   const hash = createHash('sha256')
   const prefixed = await readStart(file.fd, offset, piece => {
-    if (moving.signal.aborted) throw new FileManagerError('cancelled', 'the upload was cancelled')
+    if (progress.signal.aborted) throw new FileManagerError('cancelled', 'the upload was cancelled')
     hash.update(piece)
   })
-  if (prefixed < offset) throw shorter()
+  if (prefixed < offset) throw truncatedError()
   const prefix = offset > 0 ? { prefix: hash.copy().digest('hex') } : {}
-  const request = { type: 'upload', ...wish(source), attempt: newAttempt(), offset, ...prefix } as const
+  const request = { type: 'upload', ...uploadIdentity(source), attempt: newAttempt(), offset, ...prefix } as const
   const read = async (into: Buffer, at: number): Promise<void> => {
-    if ((await readFully(file.fd, into, at)) < into.length) throw shorter()
+    if ((await readFully(file.fd, into, at)) < into.length) throw truncatedError()
   }
   return cutOff.watch([request], async () => {
-    const upload = await session.openUpload({ ...request, ...cutOff.replaces(request) }, moving)
+    const upload = await session.openUpload({ ...request, ...cutOff.replaces(request) }, progress)
     let sent = 0
-    moving.resumed(offset)
+    progress.resumed(offset)
     try {
       await sendRange(upload, read, offset, size, piece => {
         hash.update(piece)
         sent += piece.length
-        moving.moved(piece.length)
+        progress.moved(piece.length)
       })
       await source.checkUnchanged()
       const sha256 = hash.digest('hex')
@@ -67,40 +80,40 @@ async function send(session: Session, source: Source, offset: number, cutOff: Cu
       if (stored.size === size && stored.sha256 === sha256) return { size, sha256, resumed: offset }
       throw new FileManagerError('checksum', 'the server says that it has stored something else than was sent')
     } catch (error) {
-      moving.moved(-sent)
-      moving.resumed(-offset)
+      progress.moved(-sent)
+      progress.resumed(-offset)
       upload.cancel()
       throw error
     }
   })
 }
 
-const wish = ({ name, size, upload }: Source) => ({ name, size, upload })
+const uploadIdentity = ({ name, size, upload }: Source) => ({ name, size, upload })
 
-const shorter = (): Problem =>
+const truncatedError = (): Problem =>
   new Problem('the file became shorter while it was read', 'Upload it again when no program writes to it.')
 
 /**
  * Result for one file of a pack: transferred; an error; or to be transferred alone, because it is no longer small, or
  * because an existing file needs more checks.
  */
-export type PackResult = { readonly moved: Moved } | { readonly error: unknown } | 'alone'
+export type PackResult = { readonly moved: TransferResult } | { readonly error: unknown } | 'alone'
 
 /** Limit for the request's JSON: the size of a frame, less the fields around the files. */
-const mostText = frameLimits.control - 256
+const maxRequestBytes = frameLimits.control - 256
 
 /** A regular file: its path, its name for the caller, and its state when it was found. */
 export interface Packable {
   readonly path: string
   readonly shown: string
-  readonly seen: Seen
+  readonly seen: FileState
 }
 
 /** Uploads files in one request. Throws if their result is unknown. */
 export async function uploadPack(
   session: Session,
   files: readonly Packable[],
-  cutOff: CutOff,
+  cutOff: InterruptedUploads,
   signal: AbortSignal,
 ): Promise<readonly PackResult[]> {
   const content = Buffer.allocUnsafeSlow(files.reduce((sum, { seen }) => sum + seen.size, 0))
@@ -119,7 +132,7 @@ export async function uploadPack(
     }
   })
   const entries = read.filter(isEntry)
-  const sent = entries.slice(0, fitting(entries))
+  const sent = entries.slice(0, countFitting(entries))
   const bytes = sent.reduce((sum, { size }) => sum + size, 0)
   const uploads = sent.map(({ name, sha256 }) => ({ name, upload: sha256, attempt, offset: 0 }))
   const request = { type: 'pack', attempt, files: sent } as const
@@ -136,11 +149,11 @@ export async function uploadPack(
 const isEntry = (one: PackEntry | PackResult): one is PackEntry => typeof one === 'object' && 'name' in one
 
 /** Number of files that fit into a frame. */
-function fitting(entries: readonly PackEntry[]): number {
+function countFitting(entries: readonly PackEntry[]): number {
   let text = 0
   const over = entries.findIndex(entry => {
     text += Buffer.byteLength(JSON.stringify(entry)) + 1
-    return text > mostText
+    return text > maxRequestBytes
   })
   return over < 0 ? entries.length : over
 }
@@ -160,15 +173,16 @@ type Replaces = Pick<RequestOf<'upload'>, 'replaces'>
 type Attempt = NonNullable<RequestOf<'upload'>['replaces']>[number]
 
 /** Limit of the server. */
-const most = 8
+const maxReplacedAttempts = 8
 
 /** Errors after which it is unknown whether the upload will still take effect. */
-const open = new Set(['lost', 'unreachable', 'cancelled', 'idle', 'slow', 'internal'])
+const indeterminateErrors = new Set(['lost', 'unreachable', 'cancelled', 'idle', 'slow', 'internal'])
 
-const isOpen = (error: unknown): boolean => !(error instanceof FileManagerError) || open.has(error.errorCode)
+const isIndeterminate = (error: unknown): boolean =>
+  !(error instanceof FileManagerError) || indeterminateErrors.has(error.errorCode)
 
 /** Upload attempts that ended without an answer: the next attempt with the same name cancels them for good. */
-export class CutOff {
+export class InterruptedUploads {
   readonly #attempts = new Map<string, readonly Attempt[]>()
 
   /** Additional fields for the request of an upload. */
@@ -184,9 +198,9 @@ export class CutOff {
       for (const upload of uploads) this.#change(upload.name, before => before.filter(each => isResumed(each, upload)))
       return result
     } catch (error) {
-      if (isOpen(error))
+      if (isIndeterminate(error))
         for (const { name, upload, attempt } of uploads)
-          this.#change(name, before => [...before, { upload, attempt }].slice(-most))
+          this.#change(name, before => [...before, { upload, attempt }].slice(-maxReplacedAttempts))
       throw error
     }
   }

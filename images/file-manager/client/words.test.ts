@@ -2,9 +2,9 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { isPattern, matcher } from './local-files.ts'
 import { progressLine, Rate } from './people.ts'
-import { fitted, quoted, shownSize, shownTime, visible, widthOf, wordsOf } from './words.ts'
+import { escapeControls, formatDuration, formatSize, parseWords, quoted, truncateMiddle, widthOf } from './words.ts'
 
-const texts = (line: string): string[] => wordsOf(line).map(({ text }) => text)
+const texts = (line: string): string[] => parseWords(line).map(({ text }) => text)
 
 describe('splitting a line into words', () => {
   test.each([
@@ -19,7 +19,7 @@ describe('splitting a line into words', () => {
   })
 
   test('refuses an unclosed quote', () => {
-    expect(() => wordsOf('upload "two words')).toThrow('the quote " is not closed')
+    expect(() => parseWords('upload "two words')).toThrow('the quote " is not closed')
   })
 
   test('returns any name that was quoted', () => {
@@ -29,7 +29,9 @@ describe('splitting a line into words', () => {
         expect(texts(names.map(each => quoted(each)).join(' '))).toEqual(names)
         expect(texts(names.map(each => `"${quoted(each, '"')}"`).join(' '))).toEqual(names)
         expect(texts(names.map(each => `'${quoted(each, "'")}'`).join(' '))).toEqual(names)
-        expect(wordsOf(names.map(each => quoted(each)).join(' ')).some(({ pattern }) => isPattern(pattern))).toBe(false)
+        expect(parseWords(names.map(each => quoted(each)).join(' ')).some(({ pattern }) => isPattern(pattern))).toBe(
+          false,
+        )
       }),
     )
   })
@@ -50,12 +52,12 @@ describe('a pattern', () => {
     ['a.txt', ['a.txt']],
     ['a(.txt', []],
   ])('%s', (typed, found) => {
-    const [word] = wordsOf(typed)
+    const [word] = parseWords(typed)
     expect(names.filter(matcher(word?.pattern ?? ''))).toEqual(found)
   })
 
   test.each(['a.txt', '\\*', '[', 'a]b', '"*"'])('%s is not a pattern', typed => {
-    expect(isPattern(wordsOf(typed)[0]?.pattern ?? '')).toBe(false)
+    expect(isPattern(parseWords(typed)[0]?.pattern ?? '')).toBe(false)
   })
 })
 
@@ -71,9 +73,9 @@ const tally = {
 } as const
 
 test('escapes control characters in names', () => {
-  expect(visible('a\x1b[31mb\x07\n\u202e\u2028.txt')).toBe('a\\x1b[31mb\\x07\\x0a\\u{202e}\\u{2028}.txt')
-  expect(visible('\x9b2J\ud800')).toBe('\\x9b2J\\u{d800}')
-  expect(visible('señor 日本.txt')).toBe('señor 日本.txt')
+  expect(escapeControls('a\x1b[31mb\x07\n\u202e\u2028.txt')).toBe('a\\x1b[31mb\\x07\\x0a\\u{202e}\\u{2028}.txt')
+  expect(escapeControls('\x9b2J\ud800')).toBe('\\x9b2J\\u{d800}')
+  expect(escapeControls('señor 日本.txt')).toBe('señor 日本.txt')
 })
 
 test.each([
@@ -82,7 +84,7 @@ test.each([
   [1024, '1.0 KiB'],
   [300 * 2 ** 20, '300 MiB'],
   [2 ** 30 * 1.25, '1.3 GiB'],
-])('%i bytes are %s', (bytes, text) => expect(shownSize(bytes)).toBe(text))
+])('%i bytes are %s', (bytes, text) => expect(formatSize(bytes)).toBe(text))
 
 test.each([
   [0.44, '0.4 s'],
@@ -90,12 +92,12 @@ test.each([
   [59.7, '1 min 0 s'],
   [185, '3 min 5 s'],
   [7800, '2 h 10 min'],
-])('%f seconds are %s', (seconds, text) => expect(shownTime(seconds)).toBe(text))
+])('%f seconds are %s', (seconds, text) => expect(formatDuration(seconds)).toBe(text))
 
 test('shortens a text in the middle to the width of the terminal', () => {
-  expect(fitted('a-very-long-name.txt', 11)).toBe('a-ver…e.txt')
-  expect(widthOf(fitted('日本語日本語日本語', 10))).toBeLessThanOrEqual(10)
-  expect(fitted('short', 5)).toBe('short')
+  expect(truncateMiddle('a-very-long-name.txt', 11)).toBe('a-ver…e.txt')
+  expect(widthOf(truncateMiddle('日本語日本語日本語', 10))).toBeLessThanOrEqual(10)
+  expect(truncateMiddle('short', 5)).toBe('short')
 })
 
 test('progress fits one line, with size, rate and remaining time', () => {

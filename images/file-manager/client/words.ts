@@ -16,7 +16,7 @@ interface Split {
 
 type Quote = '' | '"' | "'"
 
-const meaning = /[*?[\]\\]/
+const globCharacters = /[*?[\]\\]/
 
 /** Splits a line like a shell: at blanks, except in quotes and after backslashes. Never throws. */
 export function split(line: string): Split {
@@ -26,7 +26,7 @@ export function split(line: string): Split {
   const add = (character: string, bare: boolean): void => {
     inWord = true
     text += character
-    pattern += !bare && meaning.test(character) ? `\\${character}` : character
+    pattern += !bare && globCharacters.test(character) ? `\\${character}` : character
   }
   for (let at = 0; at < line.length; at++) {
     const character = line.charAt(at)
@@ -52,7 +52,7 @@ export function split(line: string): Split {
 }
 
 /** Words of a complete line. Throws if a quote is not closed. */
-export function wordsOf(line: string): readonly Word[] {
+export function parseWords(line: string): readonly Word[] {
   const { words, open } = split(line)
   if (open !== undefined && open.quote !== '')
     throw usageProblem(`the quote ${open.quote} is not closed`, 'Close it, or put a \\ before it.')
@@ -71,11 +71,11 @@ export function quoted(name: string, quote: Quote = ''): string {
 
 /** Formatting for people: names without control characters, sizes, times, and display widths. */
 
-const dangerous = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu
+const controlCharacters = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu
 
 /** Escapes characters that could move the cursor, change colours or turn the direction of text. */
-export const visible = (text: string): string =>
-  text.replace(dangerous, character => {
+export const escapeControls = (text: string): string =>
+  text.replace(controlCharacters, character => {
     const point = character.codePointAt(0) ?? 0
     return point < 256 ? `\\x${point.toString(16).padStart(2, '0')}` : `\\u{${point.toString(16)}}`
   })
@@ -83,14 +83,14 @@ export const visible = (text: string): string =>
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
 /** `31 B`, `1.2 MiB`, `640 KiB`. */
-export function shownSize(bytes: number): string {
+export function formatSize(bytes: number): string {
   const power = bytes < 1024 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(bytes) / 10))
   const value = bytes / 1024 ** power
   return `${power === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${units[power]}`
 }
 
 /** `0.4 s`, `12 s`, `3 min 5 s`, `2 h 10 min`. */
-export function shownTime(seconds: number): string {
+export function formatDuration(seconds: number): string {
   if (seconds < 9.95) return `${seconds.toFixed(1)} s`
   const whole = Math.round(seconds)
   if (whole < 60) return `${whole} s`
@@ -99,7 +99,7 @@ export function shownTime(seconds: number): string {
 }
 
 /** `2026-11-21 10:53`, in local time. */
-export function shownDate(milliseconds: number): string {
+export function formatDate(milliseconds: number): string {
   const date = new Date(milliseconds)
   if (Number.isNaN(date.getTime())) return ''.padEnd(16)
   const two = (value: number): string => String(value).padStart(2, '0')
@@ -108,22 +108,22 @@ export function shownDate(milliseconds: number): string {
 }
 
 /** `1 file`, `10,000 files`. */
-export const counted = (count: number, what: string): string =>
+export const pluralize = (count: number, what: string): string =>
   `${count.toLocaleString('en')} ${what}${count === 1 ? '' : 's'}`
 
 const wide =
   /[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Hangul}\p{Emoji_Presentation}\uff01-\uff60]/u
-const narrow = /[\p{Mn}\p{Me}\p{Cf}]/u
+const zeroWidth = /[\p{Mn}\p{Me}\p{Cf}]/u
 
 /** Width of a text in terminal columns. */
 export function widthOf(text: string): number {
   let width = 0
-  for (const character of text) width += wide.test(character) ? 2 : narrow.test(character) ? 0 : 1
+  for (const character of text) width += wide.test(character) ? 2 : zeroWidth.test(character) ? 0 : 1
   return width
 }
 
 /** Shortens a text in its middle to so many columns, because the end of a name is as important as its beginning. */
-export function fitted(text: string, columns: number): string {
+export function truncateMiddle(text: string, columns: number): string {
   if (widthOf(text) <= columns) return text
   const characters = [...text]
   const half = (columns - 1) / 2

@@ -1,17 +1,17 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { oneFile } from '../testing/one-file.ts'
+import { bundleProgram } from '../testing/one-file.ts'
 import { Program } from '../testing/program.ts'
-import { everythingIn, serving } from '../testing/serving.ts'
+import { everythingIn, useServers } from '../testing/serving.ts'
 import { begin, sha256, uploadRequest } from '../testing/transfer.ts'
 import { address, listenAddress, number, oneLine, quoted, readArguments, UsageError } from './program.ts'
 
 suiteNeeds('openssl')
 
-const { made, folder, session } = serving()
+const { made, folder, session } = useServers()
 /** Bundled as in the images. */
-const files = { broker: await oneFile('broker', folder()), server: await oneFile('server', folder()) }
+const files = { broker: await bundleProgram('broker', folder()), server: await bundleProgram('server', folder()) }
 const programs: Program[] = []
 afterEach(async () => {
   for (const program of programs.splice(0)) await program.ended('SIGKILL')

@@ -5,14 +5,14 @@ import { connect as connectTls } from 'node:tls'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { makeCredentials } from '../testing/credentials.ts'
-import { type Answer, pairs } from '../testing/pair.ts'
+import { type Answer, useConnections } from '../testing/pair.ts'
 import { credentialsOf } from './credentials.ts'
 import { dial } from './dial.ts'
 import type { ConnectOptions } from './session.ts'
 
 suiteNeeds('openssl')
 
-const { scratch, made, server, session } = pairs()
+const { scratch, made, server, session } = useConnections()
 
 const files: Answer = async exchange => {
   if (exchange.type === 'list') exchange.respond({ files: [] })

@@ -1,14 +1,14 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { type Answer, pairs } from '../testing/pair.ts'
+import { type Answer, useConnections } from '../testing/pair.ts'
 import { FileManagerError } from './errors.ts'
 import { flow } from './limits.ts'
 import type { Session } from './session.ts'
 
 suiteNeeds('openssl')
 
-const { server, session } = pairs()
+const { server, session } = useConnections()
 
 const content = randomBytes(3_000_000)
 const sha256 = createHash('sha256').update(content).digest('hex')

@@ -9,13 +9,13 @@ import { whyNotName } from '../protocol/messages.ts'
 import { sendMutated } from '../testing/fuzz.ts'
 import { attacks, oddName } from '../testing/odd-names.ts'
 import { Random } from '../testing/random.ts'
-import { everythingIn, serving } from '../testing/serving.ts'
-import { answersTo, sessionBytes } from '../testing/split.ts'
+import { everythingIn, useServers } from '../testing/serving.ts'
+import { collectResponses, sessionBytes } from '../testing/split.ts'
 import { get, put } from '../testing/transfer.ts'
 
 suiteNeeds('openssl')
 
-const { made, folder, server, session, lines } = serving()
+const { made, folder, server, session, lines } = useServers()
 
 // A short version of `npm run e2e:file-manager`. A failure prints its seed.
 const random = new Random()
@@ -42,7 +42,7 @@ test('a session gets the same answers wherever its bytes are split', async () =>
   const split = async (...at: number[]): Promise<string[]> => {
     const cuts = [0, ...at, bytes.length]
     const parts = cuts.slice(1).map((cut, i) => bytes.subarray(cuts[i], cut))
-    return answersTo(await dial({ host: '127.0.0.1', port }, made.authority), parts)
+    return collectResponses(await dial({ host: '127.0.0.1', port }, made.authority), parts)
   }
   const whole = await split()
   expect(whole).toEqual([

@@ -8,12 +8,12 @@ import { type ControlKind, controlFrame, FrameReader } from '../protocol/frames.
 import { PartReader } from '../protocol/incoming.ts'
 import { readRecord } from '../protocol/messages.ts'
 import type { Session } from '../protocol/session.ts'
-import { everythingIn, serving } from '../testing/serving.ts'
+import { everythingIn, useServers } from '../testing/serving.ts'
 import { begin, packOf, put, sha256, uploadRequest } from '../testing/transfer.ts'
 
 suiteNeeds('openssl')
 
-const { folder, server, session, lines, made } = serving()
+const { folder, server, session, lines, made } = useServers()
 
 const sizes = [0, 1, 1000, 65_535, 65_536]
 const mixed = (count: number): [string, Buffer][] =>

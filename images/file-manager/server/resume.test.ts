@@ -3,12 +3,12 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { everythingIn, serving } from '../testing/serving.ts'
+import { everythingIn, useServers } from '../testing/serving.ts'
 import { begin, get, put, sha256, uploadRequest } from '../testing/transfer.ts'
 
 suiteNeeds('openssl')
 
-const { folder, server, session } = serving()
+const { folder, server, session } = useServers()
 
 const content = randomBytes(6_000_000)
 const partialOf = (name: string) => ({ type: 'partial', name, size: content.length, upload: sha256(content) }) as const

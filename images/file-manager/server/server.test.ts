@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { partialPrefix } from '../protocol/messages.ts'
-import { everythingIn, serving } from '../testing/serving.ts'
+import { everythingIn, useServers } from '../testing/serving.ts'
 import { begin, get, put, sha256, uploadRequest } from '../testing/transfer.ts'
 
 suiteNeeds('openssl')
 
-const { folder, server, session, lines } = serving()
+const { folder, server, session, lines } = useServers()
 
 describe('a server', () => {
   test.each([0, 1, 65_535, 65_536, 65_537, 262_145, 5_000_001])('stores %i bytes unchanged', async size => {

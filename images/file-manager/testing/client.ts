@@ -8,19 +8,19 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { readArguments } from '../client/arguments.mjs'
 import type { Context } from '../client/commands/command.ts'
-import { perform } from '../client/commands/index.ts'
+import { runCommand } from '../client/commands/index.ts'
 import type { ClientEvent } from '../client/events.ts'
 import { Link } from '../client/link.ts'
-import { program, type Surroundings } from '../client/program.ts'
-import { CutOff } from '../client/upload.ts'
-import { wordsOf } from '../client/words.ts'
-import type { MadeCredentials } from './credentials.ts'
+import { type ProcessIo, program } from '../client/program.ts'
+import { InterruptedUploads } from '../client/upload.ts'
+import { parseWords } from '../client/words.ts'
+import type { TestCredentials } from './credentials.ts'
 
 /** The program as users start it; a bundle made by `oneFile` starts faster. */
 export const clientSources = fileURLToPath(new URL('../client/clienteFileManager.mjs', import.meta.url))
 
 /** The CA to trust, undefined for plain text, and the client's token. */
-type Entry = Pick<MadeCredentials, 'clientToken'> & { readonly authority: string | undefined }
+type ClientCredentials = Pick<TestCredentials, 'clientToken'> & { readonly authority: string | undefined }
 
 type EventOf<T extends ClientEvent['type']> = ClientEvent & { type: T }
 
@@ -35,20 +35,27 @@ export class TestClient {
   readonly questions: string[] = []
   readonly #own: boolean
 
-  constructor(brokerPort: number, made: Entry, more: Partial<Context> = {}) {
+  constructor(brokerPort: number, credentials: ClientCredentials, more: Partial<Context> = {}) {
     this.#own = more.folder === undefined
     this.folder = more.folder ?? mkdtempSync(join(tmpdir(), 'file-manager-here-'))
     const report = {
-      tell: (event: ClientEvent) => void this.events.push(event),
+      emit: (event: ClientEvent) => void this.events.push(event),
       watch: () => () => undefined,
       ask: async (question: string) => {
         this.questions.push(question)
         return this.answers.shift() ?? ''
       },
     }
-    const access = { authority: made.authority, token: made.clientToken }
+    const access = { authority: credentials.authority, token: credentials.clientToken }
     this.link = new Link({ node: { host: '127.0.0.1', port: brokerPort }, access, client: '1'.repeat(32), report })
-    const own = { link: this.link, report, cutOff: new CutOff(), nonce: 'nonce', folder: this.folder, force: false }
+    const own = {
+      link: this.link,
+      report,
+      cutOff: new InterruptedUploads(),
+      nonce: 'nonce',
+      folder: this.folder,
+      force: false,
+    }
     this.context = { ...own, ...more }
   }
 
@@ -61,7 +68,7 @@ export class TestClient {
   /** Runs a command and returns the exit status that the program would have. */
   run(line: string, signal: AbortSignal = new AbortController().signal): Promise<number> {
     this.events.length = 0
-    return perform(wordsOf(line), this.context, signal)
+    return runCommand(parseWords(line), this.context, signal)
   }
 
   eventsOf<T extends ClientEvent['type']>(type: T): EventOf<T>[] {
@@ -81,15 +88,15 @@ export class TestClient {
 }
 
 /** Makes `home` a user's home folder with the credentials of a lab. */
-export function homeOf(home: string, made: MadeCredentials, node: string, lab = 'demo'): NodeJS.ProcessEnv {
+export function createHome(home: string, credentials: TestCredentials, node: string, lab = 'demo'): NodeJS.ProcessEnv {
   const folder = join(home, 'config', 'andamio', lab)
   mkdirSync(folder, { recursive: true })
-  const access = { lab, nodes: [node], ca: made.authority, token: made.clientToken, plainText: false }
+  const access = { lab, nodes: [node], ca: credentials.authority, token: credentials.clientToken, plainText: false }
   writeFileSync(join(folder, 'file-manager.json'), JSON.stringify(access), { mode: 0o600 })
   return { ...process.env, HOME: home, XDG_CONFIG_HOME: join(home, 'config'), XDG_STATE_HOME: join(home, 'state') }
 }
 
-export interface Ended {
+export interface ProcessResult {
   /** The exit status, or the signal that ended the process. */
   readonly exit: number | NodeJS.Signals | null
   readonly out: string
@@ -97,18 +104,18 @@ export interface Ended {
 }
 
 /** Runs the client's program in this process, with pipes: starting a process takes longer than most commands. */
-export async function performed(
+export async function runInProcess(
   args: readonly string[],
   cwd: string,
   env: NodeJS.ProcessEnv,
   input = '',
-): Promise<Ended> {
+): Promise<ProcessResult> {
   const call = readArguments(args)
   if (!('node' in call)) throw new Error(`invalid arguments: ${args.join(' ')}`)
   const [stdin, stdout, stderr] = [Readable.from([input]), new PassThrough(), new PassThrough()]
   const [out, err] = [text(stdout), text(stderr)]
-  const around = { stdin, stdout, stderr, env, cwd: () => cwd }
-  const exit = await program(call, around as unknown as Surroundings)
+  const io = { stdin, stdout, stderr, env, cwd: () => cwd }
+  const exit = await program(call, io as unknown as ProcessIo)
   stdout.end()
   stderr.end()
   return { exit, out: await out, err: await err }
@@ -119,10 +126,10 @@ export function startClient(call: readonly string[], cwd: string, env: NodeJS.Pr
   const child = spawn(process.execPath, call, { cwd, env, stdio: 'pipe' })
   child.stdin.on('error', () => undefined) // EPIPE if it ends without reading
   child.stdin.end(input)
-  return { child, ended: endOf(child) }
+  return { child, ended: waitForExit(child) }
 }
 
-async function endOf(child: ChildProcess): Promise<Ended> {
+async function waitForExit(child: ChildProcess): Promise<ProcessResult> {
   let [out, err] = ['', '']
   child.stdout?.on('data', chunk => {
     out += String(chunk)

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { verifiedName } from '../protocol/limits.ts'
 
-export interface MadeCredentials {
+export interface TestCredentials {
   readonly folder: string
   /** PEM. */
   readonly authority: string
@@ -13,7 +13,7 @@ export interface MadeCredentials {
 }
 
 /** Creates a folder like /etc/file-manager in the images, with its own CA. */
-export function makeCredentials(folder: string, name = verifiedName): MadeCredentials {
+export function makeCredentials(folder: string, name = verifiedName): TestCredentials {
   mkdirSync(folder, { recursive: true })
   const openssl = (...args: string[]): void => {
     execFileSync('openssl', args, { cwd: folder, stdio: 'ignore' })

@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 
 /** A TCP relay, like a NodePort in front of the servers. It can be cut, paused and given another target. */
-export class Gate {
+export class Relay {
   /** Port that new connections are relayed to. */
   target: number
   /** Bytes relayed in both directions together. */
-  passed = 0
+  relayedBytes = 0
   /** Number of connections so far. */
   accepted = 0
   readonly #server: Server
@@ -19,10 +19,10 @@ export class Gate {
     this.#server = server
   }
 
-  static async open(target: number): Promise<Gate> {
+  static async open(target: number): Promise<Relay> {
     const server = createServer()
-    const gate = new Gate(target, server)
-    server.on('connection', socket => gate.#lead(socket))
+    const gate = new Relay(target, server)
+    server.on('connection', socket => gate.#forward(socket))
     server.listen(0, '127.0.0.1')
     await once(server, 'listening')
     return gate
@@ -34,7 +34,7 @@ export class Gate {
 
   /** Calls `act` once, after this many more bytes. */
   after(bytes: number, act: () => void): void {
-    this.#watch = { at: this.passed + bytes, act }
+    this.#watch = { at: this.relayedBytes + bytes, act }
   }
 
   /** Relays nothing until `release`. */
@@ -59,7 +59,7 @@ export class Gate {
     await once(this.#server, 'close')
   }
 
-  #lead(from: Socket): void {
+  #forward(from: Socket): void {
     this.accepted++
     const to = connect(this.target, '127.0.0.1')
     for (const [one, other] of [
@@ -82,8 +82,8 @@ export class Gate {
   }
 
   #count(bytes: number): void {
-    this.passed += bytes
-    if (this.#watch === undefined || this.passed < this.#watch.at) return
+    this.relayedBytes += bytes
+    if (this.#watch === undefined || this.relayedBytes < this.#watch.at) return
     const { act } = this.#watch
     this.#watch = undefined
     act()

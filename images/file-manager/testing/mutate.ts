@@ -40,7 +40,7 @@ export function goodFrames(random: Random, id: number): Buffer[] {
     attempt: random.bytes(16).toString('hex'),
     offset: 0,
   }
-  return random.of<() => Buffer[]>([
+  return random.pick<() => Buffer[]>([
     () => [controlFrame('request', id, { type: 'list', limit: random.number(1000) + 1 })],
     () => [controlFrame('request', id, { type: 'download', name }), creditFrame(id, random.number(2 ** 31))],
     () => [controlFrame('request', id, { type: 'partial', name, size: content.length, upload: upload.upload })],
@@ -79,7 +79,7 @@ function packFrames(random: Random, id: number): Buffer[] {
 /** Returns `frame` with one random mutation. */
 export function mutate(random: Random, frame: Buffer): Buffer {
   const copy = Buffer.from(frame)
-  return random.of<() => Buffer>([
+  return random.pick<() => Buffer>([
     () => {
       const at = random.number(copy.length)
       copy.writeUInt8(copy.readUInt8(at) ^ (1 << random.number(8)), at)
@@ -87,7 +87,7 @@ export function mutate(random: Random, frame: Buffer): Buffer {
     },
     () => {
       copy.writeUInt32BE(
-        random.of([0, 5, 6, 7, 65_542, 65_543, 262_150, 262_151, 2 ** 31, 2 ** 32 - 1, random.number(2 ** 20)]),
+        random.pick([0, 5, 6, 7, 65_542, 65_543, 262_150, 262_151, 2 ** 31, 2 ** 32 - 1, random.number(2 ** 20)]),
         0,
       )
       return copy
@@ -97,7 +97,7 @@ export function mutate(random: Random, frame: Buffer): Buffer {
       return copy
     },
     () => {
-      copy.writeUInt32BE(random.of([0, 1, 2 ** 32 - 1, random.number(64)]), 6)
+      copy.writeUInt32BE(random.pick([0, 1, 2 ** 32 - 1, random.number(64)]), 6)
       return copy
     },
     () => copy.subarray(0, random.number(copy.length)),
@@ -119,7 +119,7 @@ function oddJson(random: Random, frame: Buffer): Buffer {
   if (kind === undefined || !text.startsWith('{')) return frame
   const body = JSON.parse(text)
   const files: object[] | undefined = body.files
-  const changed = files !== undefined && random.chance(0.7) ? random.of(files) : body
-  changed[random.of(Object.keys(changed))] = random.of(odd)
+  const changed = files !== undefined && random.chance(0.7) ? random.pick(files) : body
+  changed[random.pick(Object.keys(changed))] = random.pick(odd)
   return controlFrame(kind as ControlKind, frame.readUInt32BE(6), body)
 }

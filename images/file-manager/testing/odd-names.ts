@@ -140,6 +140,6 @@ const parts = [
 export function oddName(random: Random): string {
   let name = ''
   for (let left = random.number(5) + 1; left > 0; left--)
-    name += random.chance(0.2) ? String.fromCodePoint(random.number(0xd800)) : random.of(parts)
+    name += random.chance(0.2) ? String.fromCodePoint(random.number(0xd800)) : random.pick(parts)
   return name
 }

@@ -15,7 +15,7 @@ export type Answer = (exchange: AnyExchange, guest: Guest) => Promise<void>
  * Starts servers with a given `answer` and sessions with them, with real sockets and TLS; closed after each test of a
  * file.
  */
-export function pairs() {
+export function useConnections() {
   const scratch = mkdtempSync(join(tmpdir(), 'file-manager-'))
   const made = makeCredentials(join(scratch, 'made'))
   const open: { close(grace: number): Promise<void> }[] = []

@@ -20,7 +20,7 @@ export class Random {
     return this.number(1_000_000) < share * 1_000_000
   }
 
-  of<T>(all: readonly T[]): T {
+  pick<T>(all: readonly T[]): T {
     const one = all[this.number(all.length)]
     if (one === undefined) throw new Error('the list is empty')
     return one

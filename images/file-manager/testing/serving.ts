@@ -11,7 +11,7 @@ import { type ServerOptions, startServer } from '../server/server.ts'
 import { makeCredentials } from './credentials.ts'
 
 /** Starts real servers and brokers in this process, with TLS; closed after each test of a file. */
-export function serving() {
+export function useServers() {
   const scratch = mkdtempSync(join(tmpdir(), 'file-manager-'))
   const made = makeCredentials(join(scratch, 'made'))
   const open: { close(grace: number): Promise<void> }[] = []
@@ -23,7 +23,7 @@ export function serving() {
     lines.length = 0
   })
   afterAll(() => rmSync(scratch, { recursive: true }))
-  const kept = <T extends { close(grace: number): Promise<void> }>(one: T): T => {
+  const closeAfterTest = <T extends { close(grace: number): Promise<void> }>(one: T): T => {
     open.push(one)
     return one
   }
@@ -36,14 +36,18 @@ export function serving() {
     server: async (data: string, options: Partial<ServerOptions> = {}): Promise<Listening> => {
       mkdirSync(data, { recursive: true })
       const here = { listen: { host: '127.0.0.1', port: 0 }, broker: undefined, id: 'one', address: '127.0.0.1', data }
-      const most = { requests: 32, mostOfFile: 2 ** 30, mostOfAll: 2 ** 32 }
-      return kept(await startServer({ ...common, ...here, ...most, ...options }))
+      const storageLimits = { requests: 32, mostOfFile: 2 ** 30, mostOfAll: 2 ** 32 }
+      return closeAfterTest(await startServer({ ...common, ...here, ...storageLimits, ...options }))
     },
     broker: async (options: Partial<Parameters<typeof startBroker>[0]> = {}): Promise<Listening> =>
-      kept(await startBroker({ ...common, listen: { host: '127.0.0.1', port: 0 }, advertise: undefined, ...options })),
+      closeAfterTest(
+        await startBroker({ ...common, listen: { host: '127.0.0.1', port: 0 }, advertise: undefined, ...options }),
+      ),
     session: async ({ port }: { port: number }, hello: Partial<Hello> = {}): Promise<Session> => {
       const own = { role: 'client', token: made.clientToken, client: '0'.repeat(32) } as const
-      return kept(await connect({ host: '127.0.0.1', port, authority: made.authority, hello: { ...own, ...hello } }))
+      return closeAfterTest(
+        await connect({ host: '127.0.0.1', port, authority: made.authority, hello: { ...own, ...hello } }),
+      )
     },
   }
 }

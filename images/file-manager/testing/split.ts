@@ -31,22 +31,22 @@ export function sessionBytes(hello: object): Buffer {
 }
 
 /** Number of frames that answer this session. */
-const answers = 9
+const expectedFrames = 9
 
 /** Sends a session in parts and returns the answers, sorted. Throws the errors of the frame reader. */
-export async function answersTo(socket: Socket, parts: readonly Buffer[]): Promise<string[]> {
-  const heard: string[] = []
+export async function collectResponses(socket: Socket, parts: readonly Buffer[]): Promise<string[]> {
+  const received: string[] = []
   const reader = new FrameReader({
-    control: (kind, id) => heard.push(`${id} ${kind}`),
-    data: id => heard.includes(`${id} data`) || heard.push(`${id} data`),
+    control: (kind, id) => received.push(`${id} ${kind}`),
+    data: id => received.includes(`${id} data`) || received.push(`${id} data`),
   })
   reader.greeted = true
   const complete = new Promise<void>((resolve, reject) => {
     socket.on('data', chunk => {
       reader.push(chunk)
-      if (heard.length >= answers) resolve()
+      if (received.length >= expectedFrames) resolve()
     })
-    socket.on('close', () => reject(new Error(`the connection was closed after ${heard.join(', ')}`)))
+    socket.on('close', () => reject(new Error(`the connection was closed after ${received.join(', ')}`)))
   })
   for (const part of parts) {
     if (part.length > 0) await new Promise(resolve => socket.write(part, resolve))
@@ -54,5 +54,5 @@ export async function answersTo(socket: Socket, parts: readonly Buffer[]): Promi
   }
   await complete
   socket.destroy()
-  return heard.sort()
+  return received.sort()
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 
 const timeoutMilliseconds = 90_000
 /** Escape sequences that move the cursor or set a mode. */
-const moves = /\x1b\[[0-9;?]*[A-Za-z]/g
+const escapeSequences = /\x1b\[[0-9;?]*[A-Za-z]/g
 
 /** Runs the client, or another program for Node, on a terminal of its own. */
 export class Terminal {
@@ -28,7 +28,7 @@ export class Terminal {
 
   /** All output so far, without escape sequences. */
   get text(): string {
-    return this.#output.replace(moves, '').replaceAll('\r', '')
+    return this.#output.replace(escapeSequences, '').replaceAll('\r', '')
   }
 
   /**
@@ -36,7 +36,7 @@ export class Terminal {
    * after a timeout.
    */
   async waitFor(pattern: RegExp): Promise<string> {
-    const late = AbortSignal.timeout(timeoutMilliseconds)
+    const timeout = AbortSignal.timeout(timeoutMilliseconds)
     for (;;) {
       const fresh = this.text.slice(this.#seen)
       const match = pattern.exec(fresh)
@@ -46,7 +46,7 @@ export class Terminal {
         return fresh.slice(0, end)
       }
       if (this.#child.exitCode !== null) throw new Error(`the program has ended: ${fresh}`)
-      const more = this.#child.stdout && once(this.#child.stdout, 'data', { signal: late })
+      const more = this.#child.stdout && once(this.#child.stdout, 'data', { signal: timeout })
       await Promise.race([more, this.#ended]).catch(() => {
         throw new Error(`no ${pattern} in ${JSON.stringify(fresh)}`)
       })

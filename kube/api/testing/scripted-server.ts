@@ -1,7 +1,7 @@
 import { createSecureServer, type Http2SecureServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
-import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import type { Endpoint } from '../transport.ts'
 
 /** A request to the API server, and its response. */
@@ -10,11 +10,11 @@ export interface Exchange {
   readonly status?: number
   readonly body?: unknown
   /** A custom handler that replaces the response. */
-  readonly instead?: (stream: ServerHttp2Stream) => void
+  readonly handler?: (stream: ServerHttp2Stream) => void
 }
 
-const authority = await makeAuthority('test', 1)
-const identity = await makeServer(authority, ['kubernetes'], 1)
+const authority = await createCaCertificate('test', 1)
+const identity = await createServerCertificate(authority, ['kubernetes'], 1)
 
 /** Returns the body of an error response. */
 export const refusal = (code: number, reason: string, message = 'no') => {
@@ -58,8 +58,8 @@ export class ScriptedServer {
       return
     }
     stream.on('error', () => undefined) // a test may break the connection on purpose
-    const { status = 200, body = {}, instead } = this.script.splice(at, 1)[0] as Exchange
-    if (instead) instead(stream)
+    const { status = 200, body = {}, handler } = this.script.splice(at, 1)[0] as Exchange
+    if (handler) handler(stream)
     else {
       stream.respond({ ':status': status, 'content-type': 'application/json' })
       stream.end(JSON.stringify(body))

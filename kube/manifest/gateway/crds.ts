@@ -9,7 +9,7 @@ import type { AnyObject } from '../../api/objects.ts'
 import type { Document } from '../catalog.ts'
 import { download, sha256Of } from '../read/download.ts'
 import { parseManifests } from '../read/parse.ts'
-import { limits } from '../read/reading.ts'
+import { limits } from '../read/parsed.ts'
 import { cacheFile } from '../read/renderers.ts'
 
 /** The release that the lab's Traefik is built for. The checksum is of the parsed CRDs, wherever they come from. */

@@ -2,13 +2,13 @@
 import type { Json } from '../../../engine/report/events.ts'
 import { gatewayGroup, gatewayKindOf } from '../../api/kinds.ts'
 import { type AnyObject, type KindRef, keyOf, type ObjectRef, refOf } from '../../api/objects.ts'
-import { fieldAt } from '../read/reading.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { definedKindOf, type Field, fieldsAt, rootOf, stringsAt, valuesAt } from '../references.ts'
 
 const apiVersion = `${gatewayGroup}/v1`
 
 /** The GatewayClass of the system `ingress`. */
-export const labClass = { apiVersion, kind: 'GatewayClass', name: 'traefik' } satisfies ObjectRef
+export const labGatewayClass = { apiVersion, kind: 'GatewayClass', name: 'traefik' } satisfies ObjectRef
 
 /** Traefik accepts a listener only on a port that it listens on itself. */
 export const listenerPorts: Readonly<Record<string, number>> = { HTTP: 80, HTTPS: 443, TLS: 443 }
@@ -19,7 +19,7 @@ export const unsupportedFilter = /^(RequestMirror|CORS|ExternalAuth|ExtensionRef
 export const isRoute = (kind: KindRef): boolean => gatewayKindOf(kind)?.endsWith('Route') ?? false
 export const isGateway = (kind: KindRef): boolean => gatewayKindOf(kind) === 'Gateway'
 export const hasLabClass = (gateway: AnyObject): boolean =>
-  fieldAt(gateway, ['spec', 'gatewayClassName']) === labClass.name
+  fieldAt(gateway, ['spec', 'gatewayClassName']) === labGatewayClass.name
 
 export const isGatewayCrd = (object: AnyObject): boolean =>
   definedKindOf(object)?.startsWith(`${gatewayGroup}/`) ?? false
@@ -48,7 +48,7 @@ export const parentsOf = (route: AnyObject): readonly Parent[] =>
     return name && kind === 'Gateway' ? { ...field, ref: { apiVersion, kind, namespace, name } } : []
   })
 
-export const covers = (pattern: string, host: string): boolean =>
+export const matchesHostname = (pattern: string, host: string): boolean =>
   pattern === host || (pattern.startsWith('*') && host.endsWith(pattern.slice(1)))
 
 /** The host names that both a route and a listener accept; `*` is any. */
@@ -56,7 +56,7 @@ function intersectHosts(route: AnyObject, listener: Json): readonly string[] {
   const [offered = '*'] = stringsAt(listener, 'hostname')
   const wanted = stringsAt(route, 'spec.hostnames')
   if (wanted.length === 0) return [offered]
-  return wanted.flatMap(host => (covers(offered, host) ? host : covers(host, offered) ? offered : []))
+  return wanted.flatMap(host => (matchesHostname(offered, host) ? host : matchesHostname(host, offered) ? offered : []))
 }
 
 /** Why a listener does not take the route. A selector of namespaces is assumed to match. */
@@ -92,7 +92,7 @@ export const listAttachments = (route: AnyObject, objects: readonly AnyObject[])
   )
 
 /** The paths of an HTTPRoute that need no specific header, query or method. */
-export const listOpenPaths = (route: AnyObject): readonly string[] =>
+export const listUnconditionalPaths = (route: AnyObject): readonly string[] =>
   valuesAt(gatewayKindOf(route) === 'HTTPRoute' && route, 'spec.rules').flatMap(rule => {
     const matches = valuesAt(rule, 'matches')
     return (matches.length > 0 ? matches : [{}])

@@ -3,16 +3,16 @@ import type { Json } from '../../../engine/report/events.ts'
 import { gatewayGroup } from '../../api/kinds.ts'
 import { type AnyObject, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
-import { labelOf } from '../ownership.ts'
-import { fieldAt } from '../read/reading.ts'
+import { ownerLabelOf } from '../ownership.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { stringsAt, valuesAt } from '../references.ts'
 import type { Status } from '../status.ts'
-import { hasLabClass, isGateway, isRoute, labClass, parentsOf, unsupportedFilter } from './routes.ts'
+import { hasLabClass, isGateway, isRoute, labGatewayClass, parentsOf, unsupportedFilter } from './routes.ts'
 
 /** Undefined for other kinds, and for the objects of another controller, which may wait for a cloud's address. */
 export async function readGatewayStatus(reader: ClusterReader, live: AnyObject): Promise<Status | undefined> {
   if (!isGateway(live) && !isRoute(live)) return undefined
-  const gatewayClass = await reader.find(labClass)
+  const gatewayClass = await reader.find(labGatewayClass)
   if (!gatewayClass || !isLabClass(gatewayClass)) return undefined
   if (isGateway(live)) return hasLabClass(live) ? evaluateGateway(live) : undefined
 
@@ -25,13 +25,13 @@ export async function readGatewayStatus(reader: ClusterReader, live: AnyObject):
 
 /** An app's own Traefik has a class of the same name. */
 export const isLabClass = (object: AnyObject): boolean =>
-  object.kind === labClass.kind && labelOf(object)?.endsWith('.ingress') === true
+  object.kind === labGatewayClass.kind && ownerLabelOf(object)?.endsWith('.ingress') === true
 
 /** Whether the cluster has Gateway API CRDs that andamio did not install. */
 export async function hasForeignCrds(reader: ClusterReader): Promise<boolean> {
   const kind = { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' }
   const crd = await reader.find({ ...kind, name: `gatewayclasses.${gatewayGroup}` })
-  return crd !== undefined && labelOf(crd) === undefined
+  return crd !== undefined && ownerLabelOf(crd) === undefined
 }
 
 const notObserved: Status = { ready: false, why: 'Traefik has not seen it yet' }

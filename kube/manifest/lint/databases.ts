@@ -1,9 +1,9 @@
 /** Where the common database images keep their data, and whether a workload preserves it. */
 
 import { errorIf } from '../../../engine/errors.ts'
-import { completeName } from '../../images/dockerfile.ts'
+import { normalizeImageName } from '../../images/dockerfile.ts'
 import type { Catalog, Declared } from '../catalog.ts'
-import { fieldAt } from '../read/reading.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { type Field, fieldsAt, podFields, podSpecOf, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
 import { replicasOf, startsPods } from './placement.ts'
@@ -26,7 +26,7 @@ const dataFolders = [
 
 /** Undefined for any other image. */
 export function dataFolderOf(image: string): string | undefined {
-  const name = completeName(image)?.replace('docker.io/library/', '') ?? ''
+  const name = normalizeImageName(image)?.replace('docker.io/library/', '') ?? ''
   return dataFolders.find(([pattern]) => pattern.test(name))?.[1]
 }
 
@@ -50,7 +50,7 @@ const passwordSubstitute =
   /^(POSTGRES_HOST_AUTH_METHOD|(MYSQL|MARIADB)_(ALLOW_EMPTY|RANDOM)_\w+|\w+_PASSWORD_(FILE|HASH))$/
 
 /** Settings for which the image's start script exits, unless the data folder has a database already. */
-function findRefusedLogin(image: string, container: Field, variables: ReadonlyMap<string, Field>) {
+function findInvalidCredentials(image: string, container: Field, variables: ReadonlyMap<string, Field>) {
   const user = variables.get('MYSQL_USER')
   if (/(^|\/)mysql(:|$)/.test(image) && user?.value === 'root')
     return {
@@ -94,7 +94,9 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       next: `Name the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
       severity: errorIf(startsPods(object)),
     }
-  const refused = fieldAt(container.value, ['command']) ? undefined : findRefusedLogin(image, container, variables)
+  const refused = fieldAt(container.value, ['command'])
+    ? undefined
+    : findInvalidCredentials(image, container, variables)
   if (refused)
     yield {
       declared,

@@ -6,7 +6,7 @@ import { type AppImage, type ImageBuild, readBuild } from '../../images/context.
 import { listContext } from '../../images/context-files.ts'
 import type { Instruction } from '../../images/dockerfile.ts'
 import type { Declared } from '../catalog.ts'
-import { fieldAt, type ReadObject, showPath } from '../read/reading.ts'
+import { fieldAt, type ParsedObject, showPath } from '../read/parsed.ts'
 import { containerFields, type Field } from '../references.ts'
 import type { Finding } from './finding.ts'
 import { startsPods } from './placement.ts'
@@ -71,7 +71,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
 const maxSourceBytes = 256 * 1024
 
 /** Whether the base image or a source file names this port, so that an `EXPOSE` of another is only outdated. */
-export function mayListenOn(build: ImageBuild, port: number, manifests: readonly ReadObject[]): boolean {
+export function mayListenOn(build: ImageBuild, port: number, manifests: readonly ParsedObject[]): boolean {
   const { stages, sources } = readBuild(build, 'linux/amd64')
   const isWebServer = /\/library\/(nginx|httpd|caddy):/.test(stages.at(-1)?.images[0]?.reference ?? '')
   if (isWebServer && port === 80) return true

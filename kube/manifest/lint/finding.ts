@@ -3,7 +3,7 @@ import type { Problem, Severity } from '../../../engine/errors.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { type Declared, indexBy } from '../catalog.ts'
 import { readText } from '../read/files.ts'
-import type { FieldPath, ReadObject } from '../read/reading.ts'
+import type { FieldPath, ParsedObject } from '../read/parsed.ts'
 import { parseDocuments } from '../read/syntax.ts'
 
 /** A reason why an object will not work, or advice on it. Found without a cluster. */
@@ -51,7 +51,7 @@ export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
  * `file:line:column` of an object's field, or of its nearest parent that is written. The object is parsed again, because
  * keeping the positions of all fields would cost every run memory.
  */
-export function locate({ place, object }: ReadObject, path: FieldPath): string {
+export function locate({ place, object }: ParsedObject, path: FieldPath): string {
   const [, file, line, column] = /^(.+):(\d+):(\d+)$/.exec(place) ?? []
   if (!file) return place
   const [linesBefore, indent] = [Number(line) - 1, Number(column) - 1]

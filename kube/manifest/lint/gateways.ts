@@ -7,24 +7,24 @@ import type { ClusterReader } from '../../api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { gatewayApi } from '../gateway/crds.ts'
 import {
-  covers,
   findMismatch,
   hasLabClass,
   isControllerRole,
   isGateway,
   isGatewayCrd,
   isRoute,
-  labClass,
+  labGatewayClass,
   listAttachments,
   listenerPorts,
-  listOpenPaths,
+  listUnconditionalPaths,
+  matchesHostname,
   type Parent,
   parentsOf,
   unsupportedFilter,
 } from '../gateway/routes.ts'
 import { hasForeignCrds, isLabClass } from '../gateway/status.ts'
-import { isOurs } from '../ownership.ts'
-import { fieldAt } from '../read/reading.ts'
+import { isManagedByLab } from '../ownership.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { fieldsAt, listReferences, rootOf, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
 
@@ -40,7 +40,7 @@ export function findGatewayProblems(catalog: Catalog, objects: readonly Declared
     .filter(isForTraefik)
     .flatMap(declared => [
       ...parentsOf(declared.object).flatMap(parent => findUnattachedRoute(catalog, declared, parent)),
-      ...findClosedPorts(declared),
+      ...findUnsupportedListeners(declared),
       ...findMissingGrants(catalog, declared),
       ...findUnsupported(declared),
       ...findShadowedHosts(catalog, declared),
@@ -69,7 +69,7 @@ function findMissingController(catalog: Catalog, [user]: readonly Declared[]): r
       severity: 'error',
       async isResolved(reader) {
         const roles = await reader.list({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole' })
-        return roles.some(role => isControllerRole(role) && !isOurs(catalog.lab, role))
+        return roles.some(role => isControllerRole(role) && !isManagedByLab(catalog.lab, role))
       },
     },
   ]
@@ -99,7 +99,7 @@ function findUnattachedRoute(catalog: Catalog, declared: Declared, parent: Paren
 function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, path, value }: Parent): Finding {
   const [section = 'http'] = stringsAt(value, 'sectionName')
   const listener = `{ name: ${section}, protocol: HTTP, port: 80, allowedRoutes: { namespaces: { from: All } } }`
-  const manifest = `{ apiVersion: ${ref.apiVersion}, kind: Gateway, metadata: { name: ${ref.name}, namespace: ${ref.namespace} }, spec: { gatewayClassName: ${labClass.name}, listeners: [${listener}] } }`
+  const manifest = `{ apiVersion: ${ref.apiVersion}, kind: Gateway, metadata: { name: ${ref.name}, namespace: ${ref.namespace} }, spec: { gatewayClassName: ${labGatewayClass.name}, listeners: [${listener}] } }`
   const others = catalog.objects.flatMap(other => (isGateway(other.ref) ? showRef(other.ref) : []))
   return {
     declared,
@@ -110,12 +110,12 @@ function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, pat
     missing: [ref.kind, ref.name],
     async isResolved(reader) {
       const live = await reader.find(ref)
-      return live !== undefined && !isOurs(catalog.lab, live)
+      return live !== undefined && !isManagedByLab(catalog.lab, live)
     },
   }
 }
 
-const findClosedPorts = (declared: Declared): readonly Finding[] =>
+const findUnsupportedListeners = (declared: Declared): readonly Finding[] =>
   fieldsAt([rootOf(declared.object)], 'spec.listeners').flatMap(({ value, path }) => {
     const [protocol, port] = [fieldAt(value, ['protocol']), fieldAt(value, ['port'])]
     if (listenerPorts[String(protocol)] === port) return []
@@ -149,7 +149,7 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
       next: `Add one in ${to.namespace}, from the kind ${from.kind} of ${from.namespace} to the kind ${to.kind}.`,
       severity: 'error',
       isResolved: async (reader: ClusterReader) =>
-        (await reader.list({ apiVersion: labClass.apiVersion, kind: 'ReferenceGrant' })).some(permits),
+        (await reader.list({ apiVersion: labGatewayClass.apiVersion, kind: 'ReferenceGrant' })).some(permits),
     }
   })
 }
@@ -188,14 +188,16 @@ const gatewaysOf = (catalog: Catalog): readonly AnyObject[] =>
 
 /** An Ingress answers HTTP with a redirect, which comes after every route. */
 function findShadowedHosts(catalog: Catalog, declared: Declared): readonly Finding[] {
-  if (!listOpenPaths(declared.object).includes('/')) return []
+  if (!listUnconditionalPaths(declared.object).includes('/')) return []
   const wildcards = listAttachments(declared.object, gatewaysOf(catalog)).filter(
     ({ scheme, host }) => scheme === 'http' && host.startsWith('*'),
   )
   const hosts = catalog
     .ofKind('Ingress')
-    .flatMap(({ object }) => (ingressClassOf(object) === labClass.name ? stringsAt(object, 'spec.rules.host') : []))
-    .filter(name => wildcards.some(({ host }) => covers(host, name)))
+    .flatMap(({ object }) =>
+      ingressClassOf(object) === labGatewayClass.name ? stringsAt(object, 'spec.rules.host') : [],
+    )
+    .filter(name => wildcards.some(({ host }) => matchesHostname(host, name)))
   if (hosts.length === 0) return []
   const message = `${showRef(declared.ref)} also gets the HTTP requests for ${hosts.join(', ')}, which are then not redirected to HTTPS`
   return [{ declared, path: ['spec'], message, next: 'Give it `hostnames` of its own.', severity: 'warning' }]
@@ -206,7 +208,7 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
   const gateways = gatewaysOf(catalog)
   const sourceOf = ({ bundle, object }: Declared) =>
     [bundle.name, ...parentsOf(object).map(({ ref }) => showRef(ref))].join()
-  const claims = indexBy(catalog.objects, ({ object }) => listClaims(object, gateways))
+  const claims = indexBy(catalog.objects, ({ object }) => listServedUrls(object, gateways))
   const findings = new Map<Declared, Finding>()
   for (const [url, claimants] of claims) {
     const declared = claimants.findLast(each => objects.includes(each))
@@ -226,15 +228,16 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
   return [...findings.values()]
 }
 
-const ingressClassOf = (ingress: AnyObject): string => stringsAt(ingress, 'spec.ingressClassName')[0] ?? labClass.name
+const ingressClassOf = (ingress: AnyObject): string =>
+  stringsAt(ingress, 'spec.ingressClassName')[0] ?? labGatewayClass.name
 
 /** `http://shop.lab.test/api`. */
-function listClaims(object: AnyObject, gateways: readonly AnyObject[]): readonly string[] {
+function listServedUrls(object: AnyObject, gateways: readonly AnyObject[]): readonly string[] {
   if (kindOf(object) !== 'Ingress')
     return listAttachments(object, gateways).flatMap(({ scheme, host }) =>
-      listOpenPaths(object).map(path => `${scheme}://${host}${path}`),
+      listUnconditionalPaths(object).map(path => `${scheme}://${host}${path}`),
     )
-  return valuesAt(ingressClassOf(object).startsWith(labClass.name) && object, 'spec.rules')
+  return valuesAt(ingressClassOf(object).startsWith(labGatewayClass.name) && object, 'spec.rules')
     .flatMap(rule => stringsAt(rule, 'http.paths.path').map(path => (stringsAt(rule, 'host')[0] || '*') + path))
     .flatMap(address => [`http://${address}`, `https://${address}`])
 }

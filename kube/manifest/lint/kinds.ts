@@ -5,10 +5,10 @@ import { gatewayGroup, isCustom } from '../../api/kinds.ts'
 import { groupOf, type ObjectRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { fieldAt } from '../read/reading.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
-import { mayMakeObjects } from './services.ts'
+import { mayCreateObjects } from './services.ts'
 import { findCreators } from './unresolved.ts'
 
 /** Operators whose GitHub releases have one file that installs them, by API group. */
@@ -40,7 +40,7 @@ export function findUnknownKinds(
   ])
   const needsOperator = ({ ref }: Declared) => isCustom(ref) && !catalog.crdOf(ref)
   const unknown = objects.filter(each => !needsOperator(each) || !groups.includes(groupOf(each.ref)))
-  const creators = unknown.filter(needsOperator).filter(mayMakeObjects)
+  const creators = unknown.filter(needsOperator).filter(mayCreateObjects)
   const causeOf = (each: Declared) => [`${each.bundle.name} ${needsOperator(each) ? '' : each.ref.apiVersion}`]
   const findings = [...indexBy(unknown, causeOf).values()].map((group): Finding => {
     const [declared] = group as readonly [Declared]

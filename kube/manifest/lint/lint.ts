@@ -3,7 +3,7 @@ import type { Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../api/kinds.ts'
 import { defaultServiceSubnet } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { fieldAt } from '../read/reading.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { valuesAt } from '../references.ts'
 import { findDatabaseProblems } from './databases.ts'
 import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
@@ -12,7 +12,7 @@ import { findGatewayProblems, findHostClashes } from './gateways.ts'
 import { findUnknownKinds } from './kinds.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
-import { findEarlyHooks, findLostPaths, findUnmatchedSelectors } from './services.ts'
+import { findBrokenRewrites, findEarlyHooks, findUnmatchedSelectors } from './services.ts'
 import { findUnresolved } from './unresolved.ts'
 import { findInvalidFields } from './validate.ts'
 import { findVariableProblems } from './variables.ts'
@@ -71,7 +71,7 @@ export function lint(
     ...findDatabaseProblems(catalog, objects),
     ...findGatewayProblems(catalog, objects),
     ...findHostClashes(catalog, objects),
-    ...findLostPaths(objects),
+    ...findBrokenRewrites(objects),
     ...findEarlyHooks(catalog, objects),
     ...findMissingPrograms(objects, buildOf),
     ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks }),

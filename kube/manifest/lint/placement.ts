@@ -6,7 +6,7 @@ import { type AnyObject, refOf, showRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import type { Catalog, Declared } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
-import { fieldAt, type Mapping } from '../read/reading.ts'
+import { fieldAt, type Mapping } from '../read/parsed.ts'
 import { containerFields, fieldsAt, podFields, podSpecOf, scaleTargetOf, stringsAt, valuesAt } from '../references.ts'
 import { isAwaited } from '../status.ts'
 import type { Finding } from './finding.ts'
@@ -81,7 +81,7 @@ export function findUnschedulable(
     const eligible = selectNodes(object, nodes)
     // A DaemonSet may be meant for nodes that only other clusters have.
     if (eligible.length === 0) return object.kind === 'DaemonSet' ? [] : describeNoNode(declared, nodes)
-    return [...findExclusions(declared, eligible, daemons), ...findDevices(declared, daemons)]
+    return [...findPlacementConflicts(declared, eligible, daemons), ...findDeviceRequests(declared, daemons)]
   })
 }
 
@@ -120,7 +120,7 @@ const hostPortsOf = (workload: AnyObject) =>
   })
 
 /** A host port, or an anti-affinity to itself, allows one pod on each node. */
-function findExclusions(
+function findPlacementConflicts(
   declared: Declared,
   nodes: readonly PlannedNode[],
   daemons: readonly Declared[],
@@ -154,7 +154,7 @@ const isDevicePlugin = ({ object }: Declared): boolean =>
   stringsAt(podSpecOf(object), 'volumes.hostPath.path').some(path => path.includes('/device-plugins'))
 
 /** Extended resources such as `nvidia.com/gpu`. */
-const findDevices = (declared: Declared, daemons: readonly Declared[]): readonly Finding[] =>
+const findDeviceRequests = (declared: Declared, daemons: readonly Declared[]): readonly Finding[] =>
   fieldsAt(containerFields(declared.object), 'resources.limits').flatMap(({ value, path }) =>
     Object.entries(value ?? {})
       .filter(([name, amount]) => name.includes('/') && parseQuantity(amount) > 0)

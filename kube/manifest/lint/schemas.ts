@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import type { Schema } from '@cfworker/json-schema'
 import { minorOf } from '../../versions.ts'
 import { quantityPattern } from '../quantity.ts'
-import { fieldAt, isMapping } from '../read/reading.ts'
+import { fieldAt, isMapping } from '../read/parsed.ts'
 import { stringsAt } from '../references.ts'
 import { mappingAt } from './selectors.ts'
 

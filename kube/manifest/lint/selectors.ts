@@ -1,4 +1,4 @@
-import { fieldAt, isMapping, type Mapping } from '../read/reading.ts'
+import { fieldAt, isMapping, type Mapping } from '../read/parsed.ts'
 import { stringsAt, valuesAt } from '../references.ts'
 
 /** The value of a label that is not known yet. It satisfies every requirement. */

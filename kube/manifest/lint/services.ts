@@ -4,7 +4,7 @@ import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../api/kinds.ts'
 import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { fieldAt, type Mapping } from '../read/reading.ts'
+import { fieldAt, type Mapping } from '../read/parsed.ts'
 import {
   containerFields,
   type Field,
@@ -121,7 +121,7 @@ const selectorFields: Readonly<Record<string, string>> = {
 const configOnlyGroup = /^((\w+\.)?(istio|traefik)\.io|gateway\.networking\.k8s\.io)$/
 
 /** Whether an operator may create Secrets, Services or pods for this custom resource. */
-export const mayMakeObjects = ({ ref }: Declared): boolean =>
+export const mayCreateObjects = ({ ref }: Declared): boolean =>
   !configOnlyGroup.test(groupOf(ref)) && !/(Monitor|PrometheusRule)$/.test(ref.kind)
 
 /** Labels that controllers add to pods. */
@@ -136,7 +136,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
   ]
   const index = indexBy(workloads, workload => indexKeys(workload, podLabelsOf(workload.object)))
   // Operators and kubeadm create pods that no file has.
-  const operated = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayMakeObjects(each))
+  const operated = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
   const hasOtherPods = new Set(['kube-system', ...operated.map(({ ref }) => ref.namespace)])
 
   return objects.flatMap(declared => {
@@ -150,7 +150,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
     const lists = indexKeys(declared, mappingAt(selector, 'matchLabels')).map(key => index.get(key) ?? [])
     const [candidates = []] = lists.sort((one, other) => one.length - other.length)
     const selected = candidates.filter(workload => matches(selector, podLabelsOf(workload.object)))
-    if (selected.length > 0) return findClosedPorts(declared, selected, workloads)
+    if (selected.length > 0) return findUndeclaredPorts(declared, selected, workloads)
     if (hasOtherPods.has(ref.namespace) || controllerLabel.test(shown)) return []
     return {
       declared,
@@ -209,19 +209,19 @@ const portFields = [
   ...['readiness', 'liveness'].flatMap(probe => [`${probe}Probe.httpGet.port`, `${probe}Probe.tcpSocket.port`]),
 ]
 
-const listOpenPorts = (workloads: readonly Declared[]): readonly unknown[] =>
+const listDeclaredPorts = (workloads: readonly Declared[]): readonly unknown[] =>
   [...portFields, 'ports.name']
     .flatMap(at => workloads.flatMap(({ object }) => fieldsAt(containerFields(object), at)))
     .map(({ value }) => value)
 
 /** A container may listen on ports that it does not declare, so numbers count only if no port of the Service fits. */
-function findClosedPorts(
+function findUndeclaredPorts(
   declared: Declared,
   selected: readonly Declared[],
   all: readonly Declared[],
 ): readonly Finding[] {
   const { object, ref, id } = declared
-  const open = listOpenPorts(selected)
+  const open = listDeclaredPorts(selected)
   const targets = fieldsAt([rootOf(object)], 'spec.ports').map(({ value, path }) => ({
     port: fieldAt(value, ['targetPort']) || fieldAt(value, ['port']) || 0,
     path: [...path, 'targetPort'],
@@ -236,7 +236,8 @@ function findClosedPorts(
   if (!wrong[0]) return []
   const sameNamed = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
   const workload = selected.find(other => other === sameNamed) ?? (selected[0] as Declared)
-  const selectsWrongWorkload = sameNamed && sameNamed !== workload && listOpenPorts([sameNamed]).includes(wrong[0].port)
+  const selectsWrongWorkload =
+    sameNamed && sameNamed !== workload && listDeclaredPorts([sameNamed]).includes(wrong[0].port)
   return [
     {
       declared,
@@ -244,7 +245,7 @@ function findClosedPorts(
       message: `${id} leads to the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
       next: selectsWrongWorkload
         ? adviseToSelect(sameNamed)
-        : `Write \`targetPort: ${listOpenPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
+        : `Write \`targetPort: ${listDeclaredPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
       severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
     },
   ]
@@ -253,7 +254,7 @@ function findClosedPorts(
 const rewriteTarget = 'nginx.ingress.kubernetes.io/rewrite-target'
 
 /** `rewrite-target: /` is often copied from examples. It neither keeps a prefix nor cuts it off. */
-export const findLostPaths = (objects: readonly Declared[]): readonly Finding[] =>
+export const findBrokenRewrites = (objects: readonly Declared[]): readonly Finding[] =>
   objects.flatMap(declared => {
     const { object, id } = declared
     // Traefik's own class ignores the annotation.

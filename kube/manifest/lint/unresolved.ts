@@ -4,10 +4,10 @@ import { errorIf } from '../../../engine/errors.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { builtInKind } from '../../api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef, showRef } from '../../api/objects.ts'
-import { completeName } from '../../images/dockerfile.ts'
+import { normalizeImageName } from '../../images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { appliedKeys, holdsData, isOurs, isProvided } from '../ownership.ts'
-import { fieldAt } from '../read/reading.ts'
+import { appliedKeys, holdsData, isClusterDefault, isManagedByLab } from '../ownership.ts'
+import { fieldAt } from '../read/parsed.ts'
 import {
   containerFields,
   type Field,
@@ -23,7 +23,7 @@ import {
 import type { BuildOf } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { startsPods } from './placement.ts'
-import { type Address, listHostReferences, mayMakeObjects } from './services.ts'
+import { type Address, listHostReferences, mayCreateObjects } from './services.ts'
 
 type Use = Reference & { readonly declared: Declared; readonly address?: Address }
 
@@ -37,7 +37,8 @@ export function findUnresolved(
   const needsNoLogin = (declared: Declared): boolean =>
     podTemplatePath(declared.ref) !== undefined &&
     fieldsAt(containerFields(declared.object), 'image').every(
-      ({ value }) => buildOf(declared, String(value)) ?? completeName(String(value))?.startsWith('docker.io/library/'),
+      ({ value }) =>
+        buildOf(declared, String(value)) ?? normalizeImageName(String(value))?.startsWith('docker.io/library/'),
     )
   const uses = objects.flatMap(declared =>
     [...listReferences(declared.object), ...listHostReferences(declared.object, catalog)]
@@ -86,11 +87,11 @@ function isEssential({ declared: { object }, path }: Use): boolean {
 const isRequiredHost = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
   !address || address.isDataStore || services.some(other => other.ref.name.replace(/-(service|svc)$/, '') === ref.name)
 
-const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean => isOurs(lab, live) && !holdsData(live)
+const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean => isManagedByLab(lab, live) && !holdsData(live)
 
 /** What Kubernetes and kubeadm create. */
 const isBuiltInObject = (ref: ObjectRef): boolean =>
-  isProvided(ref) ||
+  isClusterDefault(ref) ||
   [
     /^ConfigMap .*\/kube-root-ca\.crt$/,
     /^ClusterRole (cluster-admin|admin|edit|view|system:.*)$/,
@@ -105,7 +106,7 @@ export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Dec
   const workloads = catalog.objects.filter(({ ref }) => podTemplatePath(ref))
   return indexBy(workloads, workload =>
     catalog
-      .needsOf(workload)
+      .dependenciesOf(workload)
       .flatMap(({ object }) => (object.roleRef ? referencesOf(object) : []))
       .flatMap(role => valuesAt(catalog.find(role)?.object, 'rules'))
       .filter(rule => stringsAt(rule, 'verbs').some(verb => verb === 'create' || verb === '*'))
@@ -116,7 +117,7 @@ export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Dec
 /** Returns a test for objects that a controller or a pod is likely to create. */
 function predictCreated(catalog: Catalog): (use: Use) => boolean {
   let creators: ReturnType<typeof findCreators> | undefined
-  const custom = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayMakeObjects(each))
+  const custom = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
   const sets = catalog.ofKind('StatefulSet')
   const hasCertManager = catalog.crdOf({ apiVersion: 'cert-manager.io/v1', kind: 'Certificate' }) !== undefined
   return ({ ref, declared, path }) => {

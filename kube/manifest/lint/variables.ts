@@ -3,10 +3,10 @@
 import { isIPv4 } from 'node:net'
 import { errorIf, isError } from '../../../engine/errors.ts'
 import { overlaps } from '../../../engine/state/subnet.ts'
-import { completeName } from '../../images/dockerfile.ts'
+import { normalizeImageName } from '../../images/dockerfile.ts'
 import { apiServiceAddress, dnsServiceAddress } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
-import { fieldAt } from '../read/reading.ts'
+import { fieldAt } from '../read/parsed.ts'
 import { containerFields, type Field, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../references.ts'
 import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
@@ -42,7 +42,7 @@ export function findVariableProblems(
         const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)))
         const scope = { catalog, declared, container, variables, dockerfile, ...networks }
         return [
-          findEarlyReferences,
+          findForwardReferences,
           findServiceLinks,
           findUnreachableAddresses,
           findMountedAddresses,
@@ -66,7 +66,7 @@ const isImported = ({ catalog, declared, container }: Scope, variable: string): 
   })
 
 /** The kubelet replaces `$(NAME)` only by a variable that comes earlier, and otherwise leaves it as text. */
-function* findEarlyReferences(scope: Scope): Iterable<VariableFinding> {
+function* findForwardReferences(scope: Scope): Iterable<VariableFinding> {
   const { declared, container } = scope
   const entries = fieldsAt([container], 'env')
   const names = entries.map(({ value }) => fieldAt(value, ['name']))
@@ -100,7 +100,7 @@ const clashingServices: Readonly<Record<string, string>> = {
 }
 
 function* findServiceLinks({ catalog, declared, container, variables }: Scope): Iterable<VariableFinding> {
-  const name = clashingServices[completeName(imageOf(container))?.replace(/[:@].*/, '') ?? '']
+  const name = clashingServices[normalizeImageName(imageOf(container))?.replace(/[:@].*/, '') ?? '']
   if (!name || fieldAt(podSpecOf(declared.object), ['enableServiceLinks']) === false) return
   const service = catalog.find({
     apiVersion: 'v1',

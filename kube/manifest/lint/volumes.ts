@@ -4,7 +4,7 @@ import { errorIf } from '../../../engine/errors.ts'
 import { type AnyObject, keyOf } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
-import { type FieldPath, fieldAt } from '../read/reading.ts'
+import { type FieldPath, fieldAt } from '../read/parsed.ts'
 import { claimFields, containerFields, type Field, fieldsAt, podFields, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
 import {

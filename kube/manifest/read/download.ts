@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { httpStream } from '../../../engine/connection/http-get.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
-import { limits } from './reading.ts'
+import { limits } from './parsed.ts'
 import { cacheFile, type Progress } from './renderers.ts'
 
 export const isUrl = (source: string): boolean => /^https?:\/\//.test(source)

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { isScalar, isSeq, parseDocument } from 'yaml'
 import { usageError } from '../../../engine/errors.ts'
 import { parseManifests } from './parse.ts'
-import { failedReading, joinReadings, limits, type ParsedManifests, showPath } from './reading.ts'
+import { limits, mergeParsed, type ParsedManifests, showPath, toParseFailure } from './parsed.ts'
 
 export type FolderType = 'chart' | 'kustomization' | 'plain'
 
@@ -18,7 +18,7 @@ export function folderType(path: string): FolderType {
 }
 
 /** Runs a call of the file system, and turns its failure into an error for users. */
-export function access<T>(path: string, call: (path: string) => T): T {
+export function withFileErrors<T>(path: string, call: (path: string) => T): T {
   try {
     return call(path)
   } catch (error) {
@@ -37,14 +37,14 @@ export function access<T>(path: string, call: (path: string) => T): T {
 export function readText(path: string): string {
   const invalid = (message: string, next: string) =>
     usageError({ code: 'manifest-invalid', message, place: showPath(path), next })
-  const stats = access(path, file => statSync(file))
+  const stats = withFileErrors(path, file => statSync(file))
   if (!stats.isFile()) throw invalid('This is not a regular file', 'Save the manifests in a file.')
   if (stats.size > limits.fileBytes)
     throw invalid(
       `The file is larger than ${limits.fileBytes / 2 ** 20} MiB`,
       'Split it, or move it out of the folder.',
     )
-  const bytes = access(path, file => readFileSync(file))
+  const bytes = withFileErrors(path, file => readFileSync(file))
   const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
   const text = new TextDecoder(encoding).decode(bytes)
   if (text.includes('\0')) throw invalid('The file is binary, or UTF-16 without a byte order mark', 'Save it as UTF-8.')
@@ -85,12 +85,12 @@ export function readManifestFile(path: string): ParsedManifests {
     const other = describeOtherFile(text.replace(/^[ \t]*#.*/gm, ''))
     if (other) return { objects: [], mistakes: [], notes: [{ place: file, message: `Skipped: ${other}` }] }
     const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
-    return joinReadings([
+    return mergeParsed([
       { notes: text.includes('\ufffd') ? [{ place: file, message }] : [] },
       parseManifests(text, file),
     ])
   } catch (error) {
-    return failedReading(error)
+    return toParseFailure(error)
   }
 }
 
@@ -111,7 +111,7 @@ const byName = (one: Dirent, other: Dirent): number => (one.name < other.name ? 
 export function listFolder(root: string, skipped = /^(\.|node_modules$)/): readonly Entry[] {
   let count = 0
   function list(folder: string): readonly Entry[] {
-    const entries = access(folder, path => readdirSync(path, { withFileTypes: true }))
+    const entries = withFileErrors(folder, path => readdirSync(path, { withFileTypes: true }))
     count += entries.length
     if (count > limits.folderEntries)
       throw usageError({
@@ -133,7 +133,7 @@ export function listFolder(root: string, skipped = /^(\.|node_modules$)/): reado
 }
 
 /** Hidden folders, and those with third-party code. A search for a project's manifests skips them. */
-export const foreignFolders = /^(\.|(node_modules|vendor|venv)$)/
+export const ignoredFolders = /^(\.|(node_modules|vendor|venv)$)/
 
 export const manifestFilesIn = (folder: string, skipped?: RegExp): readonly string[] =>
   listFolder(folder, skipped).flatMap(({ type, path }) => (type === 'file' ? [path] : []))
@@ -164,7 +164,7 @@ export function findSources(root: string): readonly { readonly type: FolderType;
   const rootType = folderType(root)
   if (rootType !== 'plain') return [{ type: rootType, path: root }]
   const sources = new Map<string, FolderType>()
-  for (const { type, path } of withoutBases(listFolder(root, foreignFolders))) {
+  for (const { type, path } of withoutBases(listFolder(root, ignoredFolders))) {
     if (type !== 'file') sources.set(path, type)
     else if (!sources.has(dirname(path)) && holdsManifests(path)) sources.set(dirname(path), 'plain')
   }

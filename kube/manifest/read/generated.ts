@@ -4,7 +4,7 @@
  */
 import type { Json } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../api/objects.ts'
-import { type FieldPath, fieldAt, type GeneratedField, visitLeaves } from './reading.ts'
+import { type FieldPath, fieldAt, type GeneratedField, visitLeaves } from './parsed.ts'
 
 export function findGenerated(object: AnyObject, second: AnyObject): readonly GeneratedField[] {
   const fields: GeneratedField[] = []

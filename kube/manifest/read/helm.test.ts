@@ -7,7 +7,7 @@ import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { versions } from '../../versions.ts'
 import { keepGenerated, withoutGenerated } from './generated.ts'
 import { readChart } from './helm.ts'
-import type { ReadObject } from './reading.ts'
+import type { ParsedObject } from './parsed.ts'
 import { configMap, serveFiles, summarize, useEmptyCache } from './testing/folder.ts'
 
 const chartFile = (name: string) => `apiVersion: v2\nname: ${name}\nversion: 1.2.3\n`
@@ -74,7 +74,7 @@ spec: { group: example.org, names: { kind: Pool }, versions: [{ name: v1 }] }`,
   url: postgres://app:{{ randAlphaNum 16 }}@db/app
   key: {{ genPrivateKey "ecdsa" | quote }}
   time: {{ now | quote }}`)
-    const read = async () => (await readChart({ chart, release: 'a' })).objects[0] as ReadObject
+    const read = async () => (await readChart({ chart, release: 'a' })).objects[0] as ParsedObject
     const [first, second] = [await read(), await read()]
     expect(second.object).not.toEqual(first.object)
     expect(keepGenerated(second.object, second.generated, first.object)).toEqual(first.object)

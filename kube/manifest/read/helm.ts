@@ -5,21 +5,21 @@ import { tmpdir } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
 import { usageError } from '../../../engine/errors.ts'
-import { builtIn } from '../../api/kinds.ts'
+import { builtInKinds } from '../../api/kinds.ts'
 import { showRef } from '../../api/objects.ts'
 import { versions } from '../../versions.ts'
-import { access, readText } from './files.ts'
+import { readText, withFileErrors } from './files.ts'
 import { findGenerated, withoutGenerated } from './generated.ts'
 import { hashSuffix } from './parse.ts'
 import {
-  failedReading,
   fieldAt,
-  joinReadings,
+  mergeParsed,
   type ParsedManifests,
-  type ReadObject,
+  type ParsedObject,
   requireObjects,
   showPath,
-} from './reading.ts'
+  toParseFailure,
+} from './parsed.ts'
 import { cacheFile, findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
 interface ChartReference {
@@ -52,13 +52,13 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
   const place = isLocal ? showPath(source.chart) : source.chart
   const scratch = await mkdtemp(join(tmpdir(), 'andamio-chart-'))
   try {
-    if (isLocal) access(source.chart, statSync)
+    if (isLocal) withFileErrors(source.chart, statSync)
     else requirePinned(source)
     const helm = { program: await findRenderer('helm', progress), scratch, progress }
     const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
     return requireObjects(await renderRelease(helm, { ...source, chart }, place), place)
   } catch (error) {
-    return failedReading(error)
+    return toParseFailure(error)
   } finally {
     await rm(scratch, { recursive: true, force: true })
   }
@@ -137,7 +137,7 @@ async function addDependencies(helm: Helm, chart: string, parents: readonly stri
           repository,
           version: locked.find(lock => lock.name === name)?.version ?? version,
         })
-    access(path, statSync)
+    withFileErrors(path, statSync)
     await cp(path, join(copy, 'charts', hashSuffix([name, version]) + (isLocal ? '' : '.tgz')), copyOptions)
   }
   return copy
@@ -155,16 +155,16 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
     '--include-crds',
     `--namespace=${namespace}`,
     `--kube-version=${source.kubernetesVersion ?? versions.kubernetes.version}`,
-    `--api-versions=${builtIn.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
+    `--api-versions=${builtInKinds.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
     ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
   ]
-  const reading = await renderCharts(program, args, place)
+  const parsed = await renderCharts(program, args, place)
   // `helm install` creates the CRDs in crds/ before it renders, so templates find them in `.Capabilities`.
-  const served = reading.objects.filter(({ file }) => /(?<!\/templates.*)\/crds\//.test(file)).flatMap(apiVersionsOf)
-  return served.length === 0 ? reading : renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place)
+  const served = parsed.objects.filter(({ file }) => /(?<!\/templates.*)\/crds\//.test(file)).flatMap(apiVersionsOf)
+  return served.length === 0 ? parsed : renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place)
 }
 
-function apiVersionsOf({ object: { kind, spec } }: ReadObject): readonly string[] {
+function apiVersionsOf({ object: { kind, spec } }: ParsedObject): readonly string[] {
   if (kind !== 'CustomResourceDefinition') return []
   return [fieldAt(spec, ['versions']) ?? []]
     .flat()
@@ -185,16 +185,16 @@ export async function renderCharts(program: string, args: readonly string[], pla
 
 /** Helm starts each document with the name of its template: `# Source: CHART/templates/web.yaml`. */
 function parseChartOutput(text: string, place: string): ParsedManifests {
-  const { objects, mistakes, notes } = joinReadings(
+  const { objects, mistakes, notes } = mergeParsed(
     text
       .split(/^---\n(?=# Source: )/m)
       .map(part => parseRendered(part, place + (/^# Source: [^/\n]*(.*)/.exec(part)?.[1] ?? ''))),
   )
-  return joinReadings([{ mistakes, notes }, ...objects.map(classifyHook)])
+  return mergeParsed([{ mistakes, notes }, ...objects.map(classifyHook)])
 }
 
 /** The cluster is to equal a fresh install, so only the hooks of an install count. */
-function classifyHook(read: ReadObject): Partial<ParsedManifests> {
+function classifyHook(read: ParsedObject): Partial<ParsedManifests> {
   const { name, annotations } = read.object.metadata
   const events = annotations?.['helm.sh/hook']
   if (!events) return { objects: [read] }
@@ -207,7 +207,7 @@ function classifyHook(read: ReadObject): Partial<ParsedManifests> {
 }
 
 /** A random name, as some Jobs have, is replaced: it would be a new object at every run. */
-function markGenerated(read: ReadObject, second: ReadObject): ReadObject {
+function markGenerated(read: ParsedObject, second: ParsedObject): ParsedObject {
   const { object } = read
   const fields = findGenerated(object, second.object)
   if (fields.length === 0) return read

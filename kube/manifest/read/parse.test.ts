@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { parseManifests } from './parse.ts'
-import { refuseMistakes } from './reading.ts'
+import { assertNoMistakes } from './parsed.ts'
 
 const note = 'apiVersion: example.org/v1\nkind: Note\nmetadata: { name: a }\n'
 const configMap = 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: a }\n'
@@ -96,6 +96,6 @@ test.each([
 
 test('reports the mistakes of all documents in one error, without their values', () => {
   const { mistakes } = parseManifests(`a: |hunter2\n---\n${note}---\na: *hunter2\n---\nkind: A`, 'a.yaml')
-  expect(() => refuseMistakes(mistakes)).toThrow('3 mistakes')
+  expect(() => assertNoMistakes(mistakes)).toThrow('3 mistakes')
   expect(JSON.stringify(mistakes)).not.toContain('hunter2')
 })

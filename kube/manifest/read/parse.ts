@@ -7,13 +7,13 @@ import {
   type FieldPath,
   fieldAt,
   isMapping,
-  joinReadings,
   type Mapping,
+  mergeParsed,
   type Note,
   type ParsedManifests,
-  type ReadObject,
+  type ParsedObject,
   visitLeaves,
-} from './reading.ts'
+} from './parsed.ts'
 import {
   findMisspelling,
   findRemoval,
@@ -50,12 +50,12 @@ interface Source extends ParseOptions {
 /** Reads the objects of a YAML or JSON text. Each document is read even if another has a mistake. */
 export function parseManifests(content: string, file: string, options: ParseOptions = {}): ParsedManifests {
   const text = options.system ? content : normalizeLines(content)
-  const reading = parseText(text, file, options)
-  const isTooDeep = reading.mistakes.some(({ message }) => message === nestedTooDeeply(0).message)
-  if (reading.mistakes.length === 0 || isTooDeep) return reading
+  const parsed = parseText(text, file, options)
+  const isTooDeep = parsed.mistakes.some(({ message }) => message === nestedTooDeeply(0).message)
+  if (parsed.mistakes.length === 0 || isTooDeep) return parsed
   // kubectl accepts some YAML that the specification forbids.
   const repaired = quoteLoneDashes(indentFlowNodes(text))
-  return repaired === text ? reading : parseText(repaired, file, options)
+  return repaired === text ? parsed : parseText(repaired, file, options)
 }
 
 /** kubectl ends every line with a line feed, and needs no space between `---` and a comment. */
@@ -72,13 +72,13 @@ function parseText(text: string, file: string, options: ParseOptions): ParsedMan
   }
   const stream = joinJsonStream(text)
   const source = { ...options, file, text: stream ?? text, isJsonStream: stream !== undefined, placeOf }
-  const readings: Partial<ParsedManifests>[] = []
+  const results: Partial<ParsedManifests>[] = []
   try {
-    for (const document of parseDocuments(source.text, lines)) readings.push(readDocument(document, source))
+    for (const document of parseDocuments(source.text, lines)) results.push(readDocument(document, source))
   } catch (error) {
-    readings.push({ mistakes: [toMistake(error, source)] })
+    results.push({ mistakes: [toMistake(error, source)] })
   }
-  return joinReadings(readings)
+  return mergeParsed(results)
 }
 
 function toMistake(error: unknown, { placeOf }: Source): Failure {
@@ -87,7 +87,7 @@ function toMistake(error: unknown, { placeOf }: Source): Failure {
 }
 
 function readDocument(document: Document.Parsed, source: Source): ParsedManifests {
-  const objects: ReadObject[] = []
+  const objects: ParsedObject[] = []
   const notes: Note[] = []
   const errors: unknown[] = []
   const note = (offset: number, message: string) => notes.push({ place: source.placeOf(offset), message })

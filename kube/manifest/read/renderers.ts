@@ -11,7 +11,7 @@ import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { tryTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
-import { limits, type ParsedManifests } from './reading.ts'
+import { limits, type ParsedManifests } from './parsed.ts'
 
 /** Called before a download. */
 export type Progress = (message: string) => void

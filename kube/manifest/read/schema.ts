@@ -1,7 +1,7 @@
 /** What must be known of the Kubernetes API to read manifests before a cluster exists. */
-import { builtIn, builtInKind, isCustom } from '../../api/kinds.ts'
+import { builtInKind, builtInKinds, isCustom } from '../../api/kinds.ts'
 import type { AnyObject, KindRef } from '../../api/objects.ts'
-import type { FieldPath } from './reading.ts'
+import type { FieldPath } from './parsed.ts'
 
 /** From kubernetes.io/docs/reference/using-api/deprecation-guide. The first row that matches counts. */
 const removals: readonly (readonly [apiVersionAndKind: RegExp, release: string, successor?: string])[] = [
@@ -40,7 +40,7 @@ export function findMisspelling(ref: KindRef): { message: string; next: string }
   const { apiVersion, kind } = ref
   if (builtInKind(ref) || !isBuiltInGroup(apiVersion)) return undefined
   const letters = kind.normalize('NFKC').replace(/\W/g, '').toLowerCase()
-  const suggestion = builtIn.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
+  const suggestion = builtInKinds.find(known => known.kind.toLowerCase() === letters || known.resource === letters)
   const isOtherVersion = suggestion?.kind === kind && suggestion.apiVersion.split('/')[0] === apiVersion.split('/')[0]
   if (!suggestion || isOtherVersion) return undefined
   return {

@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from 'vitest'
 import { needs } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { findSources } from './files.ts'
-import { limits } from './reading.ts'
+import { limits } from './parsed.ts'
 import { readManifests } from './sources.ts'
 import { configMap, summarize } from './testing/folder.ts'
 

@@ -3,7 +3,6 @@ import { basename, dirname } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import { fetchManifest, isUrl, showUrl } from './download.ts'
 import {
-  access,
   findBases,
   findKustomizationFile,
   folderType,
@@ -11,10 +10,11 @@ import {
   listFolder,
   readManifestFile,
   readText,
+  withFileErrors,
   withoutBases,
 } from './files.ts'
 import { renderCharts } from './helm.ts'
-import { failedReading, joinReadings, type ParsedManifests, requireObjects, showPath } from './reading.ts'
+import { mergeParsed, type ParsedManifests, requireObjects, showPath, toParseFailure } from './parsed.ts'
 import { findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
 
 interface Kustomize {
@@ -29,19 +29,19 @@ export async function readManifests(
   progress?: Progress,
   loadRestrictor?: string,
 ): Promise<ParsedManifests> {
-  const readings: ParsedManifests[] = []
+  const results: ParsedManifests[] = []
   for (const path of paths)
-    readings.push(
-      requireObjects(await readPath(path, { progress, loadRestrictor }).catch(failedReading), showSource(path)),
+    results.push(
+      requireObjects(await readPath(path, { progress, loadRestrictor }).catch(toParseFailure), showSource(path)),
     )
-  return joinReadings(readings)
+  return mergeParsed(results)
 }
 
 export const showSource = (source: string): string => (isUrl(source) ? showUrl(source) : showPath(source))
 
 async function readPath(path: string, kustomize: Kustomize): Promise<ParsedManifests> {
   if (isUrl(path)) return readManifestFile(await fetchManifest(path, kustomize.progress))
-  if (!access(path, entry => statSync(entry)).isDirectory())
+  if (!withFileErrors(path, entry => statSync(entry)).isDirectory())
     return kustomizationNames.includes(basename(path))
       ? readKustomization(dirname(path), kustomize)
       : readManifestFile(path)
@@ -58,21 +58,21 @@ async function readPath(path: string, kustomize: Kustomize): Promise<ParsedManif
 
 async function readFolder(folder: string, kustomize: Kustomize): Promise<ParsedManifests> {
   const entries = withoutBases(listFolder(folder))
-  refuseOverlays(
+  assertSingleOverlay(
     folder,
     entries.flatMap(({ type, path }) => (type === 'kustomization' ? [path] : [])),
   )
-  const readings: Partial<ParsedManifests>[] = []
+  const results: Partial<ParsedManifests>[] = []
   for (const { type, path } of entries) {
-    if (type === 'file') readings.push(readManifestFile(path))
-    else if (type === 'kustomization') readings.push(await readKustomization(path, kustomize).catch(failedReading))
-    else readings.push({ notes: [{ place: showPath(path), message: 'Skipped: a Helm chart; `chart:` installs it' }] })
+    if (type === 'file') results.push(readManifestFile(path))
+    else if (type === 'kustomization') results.push(await readKustomization(path, kustomize).catch(toParseFailure))
+    else results.push({ notes: [{ place: showPath(path), message: 'Skipped: a Helm chart; `chart:` installs it' }] })
   }
-  return joinReadings(readings)
+  return mergeParsed(results)
 }
 
 /** Kustomizations that share a base are alternatives, such as staging and production. */
-function refuseOverlays(folder: string, kustomizations: readonly string[]): void {
+function assertSingleOverlay(folder: string, kustomizations: readonly string[]): void {
   const bases = kustomizations.flatMap(findBases)
   if (new Set(bases).size === bases.length) return
   throw usageError({

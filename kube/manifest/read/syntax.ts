@@ -1,6 +1,6 @@
 /** YAML and JSON syntax as kubectl accepts it. Its parser, go-yaml v2, is more lenient than the YAML specification. */
 import { Composer, CST, type Document, Lexer, type LineCounter, Parser, type YAMLError } from 'yaml'
-import { limits } from './reading.ts'
+import { limits } from './parsed.ts'
 
 /** A mistake at an offset of the text. The message never quotes a value, which may be a password. */
 export class TextError extends Error {

@@ -1,7 +1,7 @@
 /** From a YAML document to JSON, by the rules of go-yaml v2 (resolve.go, decode.go) and sigs.k8s.io/yaml. */
 import { type Alias, isAlias, isMap, isScalar, isSeq, type ParsedNode, type Scalar, type YAMLMap } from 'yaml'
 import type { Json } from '../../../engine/report/events.ts'
-import { isMapping, limits, type Mapping } from './reading.ts'
+import { isMapping, limits, type Mapping } from './parsed.ts'
 import { nestedTooDeeply, TextError } from './syntax.ts'
 
 /** The value of unquoted text. This is YAML 1.1 without dates and base 60: `2024-01-02` and `22:22` stay text. */

@@ -2,7 +2,7 @@
 import type { AnyObject } from '../../api/objects.ts'
 import { ownerLabel } from '../ownership.ts'
 import { parseManifests } from '../read/parse.ts'
-import { type ReadObject, refuseMistakes } from '../read/reading.ts'
+import { assertNoMistakes, type ParsedObject } from '../read/parsed.ts'
 
 export const objectOf = (apiVersion: string, kind: string, name: string, fields: object = {}): AnyObject => ({
   apiVersion,
@@ -25,9 +25,9 @@ export const labelledBy = (owner: string, manager = 'andamio') => ({
 export const textOf = (objects: readonly AnyObject[]): string =>
   objects.map(object => `---\n${JSON.stringify(object)}\n`).join('')
 
-export function documentsOf(objects: readonly AnyObject[], file = 'k8s/all.yaml'): readonly ReadObject[] {
+export function documentsOf(objects: readonly AnyObject[], file = 'k8s/all.yaml'): readonly ParsedObject[] {
   const reading = parseManifests(textOf(objects), file)
-  refuseMistakes(reading.mistakes)
+  assertNoMistakes(reading.mistakes)
   return reading.objects
 }
 

@@ -12,7 +12,7 @@ export interface RecordedRegistry {
   /** Location of its 202 to POST. */
   readonly location: string
   /** Status of a HEAD request for an existing blob. */
-  readonly blobThere: number
+  readonly existingBlobStatus: number
 }
 
 /** From the distribution specification 1.1, for registries without a published response. */
@@ -29,7 +29,7 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     challenge: 'Basic realm="the registry"',
     location:
       'http://127.0.0.1:5777/v2/probe/blobs/uploads/f64a963e-c681-4e96-a484-acba54ad08af?_state=OT6BKOltdNfMtnJjax2rPHdUbzmN',
-    blobThere: 307,
+    existingBlobStatus: 307,
   },
   {
     of: 'Docker Hub',
@@ -40,7 +40,7 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     challenge: 'Bearer realm="REALM",service="registry.docker.io"',
     location:
       'https://registry-1.docker.io/v2/rappertomate/cache-test/blobs/uploads/2d3f3e02-25aa-40a6-bdbf-01c165713834?_state=4O3gbkLqBWZbzf4VSBGgoQZHlcScEE1IJVY0HJGOBIl7',
-    blobThere: ok,
+    existingBlobStatus: ok,
   },
   {
     of: 'GitHub Container Registry',
@@ -50,7 +50,7 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     user: 'somebody',
     challenge: 'Bearer realm="REALM",service="ghcr.io",scope="repository:sap-samples/btp-setup-automator:pull"',
     location: '/v2/sap-samples/btp-setup-automator/blobs/upload/79cc438b-3632-4c5a-a6bf-c57d5f99a4fc',
-    blobThere: ok,
+    existingBlobStatus: ok,
   },
   {
     of: 'Google Artifact Registry',
@@ -62,7 +62,7 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     challenge: 'Bearer realm="REALM",service="europe-west1-docker.pkg.dev",scope="repository:wa4x-160521/backend:pull"',
     location:
       '/artifacts-uploads/namespaces/prince-tf-experiments/repositories/dazzle/uploads/AHf3wE4nAr2pE2m5WYTLzxtkWHVsATsFFV0XroRrFeL1bPc9mWPrQxwMUZUzv2wWROHtqEi8boRcIfJfiE55Luk3vEZml6an89sEZInQMRpCkg6G6pezPnp1OmW5urwCuWIqDXw5xXzKDKlZzOj69_EUAGo8jYlLcjnccYsWTGB2n-oT8-DIV4sU',
-    blobThere: ok,
+    existingBlobStatus: ok,
   },
   {
     of: 'Amazon ECR',
@@ -74,7 +74,7 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     challenge: 'Basic realm="https://1234.dkr.ecr.eu-west-2.amazonaws.com/",service="ecr.amazonaws.com"',
     location:
       'https://583787846583.dkr.ecr.eu-central-1.amazonaws.com/v2/iss-scan-temp/blobs/uploads/b86a3a1f-720f-41c2-8b54-0e3733a47615',
-    blobThere: ok,
+    existingBlobStatus: ok,
   },
   {
     of: 'Harbor, behind a proxy that ends TLS, its blobs at S3',
@@ -86,6 +86,6 @@ export const recordedRegistries: readonly RecordedRegistry[] = [
     challenge: 'Bearer realm="REALM",service="harbor-registry"',
     location:
       'http://harbor.example.com/v2/spmall/ng/nginxp/blobs/uploads/11f6c924-65bd-443f-ba17-f1b9a60331ca?_state=HFO_-CUNSdwlQU7zUkYtCc13TbXLH0kq3P_aoMDHOgt7In0%3D',
-    blobThere: 307,
+    existingBlobStatus: 307,
   },
 ]

@@ -8,10 +8,10 @@ import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { tryTool } from '../../../kube/images/tool.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
-import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
+import { showPath, visitLeaves } from '../../../kube/manifest/read/parsed.ts'
 import { readDocuments, readOrEmpty } from '../declared-builds.ts'
 import { findExample, readEnvFile } from '../env-file.ts'
-import { listProject } from '../project.ts'
+import { listProjectFiles } from '../project.ts'
 
 type ByName<T> = Readonly<Record<string, T>>
 
@@ -30,7 +30,7 @@ export interface Mount {
   readonly volume?: { readonly subpath?: string }
 }
 
-export interface Amounts {
+export interface ResourceQuantities {
   readonly cpus?: number | string | undefined
   /** Bytes. */
   readonly memory?: string | undefined
@@ -73,7 +73,7 @@ export interface Service {
   }
   readonly deploy?: {
     readonly replicas?: number
-    readonly resources?: { readonly limits?: Amounts; readonly reservations?: Amounts }
+    readonly resources?: { readonly limits?: ResourceQuantities; readonly reservations?: ResourceQuantities }
   }
   readonly scale?: number
   readonly cpus?: number
@@ -113,7 +113,7 @@ const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-
 /** The project's topmost Compose file and its override file, or those that `COMPOSE_FILE` names. */
 export function findComposeFiles(root: string): readonly string[] {
   if (process.env.COMPOSE_FILE) return process.env.COMPOSE_FILE.split(':').map(file => resolve(root, file))
-  const all = listProject(root).filter(file => /^(docker-)?compose([.-].+)?\.ya?ml$/.test(basename(file)))
+  const all = listProjectFiles(root).filter(file => /^(docker-)?compose([.-].+)?\.ya?ml$/.test(basename(file)))
   const usual = fileNames.flatMap(name => all.filter(file => basename(file) === name))
   const found = usual.length > 0 ? usual : all
   const depthOf = (file: string) => file.split('/').length
@@ -160,12 +160,12 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   if (first.code !== 0) throw composeError(file, first.stderr)
   const written: Model = JSON.parse(first.stdout)
   const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
-  const { standIns, needed, defaulted, withheld, revealed } = classifyVariables(
+  const { substitutes, needed, defaulted, withheld, revealed } = classifyVariables(
     written,
-    listPassedOn(written, files),
+    listPassThroughVariables(written, files),
     values,
   )
-  const { code, stdout, stderr } = await detachEnvFiles(written, last => config([...files, last], [], standIns))
+  const { code, stdout, stderr } = await detachEnvFiles(written, last => config([...files, last], [], substitutes))
   const unset = [...needed].filter(([name]) =>
     new RegExp(`"${name}\\\\?" variable is not set|variable ${name} is missing`).test(stderr),
   )
@@ -185,7 +185,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     }))
     return [key, { ...service, env_file }]
   })
-  if (services.length === 0) throw noService(file, written, envFile)
+  if (services.length === 0) throw noServiceError(file, written, envFile)
   return {
     ...model,
     services: Object.fromEntries(services),
@@ -230,8 +230,8 @@ const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(l
  * A name without a value inherits it from the shell. Compose's output omits such names under `args` and in included
  * files, so the project's files are searched too.
  */
-function listPassedOn(written: Model, files: readonly string[]): readonly string[] {
-  const others = listProject(dirname(files[0] ?? '')).filter(
+function listPassThroughVariables(written: Model, files: readonly string[]): readonly string[] {
+  const others = listProjectFiles(dirname(files[0] ?? '')).filter(
     file => /\.ya?ml$/.test(file) && /^services:/m.test(readOrEmpty(file)),
   )
   const names: string[] = []
@@ -244,7 +244,7 @@ function listPassedOn(written: Model, files: readonly string[]): readonly string
 
 interface Variables {
   /** The values that Compose gets in place of the real ones. */
-  readonly standIns: ByName<string>
+  readonly substitutes: ByName<string>
   /** Variables whose real values Compose needs, each with a field that uses it. */
   readonly needed: ReadonlyMap<string, string>
   readonly defaulted: readonly string[]
@@ -255,9 +255,13 @@ interface Variables {
 }
 
 /** A variable that only containers read is deferred: the pod reads it from a Secret, unless its default applies. */
-function classifyVariables(model: object, passedOn: readonly string[], values: ByName<string | undefined>): Variables {
-  const deferred = new Set(passedOn.filter(name => values[name]))
-  const withheld = new Set(passedOn.filter(name => values[name] === undefined))
+function classifyVariables(
+  model: object,
+  passThrough: readonly string[],
+  values: ByName<string | undefined>,
+): Variables {
+  const deferred = new Set(passThrough.filter(name => values[name]))
+  const withheld = new Set(passThrough.filter(name => values[name] === undefined))
   const [needed, defaulted] = [new Map<string, string>(), new Map<string, string>()]
   visitLeaves(model, (leaf, path) => {
     const field = path.join('/')
@@ -273,9 +277,9 @@ function classifyVariables(model: object, passedOn: readonly string[], values: B
   })
   // Compose would find values for these in further files, such as the `.env` of an included project.
   const emptied = [...withheld, ...defaulted.keys()].filter(name => defaulted.get(name)?.startsWith(':') ?? true)
-  const standIns = [...emptied.map(name => [name, '']), ...[...deferred].map(name => [name, placeholderOf(name)])]
+  const substitutes = [...emptied.map(name => [name, '']), ...[...deferred].map(name => [name, placeholderOf(name)])]
   return {
-    standIns: Object.fromEntries(standIns.filter(([name = '']) => !needed.has(name) && !ownVariable.test(name))),
+    substitutes: Object.fromEntries(substitutes.filter(([name = '']) => !needed.has(name) && !ownVariable.test(name))),
     needed,
     defaulted: [...defaulted.keys()].filter(name => !deferred.has(name)),
     withheld,
@@ -319,7 +323,7 @@ function composeError(file: string, stderr: string): AndamioError {
   })
 }
 
-function noService(file: string, { services = {} }: Model, envFile: string): AndamioError {
+function noServiceError(file: string, { services = {} }: Model, envFile: string): AndamioError {
   const profiles = [...new Set(Object.values(services).flatMap(({ profiles = [] }) => profiles))]
   if (!profiles[0]) return composeError(file, 'the file has no service')
   const example = existsSync(envFile) ? undefined : findExample(envFile)

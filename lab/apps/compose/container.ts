@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs'
 import type { Container, EnvVar, Probe, SecurityContext } from 'kubernetes-types/core/v1.js'
 import { quote } from '../../../engine/shell/quote.ts'
-import { showPath } from '../../../kube/manifest/read/reading.ts'
+import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { readEnvFile } from '../env-file.ts'
-import { type Amounts, mentionExample, placeholders, type Service } from './config.ts'
+import { mentionExample, placeholders, type ResourceQuantities, type Service } from './config.ts'
 import { renameHosts } from './network.ts'
-import type { Scope } from './scope.ts'
+import type { ServiceContext } from './scope.ts'
 
 /** Drops the fields that are undefined or empty. */
 export const compact = <T extends object>(fields: { readonly [K in keyof T]: T[K] | undefined }): T =>
@@ -16,14 +16,14 @@ export const compact = <T extends object>(fields: { readonly [K in keyof T]: T[K
 
 export const unescapeDollars = (text: string): string => text.replaceAll('$$', '$')
 
-export function convertContainer(scope: Scope, image: string): Container {
+export function convertContainer(scope: ServiceContext, image: string): Container {
   const { service, name } = scope
-  const { env, holderOf } = convertVariables(scope)
+  const { env, envNameOf } = convertVariables(scope)
   // Kubernetes also reads `$$` as `$`, but needs that only before `(` and `$`.
   const convert = (text: string, variable?: string): string =>
     renameHosts(text, scope, variable)
       .replace(/\$\$(?=(.?))/gs, (escaped, next) => (/[($«]/.test(next) ? escaped : '$'))
-      .replace(placeholders, (_, key) => `$(${holderOf(key)})`)
+      .replace(placeholders, (_, key) => `$(${envNameOf(key)})`)
   const literals = Object.entries(service.environment ?? {}).flatMap(([name, value]) =>
     value === null || env.some(other => other.name === name) ? [] : { name, value: convert(value, name) },
   )
@@ -37,7 +37,7 @@ export function convertContainer(scope: Scope, image: string): Container {
     workingDir: service.working_dir,
     envFrom: listEnvFiles(service).map(file => ({ secretRef: { name: supplyEnvFile(scope, file) } })),
     env: [...env, ...literals],
-    readinessProbe: convertHealthCheck(scope, holderOf) ?? probePort(service),
+    readinessProbe: convertHealthCheck(scope, envNameOf) ?? probePort(service),
     resources: convertResources(service),
     securityContext: convertSecurity(scope),
     stdin: service.stdin_open,
@@ -48,27 +48,27 @@ export function convertContainer(scope: Scope, image: string): Container {
 const listEnvFiles = ({ env_file = [] }: Service): readonly string[] =>
   env_file.filter(({ path, required = true }) => required || existsSync(path)).map(({ path }) => path)
 
-/** Reads each variable with a placeholder from the `.env` Secret. `holderOf` gives its name in the container. */
-function convertVariables(scope: Scope): { env: readonly EnvVar[]; holderOf(key: string): string } {
+/** Reads each variable with a placeholder from the `.env` Secret. `envNameOf` gives its name in the container. */
+function convertVariables(scope: ServiceContext): { env: readonly EnvVar[]; envNameOf(key: string): string } {
   const { environment = {}, command, entrypoint, healthcheck } = scope.service
   const uses = [...JSON.stringify([environment, command, entrypoint, healthcheck]).matchAll(placeholders)]
-  const holders = new Map(
+  const envNames = new Map(
     uses.map(([placeholder, key = '']) => {
       const names = Object.keys(environment).filter(name => environment[name] === placeholder)
       return [key, names.length > 0 ? names : [`DOTENV_${key}`]]
     }),
   )
-  const secret = holders.size > 0 ? supplyEnvFile(scope, scope.project.envFile, [...holders.keys()]) : ''
+  const secret = envNames.size > 0 ? supplyEnvFile(scope, scope.project.envFile, [...envNames.keys()]) : ''
   return {
-    env: [...holders].flatMap(([key, names]) =>
+    env: [...envNames].flatMap(([key, names]) =>
       names.map(name => ({ name, valueFrom: { secretKeyRef: { name: secret, key } } })),
     ),
-    holderOf: key => holders.get(key)?.[0] ?? key,
+    envNameOf: key => envNames.get(key)?.[0] ?? key,
   }
 }
 
 /** Returns the name of the file's Secret, and warns of values that would not work. `keys` are those in use. */
-function supplyEnvFile(scope: Scope, file: string, keys?: readonly string[]): string {
+function supplyEnvFile(scope: ServiceContext, file: string, keys?: readonly string[]): string {
   const values = existsSync(file) ? readEnvFile(file) : undefined
   const warnOf = (isWrong: (value: string | undefined) => boolean, describe: (list: string) => string) => {
     const wrong = (keys ?? Object.keys(values ?? {})).filter(key => isWrong(values?.[key]))
@@ -83,7 +83,7 @@ function supplyEnvFile(scope: Scope, file: string, keys?: readonly string[]): st
     (value = '') => [...value.matchAll(/\$(\{)?(\w+)/g)].some(([, brace, name = '']) => brace || values?.[name]),
     list => `write out ${list}: variables in an env file are not expanded`,
   )
-  return scope.supply('secrets', file, { envFile: [file] })
+  return scope.addSecretOrConfigMap('secrets', file, { envFile: [file] })
 }
 
 const secondsPer: Readonly<Record<string, number>> = { h: 3600, m: 60, s: 1, ms: 0.001 }
@@ -97,14 +97,14 @@ export function secondsOf(duration: string): number {
 }
 
 /** Compose does not restart an unhealthy container, so there is no liveness probe. */
-function convertHealthCheck(scope: Scope, holderOf: (key: string) => string): Probe | undefined {
+function convertHealthCheck(scope: ServiceContext, envNameOf: (key: string) => string): Probe | undefined {
   const { test = [], interval = '30s', timeout = '30s', retries, disable } = scope.service.healthcheck ?? {}
   const [form, ...words] = test.map(word => unescapeDollars(renameHosts(word, scope)))
   if (disable || !form?.startsWith('CMD')) return undefined
   // The kubelet does not put the values of Secrets into a probe's command, so a shell does.
   const script = (form === 'CMD' ? words.map(quote) : words).join(' ')
   const expanded = script.replace(/'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^'"\\]+/gs, part =>
-    part.replace(placeholders, (_, key) => (part.startsWith("'") ? `'"$${holderOf(key)}"'` : `\${${holderOf(key)}}`)),
+    part.replace(placeholders, (_, key) => (part.startsWith("'") ? `'"$${envNameOf(key)}"'` : `\${${envNameOf(key)}}`)),
   )
   return compact<Probe>({
     exec: { command: form === 'CMD' && expanded === script ? words : ['sh', '-c', expanded] },
@@ -124,7 +124,7 @@ export const mebibytesOf = (bytes: string): string => `${Math.ceil(Number(bytes)
 
 /** Kubernetes takes a limit as the request, unless one is given. Under Compose a limit reserves nothing. */
 function convertResources({ deploy, cpus, mem_limit, mem_reservation }: Service): Container['resources'] {
-  const convert = ({ cpus, memory }: Amounts) =>
+  const convert = ({ cpus, memory }: ResourceQuantities) =>
     compact<Record<string, string>>({
       cpu: cpus ? `${Math.ceil(Number(cpus) * 1000)}m` : undefined,
       memory: memory && mebibytesOf(memory),
@@ -135,7 +135,7 @@ function convertResources({ deploy, cpus, mem_limit, mem_reservation }: Service)
   return compact({ requests, limits })
 }
 
-function convertSecurity({ service, warn }: Scope): SecurityContext {
+function convertSecurity({ service, warn }: ServiceContext): SecurityContext {
   const [user, group] = service.user?.split(':').map(id => Number(id === 'root' ? 0 : id)) ?? []
   const isNumeric = ![user, group].some(Number.isNaN)
   const written = service.user?.replace(placeholders, (_, variable) => `$${variable}`)

@@ -7,10 +7,10 @@ import { describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { writeFiles } from '../../../engine/testing/files.ts'
 import { needs } from '../../../engine/testing/needs.ts'
-import { madeImage } from '../../../kube/images/base-images.ts'
+import { findMirrorBaseImage } from '../../../kube/images/base-images.ts'
 import { readBuild } from '../../../kube/images/context.ts'
 import { parseManifests } from '../../../kube/manifest/read/parse.ts'
-import { fieldAt } from '../../../kube/manifest/read/reading.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { toBuild } from '../builds.ts'
 import { type Files, writeProject } from '../testing/project.ts'
 import { findComposeFiles, readCompose } from './config.ts'
@@ -234,7 +234,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     })
     writeFiles(join(root, 'k8s'), Object.fromEntries(files))
     const { bases } = readBuild(toBuild('waits', images.get('depends-on') ?? { context: root }), 'linux/amd64')
-    expect(bases.map(({ reference }) => madeImage(reference)?.kind)).toEqual(['debian'])
+    expect(bases.map(({ reference }) => findMirrorBaseImage(reference)?.kind)).toEqual(['debian'])
   })
 
   test('mounted code goes into an image that lacks it, and a volume gets the files of a built image', async () => {

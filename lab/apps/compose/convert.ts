@@ -6,13 +6,13 @@ import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
 import { stringify } from 'yaml'
 import type { DataEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
-import { showPath, visitLeaves } from '../../../kube/manifest/read/reading.ts'
+import { showPath, visitLeaves } from '../../../kube/manifest/read/parsed.ts'
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { isWellKnown } from '../dockerfiles.ts'
-import { listProject } from '../project.ts'
+import { listProjectFiles } from '../project.ts'
 import type { ComposeProject, Mount, Service } from './config.ts'
 import { compact, convertContainer, secondsOf } from './container.ts'
-import { convertDependencies, warnOfEnding } from './depends-on.ts'
+import { convertDependencies, warnIfMayExit } from './depends-on.ts'
 import { convertBuild, extendImage } from './image.ts'
 import { convertMounts, seedVolumes } from './mounts.ts'
 import {
@@ -22,9 +22,9 @@ import {
   isHeadless,
   isJob,
   listAliases,
-  mentions,
+  mentionsHost,
 } from './network.ts'
-import { Names, type Scope } from './scope.ts'
+import { NameAllocator, type ServiceContext } from './scope.ts'
 
 /** Paths are absolute. */
 export interface Conversion {
@@ -44,7 +44,7 @@ export interface Conversion {
 const header = '# Written by andamio init'
 
 export const isConverted = (folder: string): boolean =>
-  listProject(folder).some(file => file.endsWith('.yaml') && readFileSync(file, 'utf8').startsWith(header))
+  listProjectFiles(folder).some(file => file.endsWith('.yaml') && readFileSync(file, 'utf8').startsWith(header))
 
 export function convertCompose(written: ComposeProject, root: string): Conversion {
   const project = exposeProxiedPorts(written, root)
@@ -66,8 +66,8 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
     result.warnings.push(
       `your shell's values of ${project.fromShell.join(', ')} are written into the manifests or the inventory. Check that none is secret`,
     )
-  const { hosts, renamed } = nameHosts(project)
-  const [dataNames, claimNames, claims] = [new Names(), new Names(), new Set<string>()]
+  const { hosts, renamed } = assignHostNames(project)
+  const [dataNames, claimNames, claims] = [new NameAllocator(), new NameAllocator(), new Set<string>()]
   const write = (name: string, objects: readonly AnyObject[], warnings: Iterable<string> = []): void => {
     const comments = [
       `${header} from ${basename(project.file)}; yours to edit.`,
@@ -82,22 +82,22 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
   }
   for (const [key, service] of Object.entries(project.services)) {
     const warnings = new Set<string>()
-    const scope: Scope = {
+    const scope: ServiceContext = {
       project,
       root,
       service,
       key,
-      name: hosts.of(key.toLowerCase()),
+      name: hosts.nameFor(key.toLowerCase()),
       hosts,
       renamed,
       warn: text => warnings.add(text),
-      supply(field, path, entry) {
-        const name = dataNames.of(JSON.stringify([field, entry]), relative(root, path) || basename(root))
+      addSecretOrConfigMap(field, path, entry) {
+        const name = dataNames.nameFor(JSON.stringify([field, entry]), relative(root, path) || basename(root))
         result[field][name] = entry
         return name
       },
-      claim(source) {
-        const name = claimNames.of(source, isAbsolute(source) ? relative(root, source) : source)
+      addClaim(source) {
+        const name = claimNames.nameFor(source, isAbsolute(source) ? relative(root, source) : source)
         claims.add(name)
         return name
       },
@@ -109,7 +109,7 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
   const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } }
   if (claims.size > 0)
     write(
-      hosts.of(' volumes'),
+      hosts.nameFor(' volumes'),
       [...claims].map(name => define('v1', 'PersistentVolumeClaim', name, claim)),
     )
   result.warnings.push(...describeRenamed(renamed, result.objects, root))
@@ -121,23 +121,27 @@ const define = (apiVersion: string, kind: string, name: string, spec: object): A
   ({ apiVersion, kind, metadata: { name }, spec }) as AnyObject
 
 /** Valid names stay as they are; case does not matter in DNS. */
-function nameHosts(project: ComposeProject): Pick<Scope, 'hosts' | 'renamed'> {
-  const hosts = new Names()
-  hosts.of('the API server', 'kubernetes')
+function assignHostNames(project: ComposeProject): Pick<ServiceContext, 'hosts' | 'renamed'> {
+  const hosts = new NameAllocator()
+  hosts.nameFor('the API server', 'kubernetes')
   const all = Object.keys(project.services).flatMap(key =>
     [key, ...listAliases(project, key)].map(host => ({ key, host })),
   )
-  const isKept = (host: string) => /^[a-z][a-z0-9-]*$/.test(host) && hosts.of(host) === host
+  const isKept = (host: string) => /^[a-z][a-z0-9-]*$/.test(host) && hosts.nameFor(host) === host
   const forbidden = all.filter(({ host }) => !isKept(host.toLowerCase()))
-  return { hosts, renamed: new Map(forbidden.map(({ key, host }) => [host, hosts.of(key.toLowerCase())])) }
+  return { hosts, renamed: new Map(forbidden.map(({ key, host }) => [host, hosts.nameFor(key.toLowerCase())])) }
 }
 
 /** A warning for each forbidden host name that a file or a container still uses. */
-function describeRenamed(renamed: Scope['renamed'], objects: readonly AnyObject[], root: string): readonly string[] {
+function describeRenamed(
+  renamed: ServiceContext['renamed'],
+  objects: readonly AnyObject[],
+  root: string,
+): readonly string[] {
   const inFiles = findHostUses(root, [...renamed.keys()])
   return [...renamed].flatMap(([host, name]) => {
     const manifests = objects
-      .filter(object => mentions(JSON.stringify(containersIn(object)).replace(/"image":"[^"]*"/g, ''), host))
+      .filter(object => mentionsHost(JSON.stringify(containersIn(object)).replace(/"image":"[^"]*"/g, ''), host))
       .map(({ metadata }) => showPath(join(root, 'k8s', `${metadata.name}.yaml`)))
     const places = [...manifests, ...(inFiles.get(host) ?? [])]
     if (places.length === 0) return []
@@ -146,7 +150,7 @@ function describeRenamed(renamed: Scope['renamed'], objects: readonly AnyObject[
   })
 }
 
-function convertService(scope: Scope, result: Conversion): readonly AnyObject[] {
+function convertService(scope: ServiceContext, result: Conversion): readonly AnyObject[] {
   const { forwards, objects } = result
   const { project, service, key, name, warn } = scope
   const dropped = listDroppedFields(service)
@@ -170,7 +174,7 @@ function convertService(scope: Scope, result: Conversion): readonly AnyObject[] 
   })
   const template = { metadata: { labels: { app: name } }, spec: pod }
   if (isJob(project, key)) return [define('batch/v1', 'Job', name, { template })]
-  warnOfEnding(scope)
+  warnIfMayExit(scope)
   const network = convertNetwork(scope)
   const localPort = (forward: string) => forward.split(':')[0]
   forwards.push(...network.forwards.filter(forward => !forwards.map(localPort).includes(localPort(forward))))
@@ -195,7 +199,7 @@ function convertService(scope: Scope, result: Conversion): readonly AnyObject[] 
 }
 
 /** Returns the name for the manifest, and adds its build to `images`. `copied` are mounts that go into the image. */
-function convertImage(scope: Scope, copied: readonly Mount[], { images, files }: Conversion): string {
+function convertImage(scope: ServiceContext, copied: readonly Mount[], { images, files }: Conversion): string {
   const { project, service, name } = scope
   const declared = convertBuild(scope)
   const extended = extendImage(scope, declared, copied)

@@ -4,21 +4,21 @@ import { join } from 'node:path'
 import type { Container } from 'kubernetes-types/core/v1.js'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import { inspectDockerfile } from './image.ts'
-import { isHeadless, isJob, listAliases, listConditions, listPorts, mentions } from './network.ts'
-import type { Scope } from './scope.ts'
+import { isHeadless, isJob, listAliases, listConditions, listPorts, mentionsHost } from './network.ts'
+import type { ServiceContext } from './scope.ts'
 
 /**
  * Compose does not restart a service that exits, but a Deployment does. Only its code shows whether it exits, so this
  * assumes that any program of the project may, unless it looks like a server.
  */
-function mayEnd(scope: Scope, key: string): boolean {
+function mayExit(scope: ServiceContext, key: string): boolean {
   const { project } = scope
   const service = project.services[key] ?? {}
   const { restart = 'no', healthcheck, command, entrypoint } = service
   if (/^(always|unless-stopped)$/.test(restart) || healthcheck || listPorts(service).length > 0) return false
   const others = Object.values(project.services).filter(other => other !== service)
   const settings = JSON.stringify(others.map(other => [other.environment, other.command]))
-  if ([key, ...listAliases(project, key)].some(host => mentions(settings, host))) return false
+  if ([key, ...listAliases(project, key)].some(host => mentionsHost(settings, host))) return false
   const recipe = inspectDockerfile({ ...scope, service })
   if (recipe) return !/^\s*EXPOSE\b/im.test(recipe.text)
   // Servers such as Redis get their settings as a command.
@@ -26,9 +26,9 @@ function mayEnd(scope: Scope, key: string): boolean {
 }
 
 /** For a service that becomes a Deployment. */
-export function warnOfEnding(scope: Scope): void {
+export function warnIfMayExit(scope: ServiceContext): void {
   const { project, service, key, warn } = scope
-  if (!mayEnd(scope, key)) return
+  if (!mayExit(scope, key)) return
   const asJob =
     listConditions(project, key).length > 0
       ? 'depend on it with `condition: service_completed_successfully`'
@@ -39,15 +39,15 @@ export function warnOfEnding(scope: Scope): void {
 }
 
 /** The arguments of depends-on.sh. */
-function listWaits(scope: Scope): readonly string[] {
+function listWaitArguments(scope: ServiceContext): readonly string[] {
   const { project, service, hosts, warn } = scope
   return Object.entries(service.depends_on ?? {}).flatMap(([key, { condition }]) => {
-    const [other, name] = [project.services[key], hosts.of(key.toLowerCase())]
+    const [other, name] = [project.services[key], hosts.nameFor(key.toLowerCase())]
     if (!other || (other.deploy?.replicas ?? other.scale) === 0) return []
     const port = listPorts(other).find(({ protocol }) => protocol === 'tcp')?.target
     if (isJob(project, key))
       warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails before`)
-    else if (condition !== 'service_healthy') return isHeadless(other) && !mayEnd(scope, key) ? `started:${name}` : []
+    else if (condition !== 'service_healthy') return isHeadless(other) && !mayExit(scope, key) ? `started:${name}` : []
     else if (isHeadless(other)) return `healthy:${name}`
     else if (port) return `healthy:${name}:${port}`
     return []
@@ -56,12 +56,12 @@ function listWaits(scope: Scope): readonly string[] {
 
 /** The init container's image is built from a base image in the mirror, so it needs no registry. */
 export function convertDependencies(
-  scope: Scope,
+  scope: ServiceContext,
   { files, images }: { files: Map<string, string>; images: Map<string, ImageEntry> },
 ): readonly Container[] {
-  const args = listWaits(scope)
+  const args = listWaitArguments(scope)
   if (args.length === 0) return []
-  const image = scope.hosts.of(' depends-on')
+  const image = scope.hosts.nameFor(' depends-on')
   const [context, dockerfile] = [join(scope.root, 'k8s'), `${image}.Dockerfile`]
   files.set('depends-on.sh', readFileSync(new URL('./depends-on.sh', import.meta.url), 'utf8'))
   files.set(dockerfile, 'FROM debian:13-slim\nCOPY depends-on.sh /\nENTRYPOINT ["bash", "/depends-on.sh"]\n')

@@ -3,14 +3,14 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import { isFolder, readBuild } from '../../../kube/images/context.ts'
-import { showPath } from '../../../kube/manifest/read/reading.ts'
+import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { isInside } from '../project.ts'
 import { type Mount, placeholders, type Service } from './config.ts'
 import { unescapeDollars } from './container.ts'
-import type { Scope } from './scope.ts'
+import type { ServiceContext } from './scope.ts'
 
 /** A service may run the image that another one builds. */
-function findBuild({ project, service }: Scope): Service['build'] {
+function findBuild({ project, service }: ServiceContext): Service['build'] {
   const withoutLatest = (image = '') => image.replace(/:latest$/, '')
   const isBuilder = (other: Service) => other.build && withoutLatest(other.image) === withoutLatest(service.image)
   return service.build ?? Object.values(project.services).find(isBuilder)?.build
@@ -18,7 +18,7 @@ function findBuild({ project, service }: Scope): Service['build'] {
 
 /** Returns the Dockerfile's text, base image and absolute COPY sources; undefined without a valid Dockerfile. */
 export function inspectDockerfile(
-  scope: Scope,
+  scope: ServiceContext,
 ): { text: string; base: string | undefined; copied: readonly string[] } | undefined {
   const build = findBuild(scope)
   if (!build) return undefined
@@ -40,13 +40,13 @@ export function inspectDockerfile(
 }
 
 /** Whether a mount puts sources over their copies in the image, as for development. */
-export function isSourceMount({ type, source = '' }: Mount, scope: Scope): boolean {
+export function isSourceMount({ type, source = '' }: Mount, scope: ServiceContext): boolean {
   const folders = type === 'bind' && isFolder(source) ? (inspectDockerfile(scope)?.copied.filter(isFolder) ?? []) : []
   return folders.some(folder => isInside(source, folder) || isInside(folder, source))
 }
 
 /** Undefined for an image that is pulled. */
-export function convertBuild(scope: Scope): ImageEntry | undefined {
+export function convertBuild(scope: ServiceContext): ImageEntry | undefined {
   const { warn } = scope
   const build = findBuild(scope)
   if (!build) return undefined
@@ -76,7 +76,7 @@ export function findOutdatedCopy(dockerfile: string, text: string): readonly str
 
 /** A new Dockerfile for the service's image with these mounts copied in; undefined if none can be. */
 export function extendImage(
-  scope: Scope,
+  scope: ServiceContext,
   build: ImageEntry | undefined,
   mounts: readonly Mount[],
 ): { build: ImageEntry; text: string } | undefined {

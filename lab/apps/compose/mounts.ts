@@ -5,30 +5,34 @@ import type { Container, Volume, VolumeMount } from 'kubernetes-types/core/v1.js
 import { quote } from '../../../engine/shell/quote.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { dataFolderOf } from '../../../kube/manifest/lint/databases.ts'
-import { showPath } from '../../../kube/manifest/read/reading.ts'
-import { isInside, listProject } from '../project.ts'
+import { showPath } from '../../../kube/manifest/read/parsed.ts'
+import { isInside, listProjectFiles } from '../project.ts'
 import type { Mount } from './config.ts'
 import { compact, mebibytesOf } from './container.ts'
 import { inspectDockerfile, isSourceMount, sqliteFile } from './image.ts'
 import { isJob } from './network.ts'
-import { Names, type Scope } from './scope.ts'
+import { NameAllocator, type ServiceContext } from './scope.ts'
 
 /** A volume, or the reason why the mount is skipped. */
-type Outcome = (Omit<Volume, 'name'> & { readonly subPath?: string | undefined }) | string | undefined
+type MountResult = (Omit<Volume, 'name'> & { readonly subPath?: string | undefined }) | string | undefined
 
 /** Marks files to copy into the image because a ConfigMap, which is flat, small and read-only, cannot hold them. */
 const intoImage = Symbol('into the image')
 
-export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: VolumeMount[]; copied: Mount[] } {
+export function convertMounts(scope: ServiceContext): {
+  volumes: Volume[]
+  volumeMounts: VolumeMount[]
+  copied: Mount[]
+} {
   const { service, project } = scope
-  const names = new Names()
+  const names = new NameAllocator()
   const volumes = new Map<string, Volume>()
   const volumeMounts: VolumeMount[] = []
-  const add = (target: string, outcome: Outcome, readOnly?: boolean): void => {
+  const add = (target: string, outcome: MountResult, readOnly?: boolean): void => {
     if (typeof outcome === 'string') scope.warn(`${target} is not mounted: ${outcome}`)
     if (typeof outcome !== 'object') return
     const { subPath, ...source } = outcome
-    const name = names.of(source.persistentVolumeClaim?.claimName ?? target, basename(target))
+    const name = names.nameFor(source.persistentVolumeClaim?.claimName ?? target, basename(target))
     volumes.set(name, { name, ...source })
     volumeMounts.push(compact<VolumeMount>({ name, mountPath: target, subPath, readOnly }))
   }
@@ -39,7 +43,7 @@ export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: 
     else add(mount.target, outcome, mount.read_only)
     for (const file of typeof outcome === 'object' ? [] : listSqliteFiles(mount, scope)) {
       const target = join(mount.target, relative(mount.source ?? '', file))
-      add(target, { persistentVolumeClaim: { claimName: scope.claim(file) }, subPath: sqliteSubPath })
+      add(target, { persistentVolumeClaim: { claimName: scope.addClaim(file) }, subPath: sqliteSubPath })
       scope.warn(
         `${target} is on a claim, which starts with the image's copy and is not synchronized with ${showPath(file)}`,
       )
@@ -62,21 +66,21 @@ export function convertMounts(scope: Scope): { volumes: Volume[]; volumeMounts: 
   const data = dataFolderOf(inspectDockerfile(scope)?.base ?? service.image ?? '')
   const isMounted = volumeMounts.some(({ mountPath }) => data && [data, `${data}/data`].includes(resolve(mountPath)))
   if (data && !isMounted && !isJob(project, scope.key) && (service.deploy?.replicas ?? service.scale ?? 1) === 1)
-    add(data, { persistentVolumeClaim: { claimName: scope.claim(`${scope.name} data`) } })
+    add(data, { persistentVolumeClaim: { claimName: scope.addClaim(`${scope.name} data`) } })
   return { volumes: [...volumes.values()], volumeMounts, copied }
 }
 
 /** The SQLite databases that a service can write through a mount of the project's files. */
-function listSqliteFiles({ type, source = '', read_only }: Mount, { root }: Scope): readonly string[] {
+function listSqliteFiles({ type, source = '', read_only }: Mount, { root }: ServiceContext): readonly string[] {
   if (type !== 'bind' || read_only || !isInside(source, root)) return []
-  return (isFolder(source) ? listProject(source) : [source]).filter(file => sqliteFile.test(file))
+  return (isFolder(source) ? listProjectFiles(source) : [source]).filter(file => sqliteFile.test(file))
 }
 
 const sqliteSubPath = 'database.sqlite'
 
 const inMemory = { emptyDir: { medium: 'Memory' } }
 
-function convertMount(mount: Mount, scope: Scope): Outcome | typeof intoImage {
+function convertMount(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
   const { type, source, target, volume } = mount
   if (type === 'tmpfs') return inMemory
   // Such a volume only shields the image's packages from mounted sources. A claim would hide them.
@@ -84,18 +88,22 @@ function convertMount(mount: Mount, scope: Scope): Outcome | typeof intoImage {
   if (type === 'bind') return convertBind(mount, scope)
   if (type !== 'volume') return `mounts of the type ${type} are not carried over`
   if (!source && dataFolder.test(target))
-    return { persistentVolumeClaim: { claimName: scope.claim(`${scope.name}${target}`) } }
+    return { persistentVolumeClaim: { claimName: scope.addClaim(`${scope.name}${target}`) } }
   if (!source) return 'the volume has no name, so what is written there is lost with the pod'
   const { external, driver_opts } = scope.project.volumes?.[source] ?? {}
   if (external || driver_opts) scope.warn(`the volume ${source} becomes a new, empty claim`)
-  return { persistentVolumeClaim: { claimName: scope.claim(source) }, subPath: volume?.subpath }
+  return { persistentVolumeClaim: { claimName: scope.addClaim(source) }, subPath: volume?.subpath }
 }
 
 const dataFolder =
   /^\/(var\/lib\/[^/]+|var\/(log|opt)(\/.*)?|(data|bitnami)(\/.*)?)\/?$|(data|\b(uploads?|logs?|storage|media))\/?$/
 
 /** Docker fills a new volume with what the image has at its place. For a built image, an init container does that. */
-export function seedVolumes(scope: Scope, image: string, mounts: readonly VolumeMount[]): readonly Container[] {
+export function seedVolumes(
+  scope: ServiceContext,
+  image: string,
+  mounts: readonly VolumeMount[],
+): readonly Container[] {
   const { volumes = [] } = scope.service
   const recipe = inspectDockerfile(scope)
   const isVolume = (path: string) =>
@@ -123,7 +131,7 @@ export function seedVolumes(scope: Scope, image: string, mounts: readonly Volume
   return [{ name: 'fill-volumes', image, command: ['sh', '-ec', script.join('')], volumeMounts }]
 }
 
-function convertBind(mount: Mount, scope: Scope): Outcome | typeof intoImage {
+function convertBind(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
   const { source = '', target, read_only } = mount
   if (/(docker|podman)\.sock$/.test(source))
     return 'nodes run containerd and have no Docker socket, so whatever needs it will not work'
@@ -133,9 +141,9 @@ function convertBind(mount: Mount, scope: Scope): Outcome | typeof intoImage {
     const isWritten = !read_only && (sqliteFile.test(source) || source.endsWith('.log'))
     return isWritten || !fitsConfigMap([source]) ? intoImage : mountFile(source, scope)
   }
-  if (isData || listProject(source).every(file => basename(file).startsWith('.git'))) {
+  if (isData || listProjectFiles(source).every(file => basename(file).startsWith('.git'))) {
     scope.warn(`${target} is on a claim, which starts empty and is not synchronized with ${showPath(source)}`)
-    return { persistentVolumeClaim: { claimName: scope.claim(source) } }
+    return { persistentVolumeClaim: { claimName: scope.addClaim(source) } }
   }
   if (isSourceMount(mount, scope))
     return `the image has its own copy of ${showPath(source)}, and what is written there is lost with the pod`
@@ -150,7 +158,7 @@ const keyOf = (file: string): string => basename(file).replace(/[^\w.-]/g, '_')
 const fitsConfigMap = (paths: readonly string[]): boolean =>
   paths.filter(existsSync).reduce((bytes, path) => bytes + statSync(path).size, 0) < 2 ** 20
 
-function mountFile(file: string, scope: Scope, isSecret = false): Outcome {
+function mountFile(file: string, scope: ServiceContext, isSecret = false): MountResult {
   if (!existsSync(file)) scope.warn(`create ${showPath(file)}`)
   const key = keyOf(file)
   return {
@@ -164,13 +172,13 @@ function mountFiles(
   source: string,
   paths: readonly string[],
   files: readonly string[] | Readonly<Record<string, string>>,
-  scope: Scope,
+  scope: ServiceContext,
   isSecret = false,
 ): Omit<Volume, 'name'> {
   const present = paths.filter(path => statSync(path, { throwIfNoEntry: false })?.isFile())
   const mode = present.some(path => statSync(path).mode & 0o100) && { defaultMode: 0o755 }
   const confidential = /\.(env|key|pem|p12|jks)\b|secret|passw|credential|token|key\.json|service.?account|\bid_[a-z]/i
   return isSecret || paths.some(path => confidential.test(relative(scope.root, path)))
-    ? { secret: { secretName: scope.supply('secrets', source, { files }), ...mode } }
-    : { configMap: { name: scope.supply('configMaps', source, { files }), ...mode } }
+    ? { secret: { secretName: scope.addSecretOrConfigMap('secrets', source, { files }), ...mode } }
+    : { configMap: { name: scope.addSecretOrConfigMap('configMaps', source, { files }), ...mode } }
 }

@@ -1,10 +1,10 @@
 /** Converts the names and ports of a Compose service into Services. */
 import type { ServiceSpec } from 'kubernetes-types/core/v1.js'
-import { showPath } from '../../../kube/manifest/read/reading.ts'
+import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { readOrEmpty } from '../declared-builds.ts'
-import { listProject } from '../project.ts'
+import { listProjectFiles } from '../project.ts'
 import type { ComposeProject, Port, Service } from './config.ts'
-import type { Scope } from './scope.ts'
+import type { ServiceContext } from './scope.ts'
 
 /** The other names under which containers reach a service. */
 export function listAliases({ services }: ComposeProject, key: string): readonly string[] {
@@ -57,7 +57,7 @@ function toServicePorts(ports: readonly Port[]): NonNullable<ServiceSpec['ports'
 
 /** Adds to `expose` the ports of built services that nginx's files name, so that these get a stable address. */
 export function exposeProxiedPorts(project: ComposeProject, root: string): ComposeProject {
-  const files = listProject(root).filter(file => /\.conf(\.template)?$/.test(file))
+  const files = listProjectFiles(root).filter(file => /\.conf(\.template)?$/.test(file))
   const settings = files.map(readOrEmpty).join('\n')
   const services = Object.entries(project.services).map(([key, service]) => {
     const proxied = service.build ? findUsedPorts(project, key, settings).map(({ target }) => String(target)) : []
@@ -74,7 +74,7 @@ function findUsedPorts(project: ComposeProject, key: string, settings: string): 
     .map(([, , port]) => ({ target: Number(port), protocol: 'tcp' }))
 }
 
-export function convertNetwork(scope: Scope): {
+export function convertNetwork(scope: ServiceContext): {
   services: ReadonlyMap<string, ServiceSpec>
   forwards: readonly string[]
 } {
@@ -85,14 +85,16 @@ export function convertNetwork(scope: Scope): {
   const ports = toServicePorts([...listPorts(service), ...findUsedPorts(project, key, settings)])
   const inner = { ...(isHeadless(service) && { clusterIP: 'None' }), selector, ...(ports.length > 0 && { ports }) }
   const aliases = listAliases(project, key).filter(alias => !renamed.has(alias))
-  const services = new Map<string, ServiceSpec>([key, ...aliases].map(host => [hosts.of(host.toLowerCase()), inner]))
+  const services = new Map<string, ServiceSpec>(
+    [key, ...aliases].map(host => [hosts.nameFor(host.toLowerCase()), inner]),
+  )
   const isLocal = ({ host_ip = '' }: Port) => /^(127\.|::1$)/.test(host_ip)
   const forwards = [false, true].flatMap(local => {
     const group = published.filter(port => isLocal(port) === local)
     if (group.length === 0) return []
     const outer = { ...(!local && { type: 'NodePort' }), selector, ports: toServicePorts(group) }
     const isWhole = !isHeadless(service) && outer.ports.length === ports.length
-    const outerName = isWhole ? name : hosts.of(`${name} ${local ? 'local' : 'published'}`)
+    const outerName = isWhole ? name : hosts.nameFor(`${name} ${local ? 'local' : 'published'}`)
     services.set(outerName, outer)
     return group
       .filter(port => port.protocol === 'tcp' && /^[1-9]\d*$/.test(port.published ?? ''))
@@ -105,7 +107,7 @@ export function convertNetwork(scope: Scope): {
 }
 
 /** Replaces forbidden names where a value clearly uses them as host names. */
-export function renameHosts(value: string, { renamed }: Scope, variable = ''): string {
+export function renameHosts(value: string, { renamed }: ServiceContext, variable = ''): string {
   if (/HOST|SERVER|ADDR/i.test(variable) && renamed.has(value)) return renamed.get(value) ?? value
   const host =
     /(?<=\/\/|@|\b(?:host|server)=)[\w.-]+(?![\w.-]|[^/\s,;]*@)|(?<![\w./-])[\w.-]+(?=:[\d«][^/\s,@]*([/\s,]|$))/gi
@@ -113,18 +115,18 @@ export function renameHosts(value: string, { renamed }: Scope, variable = ''): s
 }
 
 /** Whether a text has this host name as a word, and not as a part of a longer name or of a path. */
-export const mentions = (text: string, host: string): boolean =>
+export const mentionsHost = (text: string, host: string): boolean =>
   new RegExp(`(?<![\\w.-]|[^/]/)${host.replace(/[^\w-]/g, '\\$&')}(?![\\w-])`).test(text)
 
 /** The first line of each of the project's files that still has a forbidden host name, by that name. */
 export function findHostUses(root: string, hosts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const uses = new Map(hosts.map(host => [host, [] as string[]]))
-  for (const file of hosts.length > 0 ? listProject(root) : []) {
+  for (const file of hosts.length > 0 ? listProjectFiles(root) : []) {
     const text = /\.md$/i.test(file) ? '' : readOrEmpty(file)
     // Compose files and Docker's commands do not run in the cluster.
     if (/^services:|\0/m.test(text)) continue
     for (const host of hosts.filter(name => text.includes(name))) {
-      const index = text.split('\n').findIndex(line => mentions(line, host) && !/\bdocker(-compose)? /.test(line))
+      const index = text.split('\n').findIndex(line => mentionsHost(line, host) && !/\bdocker(-compose)? /.test(line))
       if (index >= 0) uses.get(host)?.push(`${showPath(file)}:${index + 1}`)
     }
   }

@@ -3,11 +3,11 @@ import type { DataEntry } from '../../../engine/inventory/app-entry.ts'
 import type { ComposeProject, Service } from './config.ts'
 
 /** Assigns valid, unique names; the same id always gets the same name. */
-export class Names {
+export class NameAllocator {
   readonly #names = new Map<string, string>()
 
-  of(thing: string, wanted = thing): string {
-    const known = this.#names.get(thing)
+  nameFor(id: string, wanted = id): string {
+    const known = this.#names.get(id)
     if (known) return known
     const dashed = wanted
       .toLowerCase()
@@ -18,13 +18,13 @@ export class Names {
     const taken = new Set(this.#names.values())
     let name = label
     for (let number = 2; taken.has(name); number++) name = `${label}-${number}`
-    this.#names.set(thing, name)
+    this.#names.set(id, name)
     return name
   }
 }
 
 /** One service, while it is converted. */
-export interface Scope {
+export interface ServiceContext {
   readonly project: ComposeProject
   /** The folder of the project. */
   readonly root: string
@@ -34,13 +34,13 @@ export interface Scope {
   /** Its name in Kubernetes. */
   readonly name: string
   /** Assigns the names of Kubernetes Services. */
-  readonly hosts: Names
+  readonly hosts: NameAllocator
   /** Each host name that Kubernetes forbids, with the name of its Service. */
   readonly renamed: ReadonlyMap<string, string>
   /** Adds an object to the entry, and returns its name, which is made from `path`. */
-  supply(field: 'secrets' | 'configMaps', path: string, entry: DataEntry): string
+  addSecretOrConfigMap(field: 'secrets' | 'configMaps', path: string, entry: DataEntry): string
   /** Adds a PersistentVolumeClaim for a volume or a folder, and returns its name. */
-  claim(source: string): string
+  addClaim(source: string): string
   /** Warns of a setting that is not converted, or that works differently. */
   warn(text: string): void
 }

@@ -9,7 +9,7 @@ import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
-import { type FoundDockerfile, isWellKnown, matchDockerfiles, score } from '../dockerfiles.ts'
+import { type FoundDockerfile, isWellKnown, matchDockerfiles, scoreMatch } from '../dockerfiles.ts'
 import type { Deployment } from '../project.ts'
 
 export interface Candidate {
@@ -35,7 +35,7 @@ export interface Choice {
   /** Together they run most of the project's own images. */
   readonly parts: readonly Candidate[]
   /** Alternatives that have errors, and might otherwise have been chosen. */
-  readonly unread: readonly Candidate[]
+  readonly unreadable: readonly Candidate[]
 }
 
 /** Ties are decided by the order of `choices`. */
@@ -49,7 +49,7 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     const candidate = await read(project, choice, chart ? project.nameApp(basename(chart)) : project.name)
     // No other candidate can score higher, and reading them may need downloads.
     if (!chart && isValid(candidate) && candidate.builds.length === ownImages && hasPods(candidate))
-      return { parts: [candidate], unread: listUnread(candidates, [candidate]) }
+      return { parts: [candidate], unreadable: listUnreadable(candidates, [candidate]) }
     candidates.push(candidate)
   }
   const [best = []] = candidates.map(first => addParts(first, candidates)).sort((one, other) => rate(other) - rate(one))
@@ -59,10 +59,10 @@ export async function chooseParts(project: Project, choices: readonly Deployment
     const name = best.length === 1 ? project.name : isTaken ? `${part.name}-${parts.length + 1}` : part.name
     parts.push(name === part.name ? part : await read(project, part.deployment, name))
   }
-  return { parts, unread: listUnread(candidates, best) }
+  return { parts, unreadable: listUnreadable(candidates, best) }
 }
 
-function listUnread(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
+function listUnreadable(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
   // A chart that is not rendered shows none of its images.
   const mayWin = (other: Candidate) => 'chart' in other.deployment || countBuilds([other]) >= countBuilds(chosen)
   return candidates.filter(other => !isValid(other) && !chosen.includes(other) && mayWin(other))
@@ -74,7 +74,7 @@ async function read({ dockerfiles, progress }: Project, deployment: Deployment, 
   const isRendered = objects.length > 0 || reading.mistakes.length === 0
   const containers = containersIn(isRendered ? objects : readUnrendered(deployment))
   const matches = matchDockerfiles(containers, dockerfiles)
-  const files = containers.flatMap(each => matches.get(each.image)?.find(file => score(file, each) > 0) ?? [])
+  const files = containers.flatMap(each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0) ?? [])
   return { deployment, name, objects, mistakes: reading.mistakes, builds: [...new Set(files.map(file => file.name))] }
 }
 
@@ -87,7 +87,7 @@ function readUnrendered(deployment: Deployment): readonly AnyObject[] {
 }
 
 /** Paths of a deployment, in different top folders of the project, that run the same image: perhaps the app twice. */
-export function findDoubtfulJoin(root: string, deployment: Deployment): readonly string[] {
+export function findOverlappingFolders(root: string, deployment: Deployment): readonly string[] {
   const paths =
     'manifests' in deployment && deployment.manifests.length > 1 ? deployment.manifests.filter(isFolder) : []
   const imagesIn = (path: string) =>

@@ -9,21 +9,21 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { matches } from '../../../kube/manifest/lint/selectors.ts'
 import { podLabelsOf } from '../../../kube/manifest/lint/services.ts'
-import { foreignFolders, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
-import { failedReading, showPath } from '../../../kube/manifest/read/reading.ts'
+import { ignoredFolders, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
+import { showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
 import { imageUsesIn } from '../../../kube/systems/images.ts'
-import { noManifests } from '../app.ts'
+import { noManifestsError } from '../app.ts'
 import { checkBuild, toBuild } from '../builds.ts'
 import { findComposeFiles, readCompose } from '../compose/config.ts'
 import { convertCompose, isConverted } from '../compose/convert.ts'
-import { section, writeData, writeDeployment, writeImage, writePath, writeScalar } from '../entry-text.ts'
+import { formatData, formatDeployment, formatImage, formatPath, formatScalar, formatSection } from '../entry-text.ts'
 import { wantsNginx } from '../platform.ts'
-import { findDeployments, listProject } from '../project.ts'
+import { findDeployments, listProjectFiles } from '../project.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
-import { type Candidate, chooseParts, findDoubtfulJoin, type Project } from './choice.ts'
-import { findSupplies } from './env-files.ts'
+import { type Candidate, chooseParts, findOverlappingFolders, type Project } from './choice.ts'
+import { findDataSources } from './env-files.ts'
 import { warnOfOutsideSources } from './outside.ts'
 
 export interface Draft {
@@ -50,8 +50,8 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       message: `${showPath(root)} has no Compose file`,
       next: 'Leave out --compose, or name the file in COMPOSE_FILE.',
     })
-  const { parts, unread } = await chooseParts(project, choices)
-  if (parts.length === 0) throw noManifests(root)
+  const { parts, unreadable } = await chooseParts(project, choices)
+  if (parts.length === 0) throw noManifestsError(root)
   const objectsOfParts = parts.map(part => part.objects)
   const objects = objectsOfParts.flat()
   const proposals = proposeBuilds(root, objects.flatMap(imageUsesIn), dockerfiles)
@@ -63,44 +63,46 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings.push(
       "these manifests run none of the project's images. For its Compose file, delete the inventory and run init --compose",
     )
-  for (const { deployment, mistakes } of unread)
+  for (const { deployment, mistakes } of unreadable)
     warnings.push(
-      `the manifests are a guess, because ${writeDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
+      `the manifests are a guess, because ${formatDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
   for (const path of skipped.filter(path => hasOnlyServiceOf(path, objects)))
     warnings.push(
-      `${writePath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
+      `${formatPath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
     )
-  for (const paths of parts.map(part => findDoubtfulJoin(root, part.deployment)).filter(({ length }) => length > 0))
+  for (const paths of parts
+    .map(part => findOverlappingFolders(root, part.deployment))
+    .filter(({ length }) => length > 0))
     warnings.push(
-      `joining ${paths.map(path => writePath(path, base)).join(' and ')} is a guess, because they run the same image. If they are alternatives, keep one under manifests`,
+      `joining ${paths.map(path => formatPath(path, base)).join(' and ')} is a guess, because they run the same image. If they are alternatives, keep one under manifests`,
     )
-  const supplies = parts.map((_, index) => findSupplies(root, objectsOfParts, index))
+  const dataSources = parts.map((_, index) => findDataSources(root, objectsOfParts, index))
   warnings.push(
     ...warnOfOutsideSources(root, {
       deployments: parts.map(({ deployment }) => deployment),
-      supplies,
+      dataSources,
       images: [...proposals.values()].flat(),
     }),
   )
   const alternatives = [
     ...choices
       .filter(choice => !parts.some(part => part.deployment === choice))
-      .map(other => `# or ${writeDeployment(other, base)}`),
-    ...skipped.map(path => `# left out: ${writePath(path, base)}`),
+      .map(other => `# or ${formatDeployment(other, base)}`),
+    ...skipped.map(path => `# left out: ${formatPath(path, base)}`),
   ]
   const lines = parts.flatMap((part, index) => {
     const uses = part.objects.flatMap(imageUsesIn)
     const own = new Map([...proposals].filter(([image]) => uses.some(use => use.image === image)))
     const pulled = new Set(uses.flatMap(({ image }) => (own.has(image) ? [] : image.replace(/\s/g, ''))))
-    return section(part.name, [
+    return formatSection(part.name, [
       // With `folder`, each part would also match the Dockerfiles of the other parts.
-      ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${writePath(root, base)}`] : []),
-      writeDeployment(part.deployment, base),
+      ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
+      formatDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
-      ...writeSupplies(supplies[index] ?? {}, base),
+      ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
-      ...writeImages(groupByKey(own, uses), base, warnings),
+      ...formatImages(groupByKey(own, uses), base, warnings),
       ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
     ])
   })
@@ -108,13 +110,13 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     objects,
     hasBuilds: proposals.size > 0,
     warnings,
-    lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${writePath(path, base)}`)],
+    lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${formatPath(path, base)}`)],
   }
 }
 
 /** Whether `path` has a Service for a workload that no Service in `objects` selects. */
 function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {
-  const files = isFolder(path) ? manifestFilesIn(path, foreignFolders) : [path]
+  const files = isFolder(path) ? manifestFilesIn(path, ignoredFolders) : [path]
   const others = files.flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
   const isServed = (workload: AnyObject, among: readonly AnyObject[]) =>
     among
@@ -125,7 +127,7 @@ function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean 
 
 function describeMistakes({ deployment, mistakes }: Candidate, base: string): readonly string[] {
   const download = mistakes.find(isDownloadFailure)
-  const what = writeDeployment(deployment, base)
+  const what = formatDeployment(deployment, base)
   if (download)
     return [
       `${what} could not be read, because a download failed (${download.message}). With a network, delete the inventory and run init again`,
@@ -141,23 +143,23 @@ function describeFirst([first]: readonly Failure[]): string {
   return first ? ` (${first.place}: ${cause})` : ''
 }
 
-const writeSupplies = (supplies: ReturnType<typeof findSupplies>, base: string): readonly string[] =>
+const formatDataSources = (dataSources: ReturnType<typeof findDataSources>, base: string): readonly string[] =>
   (['secrets', 'configMaps'] as const).flatMap(field =>
-    section(
+    formatSection(
       field,
-      Object.entries(supplies[field] ?? {}).flatMap(([name, entry]) => writeData(name, entry, base)),
+      Object.entries(dataSources[field] ?? {}).flatMap(([name, entry]) => formatData(name, entry, base)),
     ),
   )
 
 /** A build that cannot succeed yet stays in the entry: with a pulled image, the user's edits would never run. */
-function writeImages(
+function formatImages(
   images: ReadonlyMap<string, readonly Proposal[]>,
   base: string,
   warnings: string[],
 ): readonly string[] {
   const lines = [...images].flatMap(([key, candidates]) => {
     const checked = candidates
-      .map(image => ({ image, obstacles: findObstacles(key, image) }))
+      .map(image => ({ image, obstacles: findBuildErrors(key, image) }))
       .sort((one, other) => one.obstacles.length - other.obstacles.length)
     const [first, second] = checked
     warnings.push(...(first?.obstacles ?? []))
@@ -170,17 +172,17 @@ function writeImages(
       const reason = isSameFile ? 'its declared builds differ in target or args' : 'several Dockerfiles fit it'
       warnings.push(`the build of ${key} is a guess, because ${reason}. If a line with "# or" is right, use that one`)
     }
-    return checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${writeImage(key, image, base)}`)
+    return checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${formatImage(key, image, base)}`)
   })
-  return section('images', lines)
+  return formatSection('images', lines)
 }
 
-function findObstacles(key: string, image: ImageEntry): readonly string[] {
+function findBuildErrors(key: string, image: ImageEntry): readonly string[] {
   try {
     checkBuild(key, toBuild(key, image))
     return []
   } catch (error) {
-    return failedReading(error).mistakes.map(
+    return toParseFailure(error).mistakes.map(
       ({ place, message, cause, next }) => `${place}: ${cause ?? message}. ${next}`,
     )
   }
@@ -194,7 +196,7 @@ async function draftFromCompose(
 ): Promise<Draft> {
   const folder = join(root, 'k8s')
   const isKept = isConverted(folder)
-  if (!isKept && listProject(folder).length > 0)
+  if (!isKept && listProjectFiles(folder).length > 0)
     throw usageError({
       code: 'app-invalid',
       message: 'The folder for the manifests of the Compose file has other files',
@@ -211,17 +213,18 @@ async function draftFromCompose(
     ? [`${showPath(folder)} is kept as it is; to convert the Compose file again, delete it and the inventory`]
     : [...conversion.warnings]
   const files = new Map(isKept ? [] : [...conversion.files].map(([file, text]) => [join(folder, file), text]))
-  for (const [key, image] of images) if (!files.has(image.dockerfile ?? '')) warnings.push(...findObstacles(key, image))
-  warnings.push(...warnOfOutsideSources(root, { supplies: [conversion], images: images.map(([, image]) => image) }))
-  const lines = section(name, [
-    `folder: ${writePath(root, base)}`,
-    `manifests: ${writePath(folder, base)}`,
-    ...writeSupplies(conversion, base),
-    ...section(
+  for (const [key, image] of images)
+    if (!files.has(image.dockerfile ?? '')) warnings.push(...findBuildErrors(key, image))
+  warnings.push(...warnOfOutsideSources(root, { dataSources: [conversion], images: images.map(([, image]) => image) }))
+  const lines = formatSection(name, [
+    `folder: ${formatPath(root, base)}`,
+    `manifests: ${formatPath(folder, base)}`,
+    ...formatDataSources(conversion, base),
+    ...formatSection(
       'images',
-      images.map(([key, image]) => writeImage(key, image, base)),
+      images.map(([key, image]) => formatImage(key, image, base)),
     ),
-    ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(writeScalar).join(', ')}]`] : []),
+    ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(formatScalar).join(', ')}]`] : []),
   ])
   return { lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }
 }

@@ -6,19 +6,19 @@ import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { listReferences, stringsAt } from '../../../kube/manifest/references.ts'
 import { findCommands } from '../declared-builds.ts'
 import { readEnvFile } from '../env-file.ts'
-import { isInside, listProject } from '../project.ts'
+import { isInside, listProjectFiles } from '../project.ts'
 
-type Supplies = Pick<AppEntry, 'secrets' | 'configMaps'>
+type DataSources = Pick<AppEntry, 'secrets' | 'configMaps'>
 
 /**
  * The Secrets and ConfigMaps that `parts[index]` is the first to refer to, with absolute paths. The source is a
  * `kubectl create` command in the project, or else the only env file with all keys.
  */
-export function findSupplies(root: string, parts: readonly (readonly AnyObject[])[], index: number): Supplies {
-  const files = listProject(root)
+export function findDataSources(root: string, parts: readonly (readonly AnyObject[])[], index: number): DataSources {
+  const files = listProjectFiles(root)
   const objects = parts.flat()
   const references = parts.flatMap((own, part) => own.flatMap(listReferences).map(each => ({ ...each, part })))
-  const supply = (kind: string): Record<string, DataEntry> => {
+  const findSourcesFor = (kind: string): Record<string, DataEntry> => {
     // A SealedSecret or an ExternalSecret stands for the Secret of its name.
     const defined = objects.filter(object => object.kind.endsWith(kind)).map(({ metadata }) => metadata.name)
     const unmet = references.filter(({ ref }) => ref.kind === kind && !defined.includes(ref.name))
@@ -26,15 +26,15 @@ export function findSupplies(root: string, parts: readonly (readonly AnyObject[]
       [...new Map(unmet.map(({ ref }) => [ref.name, ref]))].flatMap(([name, ref]) => {
         if (unmet.find(other => other.ref.name === name)?.part !== index) return []
         const keys = unmet.flatMap(other => (other.ref.name === name ? stringsAt(other.holder.value, 'key') : []))
-        const entry = findCreation(root, files, ref) ?? findEnvFile(files, keys)
+        const entry = findCreateCommand(root, files, ref) ?? findEnvFile(files, keys)
         return entry ? [[name, entry]] : []
       }),
     )
   }
-  return { secrets: supply('Secret'), configMaps: supply('ConfigMap') }
+  return { secrets: findSourcesFor('Secret'), configMaps: findSourcesFor('ConfigMap') }
 }
 
-function findCreation(root: string, files: readonly string[], { kind, name }: ObjectRef): DataEntry | undefined {
+function findCreateCommand(root: string, files: readonly string[], { kind, name }: ObjectRef): DataEntry | undefined {
   const create = kind === 'Secret' ? /\bcreate secret generic/ : /\bcreate (?:configmap|cm)/
   for (const { file, args } of findCommands(root, files, create)) {
     const text = args.join(' ')

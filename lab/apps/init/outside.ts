@@ -5,24 +5,27 @@ import type { AppEntry, ImageEntry } from '../../../engine/inventory/app-entry.t
 import { isFolder } from '../../../kube/images/context.ts'
 import { findBases, folderType, manifestFilesIn } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
-import { showPath } from '../../../kube/manifest/read/reading.ts'
-import { type Deployment, isInside, listProject } from '../project.ts'
+import { showPath } from '../../../kube/manifest/read/parsed.ts'
+import { type Deployment, isInside, listProjectFiles } from '../project.ts'
 import { listSuppliedFiles } from '../supplied.ts'
 
 /** With absolute paths. */
 interface Sources {
   readonly deployments?: readonly Deployment[]
-  readonly supplies: readonly Pick<AppEntry, 'secrets' | 'configMaps'>[]
+  readonly dataSources: readonly Pick<AppEntry, 'secrets' | 'configMaps'>[]
   readonly images: readonly ImageEntry[]
 }
 
 const maxListed = 5
 
 /** One warning for all sources whose real path is outside of `root`. */
-export function warnOfOutsideSources(root: string, { deployments = [], supplies, images }: Sources): readonly string[] {
+export function warnOfOutsideSources(
+  root: string,
+  { deployments = [], dataSources, images }: Sources,
+): readonly string[] {
   const paths = [
     ...deployments.flatMap(listRenderInputs),
-    ...supplies.flatMap(entry => listSuppliedFiles(entry, path => path)),
+    ...dataSources.flatMap(entry => listSuppliedFiles(entry, path => path)),
     // A build copies the links in its context as links.
     ...images.flatMap(({ context, dockerfile = 'Dockerfile' }) => [context, resolve(context, dockerfile)]),
   ]
@@ -41,7 +44,7 @@ export function warnOfOutsideSources(root: string, { deployments = [], supplies,
 /** The files and folders that rendering reads. Helm follows every link in a chart; kustomize refuses those to files. */
 function listRenderInputs(deployment: Deployment): readonly string[] {
   if ('chart' in deployment)
-    return [deployment.chart, ...findSubcharts(deployment.chart)].flatMap(chart => [chart, ...listProject(chart)])
+    return [deployment.chart, ...findSubcharts(deployment.chart)].flatMap(chart => [chart, ...listProjectFiles(chart)])
   return deployment.manifests.flatMap(path => {
     if (!isFolder(path)) return [path]
     return folderType(path) === 'plain' ? manifestFilesIn(path) : findBases(path)

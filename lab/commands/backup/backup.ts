@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { LockedOut } from '../../../engine/connection/failures.ts'
+import { LockedOutError } from '../../../engine/connection/failures.ts'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
@@ -15,7 +15,7 @@ import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
-import { leastLagSeconds } from '../../../kube/backup/folders.ts'
+import { minClockLagSeconds } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
@@ -25,21 +25,21 @@ import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
 import { findUsedBuilds, pinBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { refuseDuringDrill } from '../../steps/drill-record.ts'
-import { tryRead } from '../../steps/host-data.ts'
+import { tryReadOn } from '../../steps/host-data.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
-import { defaultFile, recordBackup } from './history.ts'
 import {
   addressOf,
-  exportOf,
-  measure,
-  needSpace,
+  archiveSectionOf,
+  nfsExportOf,
   pathsOf,
   playTasks,
-  sectionOf,
+  readDiskUsage,
+  requireFreeSpace,
   showFolder,
   type Volume,
   volumeFolders,
-} from './parts.ts'
+} from './common.ts'
+import { defaultFile, recordBackup } from './history.ts'
 import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts'
 
 export interface BackupOptions {
@@ -83,13 +83,13 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   const hasVolumes = options.volumes !== false
   const folders = hasVolumes ? volumeFolders(run, await findRetiredFolders(run)) : []
   const found = await findVolumes(run, folders, options)
-  const exported = found.findLast(({ path }) => path === exportOf(run)?.path)
+  const exported = found.findLast(({ path }) => path === nfsExportOf(run)?.path)
   const volumes = exported ? [...found.filter(volume => volume !== exported), exported] : found
-  const storageAddress = addressOf(run, exported ?? exportOf(run))
+  const storageAddress = addressOf(run, exported ?? nfsExportOf(run))
   const sizes = new Map([[controlPlaneSection, etcdBytes]])
-  for (const volume of volumes) sizes.set(sectionOf(volume), volume.diskBytes)
+  for (const volume of volumes) sizes.set(archiveSectionOf(volume), volume.diskBytes)
   const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
-  needSpace('this machine', file, bytes, await freeBytesAt(file))
+  requireFreeSpace('this machine', file, bytes, await freeBytesAt(file))
   const omitted = hasVolumes ? await findOmittedVolumes(run, folders) : []
 
   // Filled while the sections are packed, before the archive's index is written.
@@ -152,8 +152,8 @@ async function findSources(run: Run) {
   const candidates = external.includes(member) ? controlPlanes : [member]
   const { host: controlPlane, output } = await readOnFirst(run, candidates, identityScript, 'has a control plane')
   const path = `${nodePaths().etcdMember}/snap`
-  const { diskBytes = 0, freeBytes } = await measure(run, { host: member, path })
-  needSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
+  const { diskBytes = 0, freeBytes } = await readDiskUsage(run, { host: member, path })
+  requireFreeSpace(member, 'a snapshot of etcd', 2 * diskBytes, freeBytes)
   return { sources: { controlPlane, member }, etcdBytes: diskBytes, ...parseIdentity(output) }
 }
 
@@ -181,7 +181,7 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
   for (const host of hosts) {
     const reading = run.reach().readOn(host, script, 60)
     const answer = await reading.catch((error: Error) => {
-      if (error instanceof LockedOut) throw error
+      if (error instanceof LockedOutError) throw error
       return unknown(error.message)
     })
     if (answer.is === 'present') return { host, output: answer.state }
@@ -204,7 +204,7 @@ async function findVolumes(
   if (down)
     throw backupImpossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
-    const { diskBytes } = await measure(run, volume)
+    const { diskBytes } = await readDiskUsage(run, volume)
     return diskBytes === undefined ? [] : [{ ...volume, diskBytes }]
   })
   return (await Promise.all(measured)).flat()
@@ -217,8 +217,8 @@ const backupImpossible = (message: string, cause: string, next: string): Andamio
 async function readClockLags(run: Run, hosts: readonly string[]): Promise<Record<string, number>> {
   const lags = hosts.map(async host => {
     const requestedAt = Math.floor(Date.now() / 1000)
-    const behind = requestedAt - Number(await tryRead(run, host, 'date +%s'))
-    return behind >= leastLagSeconds ? [[host, behind + 1] as const] : []
+    const behind = requestedAt - Number(await tryReadOn(run, host, 'date +%s'))
+    return behind >= minClockLagSeconds ? [[host, behind + 1] as const] : []
   })
   return Object.fromEntries((await Promise.all(lags)).flat())
 }
@@ -245,6 +245,6 @@ async function sectionsOf(
     run.hostWriter(sources.member),
   ])
   const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
-  for (const volume of volumes) sections.set(sectionOf(volume), () => pack(volume))
+  for (const volume of volumes) sections.set(archiveSectionOf(volume), () => pack(volume))
   return sections
 }

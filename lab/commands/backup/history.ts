@@ -8,8 +8,8 @@ import * as z from 'zod'
 import { readPrivateJson, writePrivateFile } from '../../../engine/pki/authority.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
-import { counted, shortened } from '../../../engine/report/text.ts'
-import { opensWith } from '../../../kube/backup/archive.ts'
+import { counted, truncateList } from '../../../engine/report/text.ts'
+import { canDecrypt } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { type Build, readBuildLog } from '../../../kube/registry/builds.ts'
 
@@ -103,7 +103,7 @@ async function whyUnreadable({
   if (!found) return `its key ${key} is missing`
   const size = (await stat(file).catch(() => undefined))?.size
   if (bytes !== undefined && size !== bytes) return 'its size has changed'
-  return (await opensWith(file, found)) ? undefined : `it is damaged, or its key is not ${key}`
+  return (await canDecrypt(file, found)) ? undefined : `it is damaged, or its key is not ${key}`
 }
 
 async function findNewestReadable(backups: readonly Entry[]): Promise<Entry | undefined> {
@@ -145,7 +145,7 @@ export async function newestBackup(
     const lacking = [...[...new Set(hosts)].filter(host => hasVolumes && read && !read.includes(host)), ...omitted]
     const summary = [
       age({ time }),
-      ...(lacking.length > 0 ? [`without ${shortened(lacking, 3).join(', ')}`] : []),
+      ...(lacking.length > 0 ? [`without ${truncateList(lacking, 3).join(', ')}`] : []),
       ...(inconsistent.length > 0 ? [`perhaps inconsistent in ${inconsistent.join(', ')}`] : []),
     ].join(', ')
     return { summary, time, file, ...(key && key !== defaultKeyFile() && { key }) }

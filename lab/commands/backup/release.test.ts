@@ -8,9 +8,9 @@ import { expect, it } from 'vitest'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { controlPlaneSection, readBackup, readSection } from '../../../kube/backup/archive.ts'
 import { readKey } from '../../../kube/backup/key.ts'
-import { keysOf } from '../../../kube/backup/stored-snapshots.ts'
+import { encryptionKeyNames } from '../../../kube/backup/stored-snapshots.ts'
 import { sharedFiles } from '../../../kube/control-plane/shared-files.ts'
-import { sectionOf } from './parts.ts'
+import { archiveSectionOf } from './common.ts'
 
 it.each([
   { release: '3b60f18', chapter: 1 },
@@ -30,7 +30,7 @@ it.each([
     strict: true,
     onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
   })
-  for (const name of [controlPlaneSection, ...backup.volumes.map(sectionOf)])
+  for (const name of [controlPlaneSection, ...backup.volumes.map(archiveSectionOf)])
     for await (const chunk of readSection(backup, name)) parser.write(Buffer.from(chunk))
   parser.end()
   const files = new Map([...(await Promise.all(entries)), ...backup.state])
@@ -41,7 +41,7 @@ it.each([
   for (const path of sharedFiles) expect(read(controlPlaneSection + path)).not.toHaveLength(0)
   for (const ca of ['pki/ca', 'control-plane/etc/kubernetes/pki/ca'])
     expect(new X509Certificate(read(`${ca}.crt`)).checkPrivateKey(createPrivateKey(read(`${ca}.key`)))).toBe(true)
-  expect(keysOf(backup.encryption?.reveal() ?? '')).toEqual(['key1 (secretbox)'])
+  expect(encryptionKeyNames(backup.encryption?.reveal() ?? '')).toEqual(['key1 (secretbox)'])
   expect(read('volumes/cp/srv/volumes/db/rows').toString()).toBe('row\n')
   expect(read('volumes/nfs/mnt/nfs-share/thesis.txt').toString()).toBe(`chapter ${chapter}\n`)
 })

@@ -8,17 +8,17 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { hasHosts } from '../../../engine/play/run-parts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
-import { counted, shortened } from '../../../engine/report/text.ts'
+import { counted, truncateList } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Backup, controlPlaneSection, readBackup } from '../../../kube/backup/archive.ts'
 import { emptySectionBytes } from '../../../kube/backup/folders.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
-import { editedSince } from '../../../kube/backup/objects.ts'
+import { listEditedSince } from '../../../kube/backup/objects.ts'
 import { findSnapshot, type StoredSnapshot } from '../../../kube/backup/stored-snapshots.ts'
 import { etcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
-import { refuseForeign } from '../../../kube/kubeadm/wipe.ts'
+import { assertNotForeignNode } from '../../../kube/kubeadm/wipe.ts'
 import { expectPresent, readerOf } from '../../../kube/nodes/target.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
@@ -27,8 +27,16 @@ import { minorOf } from '../../../kube/versions.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { keepServiceSubnet } from '../../steps/service-subnet.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
+import {
+  archiveSectionOf,
+  contains,
+  nfsExportOf,
+  readDiskUsage,
+  requireFreeSpace,
+  type Volume,
+  volumeFolders,
+} from './common.ts'
 import { isEmptyBackup, newestBackup } from './history.ts'
-import { contains, exportOf, measure, needSpace, sectionOf, type Volume, volumeFolders } from './parts.ts'
 import { findNewerVolumes } from './restore-volumes.ts'
 
 export interface RestoreOptions {
@@ -41,7 +49,7 @@ export interface RestoreOptions {
 }
 
 /** The verified backup, and the hosts that receive its volumes. */
-export interface Restore {
+export interface RestorePlan {
   readonly backup: Backup
   /** The moment to which the cluster returns. */
   readonly time: Date
@@ -53,18 +61,18 @@ export interface Restore {
   readonly isEmpty: boolean
 }
 
-export const mismatch = (run: Run, { file }: Backup, cause: string, next: string): AndamioError =>
+export const mismatchError = (run: Run, { file }: Backup, cause: string, next: string): AndamioError =>
   usageError({ code: 'backup-mismatch', message: `${file} does not fit ${run.lab.file}`, cause, next })
 
-const pinVersion = (kubernetesVersion: string): string =>
+const advisePinning = (kubernetesVersion: string): string =>
   `Set vars: { kubernetes: { version: ${kubernetesVersion} } } in the inventory.`
 
 /** Verifies the backup, and that it fits the inventory. Throws `backup-mismatch` and the errors of `readBackup`. */
-export async function openRestore(run: Run, options: RestoreOptions): Promise<Restore> {
+export async function planRestore(run: Run, options: RestoreOptions): Promise<RestorePlan> {
   const backup = await readBackup(resolve(options.file), await readKey(resolve(options.key ?? defaultKeyFile())))
   const { name } = run.lab
   const refuse = (cause: string, next: string): never => {
-    throw mismatch(run, backup, cause, next)
+    throw mismatchError(run, backup, cause, next)
   }
   if (backup.lab !== name)
     refuse(
@@ -80,9 +88,9 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
   if (minorOf(kubernetesVersion) !== minorOf(version))
     refuse(
       `${snapshot?.name ?? 'it'} is of Kubernetes ${kubernetesVersion}, and the lab would run ${version}`,
-      pinVersion(kubernetesVersion),
+      advisePinning(kubernetesVersion),
     )
-  const volumes = options.volumes === false || snapshot ? [] : placeVolumes(run, backup)
+  const volumes = options.volumes === false || snapshot ? [] : mapVolumesToHosts(run, backup)
   const isEmpty = !snapshot && (await isEmptyBackup(run, backup.time))
   if (isEmpty) {
     const advice = adviseRestore({ ...run.lab, backup: await newestBackup(run) }, 'objects')
@@ -92,20 +100,20 @@ export async function openRestore(run: Run, options: RestoreOptions): Promise<Re
 }
 
 /** Maps volumes to hosts. The NFS export follows a renamed storage host; unmapped node folders are skipped. */
-function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
+function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
   const folders = volumeFolders(run)
   const hasPlace = (volume: Volume): boolean =>
     folders.some(folder => contains(folder, volume)) && !volume.path.split('/').includes('..')
   const placed = backup.volumes.flatMap(volume => {
-    const section = sectionOf(volume)
+    const section = archiveSectionOf(volume)
     const place = `${volume.path} on ${volume.host}`
     if (hasPlace(volume)) return [{ ...volume, section }]
     if (backup.sections[section]?.bytes === emptySectionBytes) return []
     if (backup.storageAddress !== undefined && volume === backup.volumes.at(-1)) {
-      const exported = exportOf(run)
+      const exported = nfsExportOf(run)
       if (exported?.path === volume.path) return [{ ...volume, ...exported, section }]
       const next = `Give the lab a storage host with vars: { nfs-server: { path: ${volume.path} } }, or give --no-volumes.`
-      throw mismatch(run, backup, `the lab has no ${place}`, next)
+      throw mismatchError(run, backup, `the lab has no ${place}`, next)
     }
     const extract = sh`age -d -i ${backup.key.file} ${backup.file} | tar -x ${section}`
     run.remind(
@@ -114,33 +122,36 @@ function placeVolumes(run: Run, backup: Backup): Restore['volumes'] {
     return []
   })
   // A backup from before a change of the storage host may have the folders of both. The export is the later one.
-  return [...new Map(placed.map(volume => [sectionOf(volume), volume])).values()]
+  return [...new Map(placed.map(volume => [archiveSectionOf(volume), volume])).values()]
 }
 
 const isRunning = (run: Run, host: string): boolean => run.found.get(host)?.is === 'running'
 
 /** Checks the running hosts. Throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
-export async function checkHosts(run: Run, { backup, volumes, snapshot, kubernetesVersion }: Restore): Promise<void> {
+export async function checkHosts(
+  run: Run,
+  { backup, volumes, snapshot, kubernetesVersion }: RestorePlan,
+): Promise<void> {
   const running = (group: string) => run.hostsIn(group).filter(host => isRunning(run, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
-    await refuseForeign(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
+    await assertNotForeignNode(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
   await refuseForeignEtcd(run)
   keepServiceSubnet(run, backup)
   // Only a pin lets the roles replace the packages of an upgraded lab.
   for (const host of running(controlPlaneGroup)) {
     const found = await readInstalled(readerOf(run.reach()), host)
     const failure = found.is === 'present' && findMissingPin(run.view(sharedTarget), found.state.kubeadm)
-    if (failure) throw usageError({ ...failure, next: pinVersion(kubernetesVersion) })
+    if (failure) throw usageError({ ...failure, next: advisePinning(kubernetesVersion) })
   }
   // The snapshot, the database that is made of it, and etcd's log.
   const etcdBytes = 2 * (snapshot?.bytes ?? backup.sections[controlPlaneSection]?.bytes ?? 0) + 128e6
   for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run, host))) {
-    const { freeBytes } = await measure(run, { host, path: `${nodePaths().ours}/restore` })
-    needSpace(host, "etcd's data", etcdBytes, freeBytes)
+    const { freeBytes } = await readDiskUsage(run, { host, path: `${nodePaths().stateDir}/restore` })
+    requireFreeSpace(host, "etcd's data", etcdBytes, freeBytes)
   }
   for (const volume of volumes.filter(({ host }) => isRunning(run, host))) {
-    const { freeBytes, diskBytes = 0 } = await measure(run, volume)
-    needSpace(volume.host, volume.path, volume.diskBytes, freeBytes + diskBytes)
+    const { freeBytes, diskBytes = 0 } = await readDiskUsage(run, volume)
+    requireFreeSpace(volume.host, volume.path, volume.diskBytes, freeBytes + diskBytes)
   }
 }
 
@@ -151,7 +162,7 @@ export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boole
 }
 
 /** What the restore destroys. Empty if the lab has no hosts. */
-export async function findLosses(run: Run, plan: Restore): Promise<readonly HostLoss[]> {
+export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly HostLoss[]> {
   const { backup, time, volumes, snapshot, isEmpty } = plan
   if (!hasHosts(run)) return []
   // If the backup is from another cluster, data older than the backup is lost too.
@@ -164,7 +175,7 @@ export async function findLosses(run: Run, plan: Restore): Promise<readonly Host
     const loss = { host, what: `the present content of ${path}`, consent: 'yes' } as const
     if (run.found.get(host)?.is === 'absent') return []
     if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
-    const { newerFiles, hasFiles } = await measure(run, volume, since, lagOf(host))
+    const { newerFiles, hasFiles } = await readDiskUsage(run, volume, since, lagOf(host))
     const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
     return hasFiles ? [{ ...loss, detail }] : []
   })
@@ -191,8 +202,8 @@ async function findObjectLosses(
   if (existsSync(restoreMarker(run))) return [lossOf('which cannot be listed')]
   try {
     const { reader } = expectPresent(await run.api(cluster), 'The cluster')
-    const edited = await editedSince(reader, since)
-    const names = edited.length > 0 ? `: ${shortened(edited, 20).join(', ')}` : ''
+    const edited = await listEditedSince(reader, since)
+    const names = edited.length > 0 ? `: ${truncateList(edited, 20).join(', ')}` : ''
     const ofVolumes = keepsFiles ? await findNewerVolumes(reader, since) : []
     return [lossOf(`with ${counted(edited.length, 'new or edited object')}${names}`), ...ofVolumes]
   } catch (error) {

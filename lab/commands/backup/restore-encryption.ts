@@ -3,11 +3,11 @@ import type { Run } from '../../../engine/play/run.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { keysOf, unusableSnapshot } from '../../../kube/backup/stored-snapshots.ts'
+import { encryptionKeyNames, unusableSnapshot } from '../../../kube/backup/stored-snapshots.ts'
 import { encryptionFlag, nodePaths } from '../../../kube/kubeadm/config.ts'
-import { encryptionConfig, identity } from '../../../kube/kubeadm/encryption-config.ts'
+import { encryptionConfig, identityProvider } from '../../../kube/kubeadm/encryption-config.ts'
 import { controlPlane } from '../../../roles/control-plane/role.ts'
-import { hasAnotherCluster, mismatch, type Restore } from './restore-checks.ts'
+import { hasAnotherCluster, mismatchError, type RestorePlan } from './restore-checks.ts'
 
 interface Candidate {
   readonly config: Secret
@@ -19,7 +19,7 @@ export interface Encryption extends Candidate {
   /** Where the API servers will read it. */
   readonly path: string
   /** The inventory names the file, so no join copies it to the other control planes. */
-  readonly isOwn: boolean
+  readonly isUserManaged: boolean
 }
 
 /**
@@ -28,33 +28,33 @@ export interface Encryption extends Candidate {
  */
 export async function chooseEncryption(
   run: Run,
-  plan: Restore,
+  plan: RestorePlan,
   { canWait = false } = {},
 ): Promise<Encryption | undefined> {
   const { backup, snapshot } = plan
   const [host = ''] = run.hostsIn(controlPlaneGroup)
   const named = run.view(host).varsOf(controlPlane).apiServerFlags[encryptionFlag]
-  const isOwn = named !== undefined
-  const path = isOwn ? String(named) : nodePaths().encryption
+  const isUserManaged = named !== undefined
+  const path = isUserManaged ? String(named) : nodePaths().encryption
   const { encryptionFile = path } = backup
-  if (!isOwn && encryptionFile !== path) {
+  if (!isUserManaged && encryptionFile !== path) {
     const next = `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${encryptionFile} } }, and add its folder to apiServerMounts.`
-    throw mismatch(
+    throw mismatchError(
       run,
       backup,
       `its Secrets are encrypted with ${encryptionFile}, which the inventory does not name`,
       next,
     )
   }
-  if (!isOwn && !snapshot) return undefined
+  if (!isUserManaged && !snapshot) return undefined
 
   const needed = snapshot?.keys ?? []
-  const [best] = (await findCandidates(run, plan, path, isOwn))
-    .map(one => ({ ...one, missing: needed.filter(key => !keysOf(one.config.reveal()).includes(key)) }))
+  const [best] = (await findCandidates(run, plan, path, isUserManaged))
+    .map(one => ({ ...one, missing: needed.filter(key => !encryptionKeyNames(one.config.reveal()).includes(key)) }))
     .sort((a, b) => a.missing.length - b.missing.length)
   if (!best) {
     const cause = `neither the backup nor a control plane has ${path}, the key of the Secrets`
-    if (!canWait) throw mismatch(run, backup, cause, `Copy that file to ${host}, then run the same command again.`)
+    if (!canWait) throw mismatchError(run, backup, cause, `Copy that file to ${host}, then run the same command again.`)
     run.emit({
       type: 'notice',
       level: 'warning',
@@ -66,20 +66,20 @@ export async function chooseEncryption(
   if (snapshot && missing.length > 0) {
     const cause = `it has Secrets that are stored with ${missing.join(', ')}, which neither the backup nor the hosts have`
     // Our key rotation purges etcd. After a manual one, etcd's file keeps traces of a key that no Secret needs.
-    if (!isOwn || missing.length === needed.length)
+    if (!isUserManaged || missing.length === needed.length)
       throw unusableSnapshot(snapshot.name, cause, 'Give a backup that was made while that key was in use.')
     const what = `any Secrets that the snapshot still stores with ${missing.join(', ')}`
     await run.consent([{ host, what, detail: `which ${found.source} lacks`, consent: 'yes' }])
   }
-  return { ...found, path, isOwn }
+  return { ...found, path, isUserManaged }
 }
 
 /** The most likely first. */
 async function findCandidates(
   run: Run,
-  { backup, snapshot }: Restore,
+  { backup, snapshot }: RestorePlan,
   path: string,
-  isOwn: boolean,
+  isUserManaged: boolean,
 ): Promise<readonly Candidate[]> {
   async function read(host: string, file: string): Promise<readonly Candidate[]> {
     const answer = await run.reach().readOn(host, sh`cat ${file}`)
@@ -89,15 +89,15 @@ async function findCandidates(
   // A restore moves etcd's folder aside together with a copy of /etc/kubernetes.
   const beside = ['/encryption.yaml', path.replace(/^\/etc/, '')]
   // Earlier releases saved only our file, even if the API server used another.
-  const saved = isOwn && backup.encryptionFile === undefined ? undefined : backup.encryption
+  const saved = isUserManaged && backup.encryptionFile === undefined ? undefined : backup.encryption
   // Every andamio cluster names its first key key1, so another cluster's key would match by mistake.
-  const holders = !isOwn && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
-  const plain = new Secret(encryptionConfig([{ name: identity }]), { mixed: true })
+  const holders = !isUserManaged && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
+  const plain = new Secret(encryptionConfig([{ name: identityProvider }]), { mixed: true })
   const found = await Promise.all([
     ...(snapshot ? beside.map(file => read(snapshot.host, snapshot.path + file)) : []),
     saved ? [{ config: saved, source: 'the backup' }] : [],
     ...holders.map(host => read(host, path)),
-    isOwn ? [] : [{ config: plain, source: 'a cluster without encryption' }],
+    isUserManaged ? [] : [{ config: plain, source: 'a cluster without encryption' }],
   ])
   return found.flat()
 }

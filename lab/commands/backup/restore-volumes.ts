@@ -9,8 +9,8 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import { locateVolume, showLocation, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { localFolder, sharedFolder } from '../../../systems/volumes/system.ts'
-import { isOnHost, listVolumes, tryRead } from '../../steps/host-data.ts'
-import { exportOf, type Volume } from './parts.ts'
+import { isOnHost, listVolumes, tryReadOn } from '../../steps/host-data.ts'
+import { nfsExportOf, type Volume } from './common.ts'
 
 const isProvisioned = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.['pv.kubernetes.io/provisioned-by']?.startsWith('andamio.dev/') ?? false
@@ -34,13 +34,13 @@ export async function findNewerVolumes(reader: ClusterReader, since: Date): Prom
 export async function remindOfMismatches(run: Run): Promise<void> {
   const volumes = await listVolumes(run)
   if (!volumes) return
-  const exported = exportOf(run)
+  const exported = nfsExportOf(run)
   const parents: readonly Volume[] = [
     ...run.hostsIn('cluster').map(host => ({ host, path: localFolder })),
     ...(exported ? [{ host: exported.host, path: join(exported.path, sharedFolder) }] : []),
   ]
   const mismatches = parents.map(async ({ host, path }) => {
-    const listed = await tryRead(run, host, sh`[ ! -d ${path} ] || find -H ${path} -mindepth 1 -maxdepth 1 -type d`)
+    const listed = await tryReadOn(run, host, sh`[ ! -d ${path} ] || find -H ${path} -mindepth 1 -maxdepth 1 -type d`)
     const own = volumes.filter(volume => isOnHost(run, volume, host) && dirname(folderOf(volume)) === path)
     return listed === undefined ? [] : describeMismatches(host, own, listed.split('\n').filter(Boolean))
   })

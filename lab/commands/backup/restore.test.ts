@@ -6,8 +6,8 @@ import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { type Contents, writeBackup } from '../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../kube/backup/key.ts'
 import { versions } from '../../../kube/versions.ts'
-import { inProcess } from '../../testing/in-process.ts'
-import { ownInventory } from '../../testing/own-inventory.ts'
+import { runInProcess } from '../../testing/in-process.ts'
+import { writeUniqueInventory } from '../../testing/own-inventory.ts'
 import { recordBackup } from './history.ts'
 
 const folder = useEmptyFolder()
@@ -15,7 +15,7 @@ let lab: { readonly lab: string; readonly file: string }
 const at = (path: string): string => join(folder, path)
 
 beforeEach(async () => {
-  lab = await ownInventory()
+  lab = await writeUniqueInventory()
   await createKey(at('config/andamio/backup.key'))
 })
 
@@ -36,7 +36,7 @@ async function write(differing: Partial<Contents> = {}): Promise<void> {
 }
 
 const run = (playbook: string, ...args: string[]) =>
-  inProcess(playbook, ['--inventory', lab.file, ...args], {
+  runInProcess(playbook, ['--inventory', lab.file, ...args], {
     XDG_STATE_HOME: at('state'),
     XDG_CONFIG_HOME: at('config'),
     XDG_DATA_HOME: at('data'),

@@ -15,7 +15,7 @@ import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { readSection } from '../../../kube/backup/archive.ts'
 import { unpackFolder } from '../../../kube/backup/folders.ts'
 import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
-import { releaseNodes } from '../../../kube/backup/objects.ts'
+import { markNodesRestored } from '../../../kube/backup/objects.ts'
 import {
   clearNode,
   installEncryption,
@@ -29,9 +29,9 @@ import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/et
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/export-move.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
+import { addressOf, nfsExportOf, pathsOf, playTasks, showFolder, type Task } from './common.ts'
 import { findInconsistent, recordBackup } from './history.ts'
-import { addressOf, exportOf, pathsOf, playTasks, showFolder, type Task } from './parts.ts'
-import { checkHosts, findLosses, openRestore, type Restore, type RestoreOptions } from './restore-checks.ts'
+import { checkHosts, findLosses, planRestore, type RestoreOptions, type RestorePlan } from './restore-checks.ts'
 import { chooseEncryption, type Encryption } from './restore-encryption.ts'
 import { remindOfMismatches } from './restore-volumes.ts'
 
@@ -55,7 +55,7 @@ export interface RestoreSteps {
 }
 
 export function restore(options: RestoreOptions): RestoreSteps {
-  let plan: Restore
+  let plan: RestorePlan
   let initHost: string
   let encryption: Encryption | undefined
   const step = (plays: readonly string[], perform: Step['perform']): Step => {
@@ -65,7 +65,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
     begin: step([titles.state], async run => {
       run.gate.storesProtection = true
       run.gate.isRestoring = true
-      plan = await openRestore(run, options)
+      plan = await planRestore(run, options)
       await checkSkippedVolumes(run, plan)
       await checkHosts(run, plan)
       encryption = await chooseEncryption(run, plan, { canWait: true })
@@ -83,7 +83,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
       initHost = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
       await replaceCluster(run, plan, initHost, member)
-      if (encryption) await restoreEncryption(run, encryption, encryption.isOwn ? controlPlanes : [initHost])
+      if (encryption) await restoreEncryption(run, encryption, encryption.isUserManaged ? controlPlanes : [initHost])
       await restoreVolumes(run, plan)
     }),
     afterControlPlane: step([titles.adapt], async run => {
@@ -96,7 +96,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
 }
 
 /** A restore without volumes relies on those of the hosts. */
-async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
+async function checkSkippedVolumes(run: Run, { backup, volumes }: RestorePlan): Promise<void> {
   run.setFact(fillsExportFact, volumes.length > 0)
   if (volumes.length > 0) return
   await refuseLostExport(run)
@@ -108,7 +108,7 @@ async function checkSkippedVolumes(run: Run, { backup, volumes }: Restore): Prom
   )
 }
 
-async function confirm(run: Run, plan: Restore): Promise<void> {
+async function confirm(run: Run, plan: RestorePlan): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
   const intact = `${file} is intact: a backup of ${time}, with Kubernetes ${kubernetesVersion}.`
   const inconsistent = plan.backup.inconsistent?.map(showFolder) ?? (await findInconsistent(run, time))
@@ -125,7 +125,7 @@ async function confirm(run: Run, plan: Restore): Promise<void> {
   await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...warnings].join('\n'), byName: true })
 }
 
-function restoreState(run: Run, { backup }: Restore, { snapshot, volumes = true }: RestoreOptions): Promise<void> {
+function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = true }: RestoreOptions): Promise<void> {
   const flags = [
     ...['--key', backup.key.file],
     ...(snapshot ? ['--snapshot', snapshot] : volumes ? [] : ['--no-volumes']),
@@ -157,7 +157,7 @@ async function chooseMember(run: Run): Promise<string> {
   return hosts[0] as string
 }
 
-async function stage(run: Run, { backup, snapshot, time }: Restore, member: string): Promise<void> {
+async function stage(run: Run, { backup, snapshot, time }: RestorePlan, member: string): Promise<void> {
   async function perform(): Promise<void> {
     const file = snapshot && { ...snapshot, on: await run.hostWriter(snapshot.host) }
     await stageEtcd(await run.hostWriter(member), run.view(member).lab.addressOf(member).now(), backup, file)
@@ -170,7 +170,12 @@ async function stage(run: Run, { backup, snapshot, time }: Restore, member: stri
  * Every node is reset and joins again, so a restore in place is the same as one onto new hosts. The `initHost` of the
  * control plane gets the keys and the `member` of etcd the data; with stacked etcd they are one host.
  */
-async function replaceCluster(run: Run, { backup, time }: Restore, initHost: string, member: string): Promise<void> {
+async function replaceCluster(
+  run: Run,
+  { backup, time }: RestorePlan,
+  initHost: string,
+  member: string,
+): Promise<void> {
   const taskOn = (target: string, id: string, change: Change, work: (on: HostShell) => Promise<void>): Task => ({
     target,
     kind: 'restore',
@@ -207,7 +212,7 @@ function restoreEncryption(run: Run, { path, config, source }: Encryption, hosts
   return playTasks(run, titles.encryption, hosts.map(taskOn))
 }
 
-function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
+function restoreVolumes(run: Run, { backup, volumes }: RestorePlan): Promise<void> {
   const tasks = volumes.map((volume): Task => {
     const { host, path, diskBytes, section } = volume
     return {
@@ -221,7 +226,7 @@ function restoreVolumes(run: Run, { backup, volumes }: Restore): Promise<void> {
   return playTasks(run, titles.volumes, tasks)
 }
 
-function adaptCluster(run: Run, { backup }: Restore, initHost: string): Promise<void> {
+function adaptCluster(run: Run, { backup }: RestorePlan, initHost: string): Promise<void> {
   const api = () => run.apiWriter(cluster, cluster.name)
   const webhooks: Task = {
     target: cluster.name,
@@ -241,9 +246,9 @@ function adaptCluster(run: Run, { backup }: Restore, initHost: string): Promise<
     kind: 'restore',
     id: 'nodes',
     changes: [{ attribute: 'nodes', before: null, after: 'released, so that their hosts can join again' }],
-    perform: async () => releaseNodes(await api(), initHost),
+    perform: async () => markNodesRestored(await api(), initHost),
   }
-  const [before, after] = [backup.storageAddress, addressOf(run, exportOf(run))]
+  const [before, after] = [backup.storageAddress, addressOf(run, nfsExportOf(run))]
   if (!before || !after || before === after) return playTasks(run, titles.adapt, [webhooks, nodes])
   const volumes: Task = {
     target: cluster.name,

@@ -2,26 +2,26 @@
 import { AndamioError } from '../../../engine/errors.ts'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import { truncateList } from '../../../engine/report/text.ts'
 import type { HostShell } from '../../../engine/resource/host-shell.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { packFolder, recallDelegations } from '../../../kube/backup/folders.ts'
-import { volumesOutside } from '../../../kube/backup/objects.ts'
+import { listVolumesOutside } from '../../../kube/backup/objects.ts'
 import {
   copyPaths,
   copyVolume,
   folderOfCopy,
-  hasRoomForCopy,
+  hasSpaceForCopy,
   removeCopy,
   type Writers,
   writersScript,
 } from '../../../kube/backup/volume-copy.ts'
 import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { findDataFolders, listVolumes, nodeFolders, tryRead } from '../../steps/host-data.ts'
-import { addressOf, exportOf, sectionOf, type Volume } from './parts.ts'
+import { findDataFolders, listVolumes, nodeFolders, tryReadOn } from '../../steps/host-data.ts'
+import { addressOf, archiveSectionOf, nfsExportOf, type Volume } from './common.ts'
 
 /** Finds data folders on hosts that have left the inventory. The next `up` deletes them. */
 export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
@@ -42,13 +42,13 @@ export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
 
 /** Returns the volumes outside these folders, and warns about them. */
 export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): Promise<string[]> {
-  const isExport = ({ path }: Volume): boolean => path === exportOf(run)?.path
+  const isExport = ({ path }: Volume): boolean => path === nfsExportOf(run)?.path
   const places = folders.flatMap(folder => [
     `${addressOf(run, folder)}:${folder.path}`,
     ...(isExport(folder) ? [] : [folder.path]),
   ])
   try {
-    const others = await volumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
+    const others = await listVolumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
     const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
     if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
     return [...others]
@@ -77,7 +77,7 @@ export async function* packVolume(
   }
   function warnOfChanges(paths: readonly string[]): void {
     if (paths.length > 0)
-      warn(`Changed on ${host} while being copied, and may be inconsistent: ${shortened(paths, 5).join(', ')}.`)
+      warn(`Changed on ${host} while being copied, and may be inconsistent: ${truncateList(paths, 5).join(', ')}.`)
   }
   const writers = await findWriters(run, volume)
   const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined
@@ -89,7 +89,7 @@ export async function* packVolume(
       const text = `The pods that write to ${path} on ${host} were paused for ${pauseSeconds.toFixed(1)} s.`
       run.emit({ type: 'notice', level: 'info', text, data: { host, folder: path, pauseSeconds } })
       warnOfChanges(changed)
-      yield* packFolder(on, sh`cd ${folderOfCopy()}`, sectionOf(volume))
+      yield* packFolder(on, sh`cd ${folderOfCopy()}`, archiveSectionOf(volume))
     } finally {
       // After a lost connection, the next backup removes it.
       await removeCopy(on, { trims: run.lab.provider === 'local' }).catch(() => undefined)
@@ -102,7 +102,9 @@ export async function* packVolume(
         'start. Free some space there, or scale the database to 0, and back up again.',
     )
   const changed: string[] = []
-  yield* packFolder(on, `${sh`cd ${path}`}\n${recallDelegations}`, sectionOf(volume), file => changed.push(path + file))
+  yield* packFolder(on, `${sh`cd ${path}`}\n${recallDelegations}`, archiveSectionOf(volume), file =>
+    changed.push(path + file),
+  )
   warnOfChanges(changed)
 }
 
@@ -114,14 +116,14 @@ const spareBytes = 5e8
 
 /** Names the machine that lacks space for the copy. This machine may have to hold both copy and archive. */
 async function findFullDisk(run: Run, on: HostShell, bytes: number, archiveBytes: number): Promise<string | undefined> {
-  if (!(await hasRoomForCopy(on, bytes))) return on.host
+  if (!(await hasSpaceForCopy(on, bytes))) return on.host
   const isFullHere = hasDisksHere(run) && (await freeBytesAt(run.stateFolder)) < bytes + archiveBytes + spareBytes
   return isFullHere ? 'This machine' : undefined
 }
 
 function isExported(run: Run, { host, path }: Volume): boolean {
   if (retiredHosts(run).includes(host)) return !nodeFolders(run, host).some(folder => folder.path === path)
-  return host === exportOf(run)?.host && path === exportOf(run)?.path
+  return host === nfsExportOf(run)?.host && path === nfsExportOf(run)?.path
 }
 
 /** Any node may write to the NFS export. Writes of an unreachable node show up as changes in the last copy pass. */
@@ -129,7 +131,7 @@ async function findWriters(run: Run, { host, path }: Volume): Promise<readonly W
   const nfs = isExported(run, { host, path })
   const nodes = new Set([host, ...(nfs ? [...run.reach().hostsOf('cluster'), ...retiredHosts(run)] : [])])
   const found = [...nodes].map(async node => {
-    const output = await tryRead(run, node, writersScript({ folder: node === host ? path : undefined, nfs }))
+    const output = await tryReadOn(run, node, writersScript({ folder: node === host ? path : undefined, nfs }))
     const cgroups = output?.split('\n').filter(Boolean) ?? []
     return cgroups.length > 0 ? [{ node: await run.hostWriter(node), cgroups }] : []
   })

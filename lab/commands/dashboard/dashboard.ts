@@ -1,7 +1,7 @@
 import { usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
-import { unprivileged } from '../../../engine/play/ports.ts'
+import { toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
@@ -35,7 +35,7 @@ export function dashboard(minutes = '60'): Step {
       const { token, expirationTimestamp: expires } = await cluster.createToken(viewer, Number(minutes) * 60)
       const isDirect = await run.ports.isDirect(ingress.target, httpsPort)
       const host = `monitoring.${domainOf(run.view(sharedTarget))}`
-      const url = `https://${host}${isDirect ? '' : `:${unprivileged(httpsPort)}`}/#workloads`
+      const url = `https://${host}${isDirect ? '' : `:${toUnprivilegedPort(httpsPort)}`}/#workloads`
       const forwarding = `Only SSH reaches the lab: let ${host} resolve to 127.0.0.1, and keep this running: ${commandFor(run.lab, 'forward')}`
       const lines = [
         ...(isDirect ? [] : [forwarding]),

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import type { Check } from '../../../engine/play/checks.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
-import { inProcess } from '../../testing/in-process.ts'
-import { confirmDemo, present } from './demo.ts'
+import { runInProcess } from '../../testing/in-process.ts'
+import { confirmDemo, runScenes } from './demo.ts'
 
 const folder = useEmptyFolder()
 const inventory = join(folder, 'lab.yaml')
@@ -27,11 +27,11 @@ const scenes: readonly Check[] = [
   { id: 'S1-A10', title: 'A client connects', look: async () => 'as shown' },
 ]
 const show = (...args: readonly string[]) =>
-  inProcess(
+  runInProcess(
     'demo',
     ['--inventory', inventory, ...args],
     { XDG_STATE_HOME: join(folder, 'state'), HOME: folder },
-    () => [{ title: 'Show', roles: [], groups: [], perform: run => present(run, scenes, false) }],
+    () => [{ title: 'Show', roles: [], groups: [], perform: run => runScenes(run, scenes, false) }],
   )
 
 it('prints commands and tables under the title of each scene, and continues after a failed one', async () => {
@@ -57,7 +57,7 @@ it('refuses --pause without a terminal before anything is done', async () => {
     process.stdin.isTTY = terminal
   })
   const env = { XDG_STATE_HOME: join(folder, 'state'), HOME: folder }
-  const { exit, stdout } = await inProcess('demo', ['--inventory', inventory, '--yes', '--pause'], env)
+  const { exit, stdout } = await runInProcess('demo', ['--inventory', inventory, '--yes', '--pause'], env)
   expect([exit, stdout]).toEqual([64, expect.stringContaining('--pause needs a terminal')])
 })
 

@@ -1,11 +1,11 @@
 import { type AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
 import { type Check, runChecks } from '../../../engine/play/checks.ts'
-import { agrees } from '../../../engine/play/confirm.ts'
-import { ask } from '../../../engine/play/prompt.ts'
+import { promptYesNo } from '../../../engine/play/confirm.ts'
+import { promptUser } from '../../../engine/play/prompt.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
-import { chosenSystems, numbered, withLab } from '../../inventory/lab-systems.ts'
+import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 
 interface Show {
@@ -25,7 +25,7 @@ export const confirmDemo = ({ pause, system }: Show): Step =>
       if (warnings.length === 0) throw nothingToShow(run, system)
       if (pause && !process.stdin.isTTY) throw noTerminal()
       if (run.options.yes) return
-      if (await agrees(`${warnings.join('\n')} Continue? [yes/no] `, run.signal)) return
+      if (await promptYesNo(`${warnings.join('\n')} Continue? [yes/no] `, run.signal)) return
       throw usageError({ code: 'not-confirmed', message: 'Nothing was done', next: 'Run again, or give --yes.' })
     },
   })
@@ -53,19 +53,19 @@ export function demo({ keep, pause, system: name }: Show & { readonly keep: bool
       const shown = chosenSystems(run, name).filter(({ use }) => use.shows !== undefined)
       const folders = shown.flatMap(({ system, use }) => use.manifests ?? [system.name])
       await run.consent(await findPodData(run, 'none', folders))
-      await withLab(run, keep, async labFor => {
+      await withCheckContext(run, keep, async labFor => {
         for (const { system } of shown)
-          if (system.demo) await present(run, numbered(system, await system.demo(labFor(system))), pause)
+          if (system.demo) await runScenes(run, withDefaultIds(system, await system.demo(labFor(system))), pause)
       })
     },
   })
 }
 
 /** Runs every scene under its own heading, also after a failure; the run fails if any of them did. */
-export async function present(run: Run, scenes: readonly Check[], pause: boolean): Promise<void> {
+export async function runScenes(run: Run, scenes: readonly Check[], pause: boolean): Promise<void> {
   let failed = 0
   for (const [number, scene] of scenes.filter(({ skip }) => skip === undefined).entries()) {
-    if (pause && number > 0) await ask('Press Enter for the next scene ', run.signal)
+    if (pause && number > 0) await promptUser('Press Enter for the next scene ', run.signal)
     failed += await withPlay(run, scene.title, [], () => runChecks(run, [scene]))
   }
   if (failed > 0) throw new RunStopped(exitCode.failed)

@@ -8,7 +8,7 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
 import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
 import { counted } from '../../../engine/report/text.ts'
-import { forLog } from '../../../engine/shell/redact.ts'
+import { sanitizeForLog } from '../../../engine/shell/redact.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -49,7 +49,7 @@ export function diagnose(file: string | undefined): Step {
     async perform(run: Run): Promise<void> {
       const path = resolve(file ?? `andamio-${run.lab.name}-diagnose.tar.gz`)
       await refuseUnwritable(path)
-      const gathered = await gather(run)
+      const gathered = await gatherDiagnostics(run)
       const missing = describeMissing(gathered)
       if (gathered.every(({ why }) => why !== undefined)) throw nothingToGather(run, missing)
       const entries = gathered
@@ -66,10 +66,10 @@ export function diagnose(file: string | undefined): Step {
 }
 
 /** What the archive holds, before secrets are masked. */
-export const gather = (run: Run): Promise<readonly Gathered[]> =>
+export const gatherDiagnostics = (run: Run): Promise<readonly Diagnostics[]> =>
   Promise.all([...run.lab.hosts.map(({ name }) => gatherHost(run, name)), gatherCluster(run)])
 
-export interface Gathered {
+export interface Diagnostics {
   readonly from: string
   readonly parts: readonly Part[]
   /** Why nothing was collected here; the parts then contain only that. */
@@ -77,7 +77,7 @@ export interface Gathered {
 }
 
 /** `worker1, worker2 (absent), cluster (there is none)`; empty if nothing is missing. */
-function describeMissing(gathered: readonly Gathered[]): string {
+function describeMissing(gathered: readonly Diagnostics[]): string {
   const byReason = new Map<string, string[]>()
   for (const { from, why } of gathered) if (why !== undefined) byReason.set(why, [...(byReason.get(why) ?? []), from])
   return [...byReason].map(([why, names]) => `${names.join(', ')} (${why})`).join(', ')
@@ -100,7 +100,7 @@ interface Part {
 }
 
 /** Collects the files of a host; the reason if it does not answer. */
-async function gatherHost(run: Run, host: string): Promise<Gathered> {
+async function gatherHost(run: Run, host: string): Promise<Diagnostics> {
   const found = run.found.get(host) ?? { is: 'absent' }
   if (found.is !== 'running')
     return nothingGathered(`hosts/${host}`, host, found.is === 'unknown' ? found.why : found.is, found)
@@ -118,13 +118,13 @@ async function gatherHost(run: Run, host: string): Promise<Gathered> {
   }
 }
 
-const nothingGathered = (folder: string, from: string, why: string, state: unknown): Gathered => ({
+const nothingGathered = (folder: string, from: string, why: string, state: unknown): Diagnostics => ({
   from,
   why,
   parts: [{ path: `${folder}/none.txt`, content: JSON.stringify(state) }],
 })
 
-function notReached(folder: string, from: string, error: unknown): Gathered {
+function notReached(folder: string, from: string, error: unknown): Diagnostics {
   const failure = failureOf(error)
   const parts = [{ path: `${folder}/not-reached.txt`, content: JSON.stringify(failure, undefined, 2) }]
   return { from, why: failure.cause ?? failure.message, parts }
@@ -138,7 +138,7 @@ const kinds = [
   { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },
 ]
 
-async function gatherCluster(run: Run): Promise<Gathered> {
+async function gatherCluster(run: Run): Promise<Diagnostics> {
   try {
     const session = await run.api(cluster)
     if (session.is !== 'present')
@@ -177,7 +177,7 @@ function logsOf(reader: ClusterReader, { metadata, status }: Pod): Promise<Part>
 
 /** Masks secrets unknown to this run by pattern: private keys, bootstrap tokens and bearer tokens. */
 function maskSecrets(text: string): string {
-  return forLog(text)
+  return sanitizeForLog(text)
     .replace(/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g, '***')
     .replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, '***')
     .replace(/\beyJ[\w-]{10,}\.[\w-]{10,}\.[\w-]+/g, '***')

@@ -10,15 +10,15 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { AndamioError } from '../../../engine/errors.ts'
-import { openAuthority } from '../../../engine/pki/authority.ts'
+import { openCa } from '../../../engine/pki/authority.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder, useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
-import { inProcess } from '../../testing/in-process.ts'
+import { runInProcess } from '../../testing/in-process.ts'
 import { doctor } from './doctor.ts'
-import { daysOf, findDuplicates, newerPatches } from './hosts.ts'
+import { daysUntilExpiry, findDuplicates, newerPatches } from './hosts.ts'
 import { listening, requiredLinks, udpProbeScript } from './network.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
@@ -46,7 +46,7 @@ const passing: Step = { title: 'Nothing', roles: [], groups: [], perform: async 
 async function look(hosts: string, plays: readonly Step[] = [passing], args: readonly string[] = []) {
   await writeFile(path('lab.yaml'), `lab: ill\nprovider: static\nhosts:\n${hosts}`)
   const env = { XDG_STATE_HOME: path('state'), XDG_CACHE_HOME: path('cache'), HOME: home }
-  const ended = await inProcess('doctor', ['--inventory', path('lab.yaml'), ...args], env, () => [doctor(plays)])
+  const ended = await runInProcess('doctor', ['--inventory', path('lab.yaml'), ...args], env, () => [doctor(plays)])
   return { ...ended, stdout: ended.stdout.replaceAll(folder, '') }
 }
 
@@ -87,13 +87,13 @@ it('writes findings to --json and --junit', async () => {
 })
 
 it('reports when certificates of the lab expire', async () => {
-  const { certificate } = await openAuthority(path('state/andamio/ill'), 'ill')
+  const { certificate } = await openCa(path('state/andamio/ill'), 'ill')
   expect((await look(one())).stdout).toMatch(
     /own certificates are valid: 1 certificate, the first expires in \d{3,} days/,
   )
-  expect(daysOf('a.crt', Buffer.from(certificate), new Date('2100-01-01'))[0]).toBeLessThan(0)
-  expect(daysOf('a.crt', Buffer.from('no certificate'))).toEqual([])
-  expect(daysOf('a.gpg', Buffer.from('no keyring'))).toEqual([])
+  expect(daysUntilExpiry('a.crt', Buffer.from(certificate), new Date('2100-01-01'))[0]).toBeLessThan(0)
+  expect(daysUntilExpiry('a.crt', Buffer.from('no certificate'))).toEqual([])
+  expect(daysUntilExpiry('a.gpg', Buffer.from('no keyring'))).toEqual([])
 })
 
 it('names newer patches of the minor that a host has, and no newer minor', () => {

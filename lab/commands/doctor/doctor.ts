@@ -1,4 +1,4 @@
-import { LockedOut } from '../../../engine/connection/failures.ts'
+import { LockedOutError } from '../../../engine/connection/failures.ts'
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import { type Check, connectHosts, runChecks } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -49,7 +49,7 @@ export function doctor(plays: readonly Step[]): Step {
 async function findLockout(run: Run): Promise<Failure | undefined> {
   const [host] = [...run.found].find(([, found]) => found.is === 'running' && found.endpoint.findLockout) ?? []
   const error = host && (await run.session(host).catch((error: unknown) => error))
-  return error instanceof LockedOut ? error.failure : undefined
+  return error instanceof LockedOutError ? error.failure : undefined
 }
 
 const hasFailed = ({ failures, counts }: Run): boolean =>

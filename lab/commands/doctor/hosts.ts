@@ -8,12 +8,12 @@ import { compareVersions, dpkgProbe, type PackagesState } from '../../../engine/
 import { expiries } from '../../../engine/resources/openpgp.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { newestPatch, upstreamVersion } from '../../../kube/package-lists.ts'
-import { architectureOf, type Offer, offerFact, type Platform } from '../../../kube/upstream.ts'
+import { architectureOf, type PackageLists, type Platform, packageListsFact } from '../../../kube/upstream.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { reachableHosts } from './machine.ts'
 
 /** Minimum that kubeadm requires of a control plane. */
-const controlPlaneNeeds = { cpus: 2, memoryBytes: 1700 * 2 ** 20 }
+const controlPlaneMinimum = { cpus: 2, memoryBytes: 1700 * 2 ** 20 }
 const warnDays = 30
 
 /** Pairs of hosts that report the same value, each with that value. */
@@ -61,7 +61,7 @@ export const hostChecks: readonly Check[] = [
       if (first === undefined) return noneRunning
       const [host, { cpus, memoryBytes }] = first
       const has = `${host} has ${counted(cpus, 'CPU')} and ${Math.round(memoryBytes / 2 ** 20)} MiB`
-      const small = cpus < controlPlaneNeeds.cpus || memoryBytes < controlPlaneNeeds.memoryBytes
+      const small = cpus < controlPlaneMinimum.cpus || memoryBytes < controlPlaneMinimum.memoryBytes
       const ignored = run.lab.vars[controlPlaneGroup]?.ignorePreflightErrors
       const next =
         'Give it 2 CPUs and 1,700 MiB; kubeadm refuses less, unless ignorePreflightErrors names NumCPU and Mem.'
@@ -112,7 +112,7 @@ for file in /etc/kubernetes/pki/*.crt /etc/kubernetes/pki/etcd/*.crt /etc/apt/ke
 done`
 
 async function findNewerPatches(run: Run, host: string): Promise<readonly string[]> {
-  const offer = run.view(host).lab.fact(offerFact).value
+  const offer = run.view(host).lab.fact(packageListsFact).value
   if (!offer) return []
   const { script, parse } = dpkgProbe(['containerd.io', 'kubelet'])
   const [answer, facts] = await Promise.all([
@@ -127,7 +127,7 @@ async function findNewerPatches(run: Run, host: string): Promise<readonly string
 export function newerPatches(
   host: string,
   installed: PackagesState,
-  offer: Offer,
+  offer: PackageLists,
   platform: Platform,
 ): readonly string[] {
   return Object.entries(installed).flatMap(([name, { version }]) => {
@@ -153,12 +153,12 @@ async function readExpiries(run: Run, host: string): Promise<readonly Expiry[]> 
     const path = line.match(/^file (.+)$/)?.[1]
     if (path === undefined) return []
     const content = Buffer.from(lines[i + 1] ?? '', 'base64')
-    return daysOf(path, content).map(days => ({ host, path, days }))
+    return daysUntilExpiry(path, content).map(days => ({ host, path, days }))
   })
 }
 
 /** Days until expiry. */
-export function daysOf(path: string, content: Buffer, now = new Date()): readonly number[] {
+export function daysUntilExpiry(path: string, content: Buffer, now = new Date()): readonly number[] {
   try {
     if (path.endsWith('.crt')) return [daysLeft(content.toString(), now)]
     const keyring = content.includes('-----BEGIN') ? content.toString() : content
@@ -168,7 +168,7 @@ export function daysOf(path: string, content: Buffer, now = new Date()): readonl
   }
 }
 
-interface NotAsked {
+interface SkippedHostsNotice {
   readonly text: string
   readonly data: { readonly notAsked: readonly string[] }
 }
@@ -177,7 +177,7 @@ interface NotAsked {
  * Reports hosts that were not checked because they do not run. Undefined if all were checked. A running host that does
  * not answer is reported as a failure of its own.
  */
-export function findSkippedHosts(run: Pick<Run, 'lab' | 'found' | 'failures'>): NotAsked | undefined {
+export function findSkippedHosts(run: Pick<Run, 'lab' | 'found' | 'failures'>): SkippedHostsNotice | undefined {
   const states = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
   const notRunning = states.filter(({ found }) => found.is !== 'running')
   const data = { notAsked: (reachableHosts(run).length === 0 ? states : notRunning).map(({ name }) => name) }

@@ -13,7 +13,7 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { stopChild, waitForOutput } from '../../../engine/process/testing/children.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
-import { inProcess } from '../../testing/in-process.ts'
+import { runInProcess } from '../../testing/in-process.ts'
 import { backup } from '../backup/backup.ts'
 import { doctor } from './doctor.ts'
 
@@ -55,7 +55,7 @@ async function runLockedOut(playbook: string, step: Step) {
     },
   })
   const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache'), HOME: folder }
-  return inProcess(playbook, ['--inventory', inventory], env, () => [explain, step])
+  return runInProcess(playbook, ['--inventory', inventory], env, () => [explain, step])
 }
 
 test('a connection fails with the reason, and is not tried again', async () => {

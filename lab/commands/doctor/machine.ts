@@ -2,7 +2,7 @@ import { access, constants, readdir, readFile } from 'node:fs/promises'
 import { release } from 'node:os'
 import { dirname, join } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
-import type { SizeOf } from '../../../engine/inventory/provider-fields.ts'
+import type { HostFieldsOf } from '../../../engine/inventory/provider-fields.ts'
 import { daysLeft } from '../../../engine/pki/renewal.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
@@ -16,10 +16,10 @@ import { formatGiB } from '../../../engine/state/layout.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
-import { findKeptParts } from '../../../mirror/kept.ts'
+import { findRestorableSteps } from '../../../mirror/lab-links.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
-import { currentValue, mappings, mappingsFor } from '../../../providers/local/machine-setting.ts'
-import { supportWarnings } from '../../inventory/lab-needs.ts'
+import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
+import { supportWarnings } from '../../inventory/lab-validation.ts'
 import { checkImageBuilder } from '../../steps/image-builder.ts'
 import { describeImport, findArchiveToImport, mirrorStepsFor } from '../../steps/mirror.ts'
 
@@ -54,10 +54,10 @@ export const machineChecks: readonly Check[] = [
       if (lab.provider === 'docker') return 'new hosts raise the inotify limits of their machine when they start'
       if (lab.provider !== 'local') return `not needed for provider ${lab.provider}`
       expect(process.platform === 'linux', 'local hosts need Linux')
-      const { name } = mappings
+      const { name } = maxMapCount
       const [has, needs] = [
-        await currentValue(mappings),
-        mappingsFor(lab.hosts.map(({ size }) => size as SizeOf<'local'>)),
+        await currentValue(maxMapCount),
+        requiredMapCount(lab.hosts.map(({ size }) => size as HostFieldsOf<'local'>)),
       ]
       if (has >= needs) return `${name} is ${has}`
       if (!isRoot()) return `${name} is ${has}; the sudo command for the hosts raises it to ${needs}`
@@ -73,7 +73,7 @@ export const machineChecks: readonly Check[] = [
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
       const steps = mirrorStepsFor(run)
-      const kept = await findKeptParts(cacheFolder(), run.stateFolder, steps)
+      const kept = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
       const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !kept.includes(step))
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)

@@ -1,7 +1,7 @@
 import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import { truncateList } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { labPorts } from '../../inventory/lab-ports.ts'
@@ -76,7 +76,7 @@ const check = (protocol: 'tcp' | 'udp', title: string, probe: (run: Run, link: L
     const descriptions = closed.map(
       ({ link: { from, to, address, port, what } }) => `${from} to ${to} (${address}) ${protocol} ${port}, ${what}`,
     )
-    const shown = shortened(descriptions.sort(), 6)
+    const shown = truncateList(descriptions.sort(), 6)
     expect(
       closed.length === 0,
       `blocked: ${shown.join('; ')}`,

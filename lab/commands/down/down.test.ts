@@ -15,7 +15,7 @@ import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { useStateHome } from '../../../engine/testing/scratch.ts'
 import { storeProtection } from '../../steps/protect.ts'
-import { backupsOf } from '../backup/offer.ts'
+import { backupsOf } from '../backup/loss-prompt.ts'
 import { confirmDown } from './down.ts'
 
 const folder = useStateHome()

@@ -3,7 +3,7 @@ import { diskLoss, hostsToRemove, sharedTarget } from '../../../engine/play/host
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
-import { forgetExports } from '../../steps/export-move.ts'
+import { removeExportMarkers } from '../../steps/export-move.ts'
 import { findDiskLosses, findEtcdLosses } from '../../steps/host-data.ts'
 
 const keys: HostLoss = { host: sharedTarget, what: 'its keys and certificates on this machine', consent: 'yes' }
@@ -25,7 +25,7 @@ export const confirmDown = (): Step =>
         reason,
         byName: true,
       })
-      forgetExports(run, hosts)
+      removeExportMarkers(run, hosts)
       // The lookups and a backup have used hosts that are about to be removed.
       await run.lease?.release()
       await run.disconnect()

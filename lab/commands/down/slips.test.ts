@@ -9,7 +9,7 @@ import type { Step } from '../../../engine/play/step.ts'
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { recoverOrphans } from '../../program/run-playbook.ts'
-import { fillsExportFact, recordExport } from '../../steps/export-move.ts'
+import { fillsExportFact, writeExportMarkers } from '../../steps/export-move.ts'
 import { askToRetire } from '../../steps/retire.ts'
 import { readTree, stepOf, TestMachine } from '../../testing/machine.ts'
 import { confirmDown } from './down.ts'
@@ -66,7 +66,7 @@ describe('a storage host that has vanished', () => {
   let lab: LabHosts
   const build = async (restore?: { volumes: boolean }) => {
     const begin = stepOf(run => run.setFact(fillsExportFact, restore?.volumes))
-    const steps = [begin, askToRetire(), hosts(), stepOf(recordExport)]
+    const steps = [begin, askToRetire(), hosts(), stepOf(writeExportMarkers)]
     return (await machine.run(restore ? 'restore' : 'up', lab, steps)).failure
   }
   const lose = (host: string): void => rmSync(join(stateFolder('test'), 'hosts', host, 'disk.img'))
@@ -107,7 +107,7 @@ describe('in a stopped lab with a worker', () => {
   let lab: LabHosts
   const diskOf = (host: string): string => join(stateFolder('test'), 'hosts', host, 'disk.img')
   const build = (...first: readonly Step[]) =>
-    machine.run('up', lab, [...first, askToRetire(), hosts(), stepOf(recordExport)])
+    machine.run('up', lab, [...first, askToRetire(), hosts(), stepOf(writeExportMarkers)])
 
   beforeEach(async () => {
     const one = machine.lab('local')

@@ -4,9 +4,9 @@ import type { Run } from '../../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { AnyObject, KubeObject, ObjectRef, Service } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
-import { canStart } from '../../../kube/checks/hosts.ts'
+import { canRestartHosts } from '../../../kube/checks/hosts.ts'
 import { etcdHostsOf, findEtcdHosts } from '../../../kube/control-plane/etcd.ts'
-import { leaderOf, type Part } from '../../../kube/faults/components.ts'
+import { type HostComponent, leaderOf } from '../../../kube/faults/components.ts'
 import { type Fault, fieldFault } from '../../../kube/faults/faults.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { belongsTo } from '../../../kube/manifest/ownership.ts'
@@ -22,9 +22,9 @@ export interface Drill {
   /** From the first step of the runbook to the repair. */
   readonly hints: readonly string[]
   /** Returns a requirement that the lab does not meet: `3 members of etcd`. */
-  lacks?(run: Run): string | undefined
+  findMissingRequirement?(run: Run): string | undefined
   /** Read-only and deterministic, so `--check` shows the faults that a real run would inject. */
-  plan(run: Run, seen: ObservedCluster): Promise<readonly Fault[]> | readonly Fault[]
+  plan(run: Run, observed: ObservedCluster): Promise<readonly Fault[]> | readonly Fault[]
 }
 
 const hostsIn = ({ lab }: Run, group: string): readonly string[] => lab.groups.get(group) ?? []
@@ -45,7 +45,7 @@ function safestWorker(run: Run, { pods }: ObservedCluster): string {
   return candidates?.toSorted((a, b) => atRisk(b) - atRisk(a)).at(-1) ?? ''
 }
 
-const stop = (name: Part['name'], hosts: readonly string[]): readonly Fault[] =>
+const stop = (name: HostComponent['name'], hosts: readonly string[]): readonly Fault[] =>
   hosts.map(host => ({ kind: 'stopped', host, name }))
 
 const unless = (isMet: boolean, need: string): string | undefined => (isMet ? undefined : need)
@@ -141,7 +141,7 @@ export const drills: readonly Drill[] = [
       staticPodHint,
       `On the control plane without an API server: ${moveBack('kube-apiserver')}`,
     ),
-    lacks: run => unless(controlPlanes(run).length > 1, '3 control planes'),
+    findMissingRequirement: run => unless(controlPlanes(run).length > 1, '3 control planes'),
     plan: run => stop('kube-apiserver', controlPlanes(run).slice(-1)),
   },
   {
@@ -154,7 +154,7 @@ export const drills: readonly Drill[] = [
     name: 'etcd-member',
     summary: 'one member of etcd stops',
     ...runbook('redundancy', staticPodHint, `Its data is intact. On the host without etcd: ${moveBack('etcd')}`),
-    lacks: run => unless(etcdHostsOf(wholeLab(run)).length >= 3, '3 members of etcd'),
+    findMissingRequirement: run => unless(etcdHostsOf(wholeLab(run)).length >= 3, '3 members of etcd'),
     plan: async run => stop('etcd', (await findEtcdHosts(wholeLab(run))).slice(-1)),
   },
   {
@@ -178,7 +178,7 @@ export const drills: readonly Drill[] = [
       `Another one is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
       `On the control plane without a scheduler: ${moveBack('kube-scheduler')}`,
     ),
-    lacks: run => unless(controlPlanes(run).length > 1, '3 control planes'),
+    findMissingRequirement: run => unless(controlPlanes(run).length > 1, '3 control planes'),
     async plan(run) {
       const leader = await leaderOf(run, 'kube-scheduler')
       return stop('kube-scheduler', [controlPlanes(run).find(host => host === leader) ?? controlPlanes(run)[0] ?? ''])
@@ -212,7 +212,7 @@ export const drills: readonly Drill[] = [
       'The event FailedScheduling says why each node was rejected. See also: kubectl get nodes',
       'For every worker: kubectl uncordon NAME',
     ),
-    lacks: run => unless(hostsIn(run, 'workers').length > 0, 'a worker'),
+    findMissingRequirement: run => unless(hostsIn(run, 'workers').length > 0, 'a worker'),
     plan: (run, { nodes }) =>
       nodes
         .filter(({ metadata, spec }) => hostsIn(run, 'workers').includes(metadata.name) && !spec.unschedulable)
@@ -239,28 +239,28 @@ export const drills: readonly Drill[] = [
       'A kubelet that has stopped posting its status may have no host. Try SSH.',
       'Start the host with up.',
     ),
-    lacks: run =>
+    findMissingRequirement: run =>
       unless(hostsIn(run, 'workers').length > 1 && plainWorkers(run).length > 0, '2 workers') ??
-      unless(canStart(run), 'hosts that up can start again'),
-    plan: (run, seen) => [{ kind: 'powered-off', host: safestWorker(run, seen) }],
+      unless(canRestartHosts(run), 'hosts that up can start again'),
+    plan: (run, observed) => [{ kind: 'powered-off', host: safestWorker(run, observed) }],
   },
   {
     name: 'kubelet',
     summary: 'a kubelet stops',
     ...runbook('node', unitsHint, 'On that node: systemctl start kubelet'),
-    plan: (run, seen) => stop('kubelet', [safestWorker(run, seen)]),
+    plan: (run, observed) => stop('kubelet', [safestWorker(run, observed)]),
   },
   {
     name: 'containerd',
     summary: 'a container runtime stops',
     ...runbook('node', unitsHint, 'On that node: systemctl start containerd'),
-    plan: (run, seen) => stop('containerd', [safestWorker(run, seen)]),
+    plan: (run, observed) => stop('containerd', [safestWorker(run, observed)]),
   },
   {
     name: 'service-selector',
     summary: "a Service's selector matches no pod",
     ...runbook('service', ...selectorHints),
-    plan: (run, seen) => wrongSelector(pickService(run, seen)),
+    plan: (run, observed) => wrongSelector(pickService(run, observed)),
   },
   {
     name: 'service-port',
@@ -270,8 +270,8 @@ export const drills: readonly Drill[] = [
       'Every Service has endpoints. Compare their ports with the containerPort of the pods, or call a pod directly.',
       `Replace the targetPort ${closedPort} by the port of the pods: kubectl -n NAMESPACE edit service NAME`,
     ),
-    plan(run, seen) {
-      const service = pickService(run, seen)
+    plan(run, observed) {
+      const service = pickService(run, observed)
       const index = service.spec.ports?.findIndex(({ protocol }) => protocol === 'TCP') ?? 0
       return [fieldFault(asObject(service), ['spec', 'ports', index, 'targetPort'], closedPort)]
     },
@@ -284,10 +284,10 @@ export const drills: readonly Drill[] = [
       'The endpoints are right. Call the pods of each node from another node: a node routes the packets of its pods.',
       'On the node whose pods are cut off: sysctl -w net.ipv4.ip_forward=1',
     ),
-    lacks: run => unless(hostsIn(run, 'cluster').length > 1, '2 nodes'),
-    plan(run, seen) {
-      const [pod] = podsOf(pickService(run, seen), seen.pods).filter(isServing)
-      return [{ kind: 'no-forwarding', host: pod?.spec.nodeName ?? safestWorker(run, seen) }]
+    findMissingRequirement: run => unless(hostsIn(run, 'cluster').length > 1, '2 nodes'),
+    plan(run, observed) {
+      const [pod] = podsOf(pickService(run, observed), observed.pods).filter(isServing)
+      return [{ kind: 'no-forwarding', host: pod?.spec.nodeName ?? safestWorker(run, observed) }]
     },
   },
   {

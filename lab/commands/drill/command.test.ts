@@ -3,13 +3,13 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Run } from '../../../engine/play/run.ts'
 import { write } from '../../../engine/testing/files.ts'
-import { partOf } from '../../../kube/faults/faults.ts'
+import { faultTargetOf } from '../../../kube/faults/faults.ts'
 import { remindOfDrill } from '../../steps/drill-record.ts'
 import { FakeLab, haGroups } from '../../testing/fake-lab.ts'
 import { drills } from './catalog.ts'
 import { drillCheck } from './check.ts'
 import { drill } from './command.ts'
-import { needHealthyLab } from './lifecycle.ts'
+import { requireHealthyLab } from './lifecycle.ts'
 
 const perform = (lab: FakeLab, what: string, options: Partial<Run['options']> = {}) =>
   drill(what).perform(lab.run(options))
@@ -108,7 +108,7 @@ test('bad input is refused before anything is changed', async () => {
 
 async function partsOf(lab: FakeLab, name: string): Promise<readonly string[] | undefined> {
   const run = lab.run()
-  return (await drills.find(each => each.name === name)?.plan(run, await needHealthyLab(run)))?.map(partOf)
+  return (await drills.find(each => each.name === name)?.plan(run, await requireHealthyLab(run)))?.map(faultTargetOf)
 }
 
 test('a quorum is lost by as few members as possible, on the hosts that run etcd', async () => {

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { CheckFailed } from '../../../engine/play/checks.ts'
-import { askName } from '../../../engine/play/confirm.ts'
+import { promptForLabName } from '../../../engine/play/confirm.ts'
 import { playResources } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
@@ -12,26 +12,26 @@ import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import { anyRemains, changeOf, partOf, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
+import { changeOf, faultTargetOf, isAnyFaultActive, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import {
   type DrillRecord,
-  howToEnd,
+  endDrillHint,
   isDrillActive,
-  readRecord,
-  removeRecord,
-  writeRecord,
+  readDrillRecord,
+  removeDrillRecord,
+  writeDrillRecord,
 } from '../../steps/drill-record.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { type Drill, drills } from './catalog.ts'
-import { begin, needHealthyLab, undo, untilLabHealthy } from './lifecycle.ts'
+import { requireHealthyLab, startDrill, undoDrill, waitForHealthyLab } from './lifecycle.ts'
 
 const actions: Readonly<Record<string, (run: Run) => Promise<void> | void>> = {
   list,
   random: run => start(run, undefined),
   hint,
   judge: checkRepair,
-  undo: giveUp,
+  undo: undoActiveDrill,
 }
 
 /** `what` is the name of a drill to start, or `list`, `random`, `hint`, `judge` or `undo`. */
@@ -49,9 +49,9 @@ export function drill(what: string): Step {
 const print = (run: Run, text: string, data?: Notice['data']): void =>
   run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
 
-function findUnmetRequirement(run: Run, { lacks }: Drill): string | undefined {
+function findUnmetRequirement(run: Run, { findMissingRequirement }: Drill): string | undefined {
   if (run.lab.manualCluster) return 'a cluster that up has built'
-  return hasCluster(run.lab) ? lacks?.(run) : 'a cluster'
+  return hasCluster(run.lab) ? findMissingRequirement?.(run) : 'a cluster'
 }
 
 function list(run: Run): void {
@@ -65,7 +65,7 @@ function list(run: Run): void {
     })
   }
   const next = `Start one by its name, or without knowing which: ${commandFor(run.lab, 'drill', 'random')}`
-  print(run, `\n${isDrillActive(run) ? `A drill is active.\n${howToEnd(run)}` : next}`)
+  print(run, `\n${isDrillActive(run) ? `A drill is active.\n${endDrillHint(run)}` : next}`)
 }
 
 /** Throws `drill-impossible`. */
@@ -87,20 +87,20 @@ const consequence =
 
 async function start(run: Run, named: Drill | undefined): Promise<void> {
   const chosen = choose(run, named)
-  const faults = await chosen.plan(run, await needHealthyLab(run))
+  const faults = await chosen.plan(run, await requireHealthyLab(run))
   const losses = await findPodData(run, 'yes')
   if (losses.length > 0) await run.consent(losses, { reason: consequence, byName: true })
-  else if (!run.options.check) await askName(run, consequence, 'no drill was started')
+  else if (!run.options.check) await promptForLabName(run, consequence, 'no drill was started')
   run.earlyExitReminders.push(() =>
     isDrillActive(run)
       ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }
       : undefined,
   )
   const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
-  await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => begin(run, chosen, faults))
+  await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => startDrill(run, chosen, faults))
   if (run.options.check) return
   print(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
-  print(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`)
+  print(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${endDrillHint(run)}`)
 }
 
 /** Runs `work` as a resource, so that it is reported, and skipped in check mode. */
@@ -121,7 +121,7 @@ function explainWait(run: Run, error: unknown): never {
 
 /** Throws `no-drill`. */
 async function requireRecord(run: Run): Promise<DrillRecord> {
-  const record = await readRecord(run)
+  const record = await readDrillRecord(run)
   if (record) return record
   throw usageError({
     code: 'no-drill',
@@ -135,7 +135,7 @@ async function hint(run: Run): Promise<void> {
   const record = await requireRecord(run)
   const { symptom = '', hints = [] } = drills.find(({ name }) => name === record.name) ?? {}
   const hintsShown = Math.min(record.hintsShown + 1, hints.length)
-  if (!run.options.check) await writeRecord(run, { ...record, hintsShown })
+  if (!run.options.check) await writeDrillRecord(run, { ...record, hintsShown })
   print(run, symptom, { symptom })
   for (const [index, text] of hints.slice(0, hintsShown).entries())
     print(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
@@ -155,12 +155,12 @@ async function checkRepair(run: Run): Promise<void> {
       code: 'drill-not-repaired',
       message: 'The lab is not repaired yet',
       cause,
-      next: `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${howToEnd(run)}`,
+      next: `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${endDrillHint(run)}`,
     })
-  if (await anyRemains(run, faults)) throw notRepaired('The fault is still there, or a part of it.')
+  if (await isAnyFaultActive(run, faults)) throw notRepaired('The fault is still there, or a part of it.')
   try {
     await untilRecovered(run, faults, repairTimeoutSeconds)
-    await untilLabHealthy(run, faults, repairTimeoutSeconds)
+    await waitForHealthyLab(run, faults, repairTimeoutSeconds)
   } catch (error) {
     throw error instanceof CheckFailed ? notRepaired(`The fault is gone, but: ${error.message}`) : error
   }
@@ -170,7 +170,7 @@ async function checkRepair(run: Run): Promise<void> {
       run,
       faults.filter(({ kind }) => kind === 'stopped'),
     )
-    await removeRecord(run)
+    await removeDrillRecord(run)
   }
   const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
   print(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
@@ -178,16 +178,16 @@ async function checkRepair(run: Run): Promise<void> {
 
 function reveal({ name, faults }: DrillRecord): string {
   const summary = drills.find(each => each.name === name)?.summary
-  return `The drill was ${name}${summary ? `: ${summary}` : ''} (${faults.map(partOf).join(', ')}).`
+  return `The drill was ${name}${summary ? `: ${summary}` : ''} (${faults.map(faultTargetOf).join(', ')}).`
 }
 
-async function giveUp(run: Run): Promise<void> {
-  const record = await readRecord(run)
+async function undoActiveDrill(run: Run): Promise<void> {
+  const record = await readDrillRecord(run)
   if (!record) return print(run, `No drill is active on the lab ${run.lab.name}.`)
   const changes = record.faults
     .map(changeOf)
     .map(({ attribute, before, after }) => ({ attribute, before: after, after: before }))
-  await playTask(run, 'Undo the fault', record.name, changes, () => undo(run, record))
+  await playTask(run, 'Undo the fault', record.name, changes, () => undoDrill(run, record))
   if (!run.options.check)
     print(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
 }

@@ -5,15 +5,15 @@ import { CheckFailed, connectHosts } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import { until } from '../../../kube/checks/cluster-reader.ts'
-import { type Fault, injectFaults, partOf, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
-import { type DrillRecord, refuseDuringDrill, removeRecord, writeRecord } from '../../steps/drill-record.ts'
+import { type Fault, faultTargetOf, injectFaults, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
+import { type DrillRecord, refuseDuringDrill, removeDrillRecord, writeDrillRecord } from '../../steps/drill-record.ts'
 import { refuseDuringRestore } from '../../steps/restore-marker.ts'
 import type { Cause } from '../status/causes.ts'
 import { type LabState, listHealthProblems, type ObservedCluster, readState } from '../status/state.ts'
 import type { Drill } from './catalog.ts'
 
 /** Returns the lab's objects. Throws `lab-not-ready`: a second fault could break quorum or confuse `drill judge`. */
-export async function needHealthyLab(run: Run): Promise<ObservedCluster> {
+export async function requireHealthyLab(run: Run): Promise<ObservedCluster> {
   refuseDuringDrill(run, 'One drill runs at a time.')
   refuseDuringRestore(run)
   const [state] = await Promise.all([readState(run), connectHosts(run)])
@@ -32,13 +32,13 @@ export async function needHealthyLab(run: Run): Promise<ObservedCluster> {
 }
 
 const causesOf = ({ causes }: LabState, faults: readonly Fault[]): readonly Cause[] =>
-  causes.filter(({ part }) => faults.some(fault => partOf(fault) === part))
+  causes.filter(({ part }) => faults.some(fault => faultTargetOf(fault) === part))
 
 const effectLimitSeconds = 180
 
 /** Injects the faults, waits until `status` finds a cause, and returns the causes without printing them. */
-export async function begin(run: Run, { name }: Drill, faults: readonly Fault[]): Promise<readonly Cause[]> {
-  await writeRecord(run, { name, startedAt: new Date().toISOString(), hintsShown: 0, faults })
+export async function startDrill(run: Run, { name }: Drill, faults: readonly Fault[]): Promise<readonly Cause[]> {
+  await writeDrillRecord(run, { name, startedAt: new Date().toISOString(), hintsShown: 0, faults })
   await injectFaults(run, faults)
   let causes: readonly Cause[] = []
   await until(run, 'the fault to take effect', effectLimitSeconds, async () => {
@@ -49,25 +49,25 @@ export async function begin(run: Run, { name }: Drill, faults: readonly Fault[])
 }
 
 /** Waits until the lab is healthy and no cause names a part that was broken. */
-export const untilLabHealthy = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
+export const waitForHealthyLab = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
   until(run, 'the lab to recover', limitSeconds, async () => {
     const state = await readState(run)
     const { unavailable, unready } = listHealthProblems(run, state)
-    const troubles = [...unavailable, ...unready, ...causesOf(state, faults).map(({ message }) => message)]
-    return [...new Set(troubles)].join('; ') || true
+    const problems = [...unavailable, ...unready, ...causesOf(state, faults).map(({ message }) => message)]
+    return [...new Set(problems)].join('; ') || true
   })
 
 const recoveryLimitSeconds = 600
 
 /** The record stays until the lab has recovered, so an interrupted undo can be repeated. */
-export async function undo(run: Run, { faults }: Pick<DrillRecord, 'faults'>): Promise<void> {
+export async function undoDrill(run: Run, { faults }: Pick<DrillRecord, 'faults'>): Promise<void> {
   await undoFaults(run, faults)
   try {
     await untilRecovered(run, faults, recoveryLimitSeconds)
-    await untilLabHealthy(run, faults, recoveryLimitSeconds)
+    await waitForHealthyLab(run, faults, recoveryLimitSeconds)
   } catch (error) {
     if (!(error instanceof CheckFailed) || run.signal.aborted) throw error
-    await removeRecord(run)
+    await removeDrillRecord(run)
     throw new AndamioError({
       code: 'lab-not-ready',
       message: `The drill is undone, but the lab ${run.lab.name} has not recovered`,
@@ -75,5 +75,5 @@ export async function undo(run: Run, { faults }: Pick<DrillRecord, 'faults'>): P
       next: `Find the cause: ${commandFor(run.lab, 'status')}`,
     })
   }
-  await removeRecord(run)
+  await removeDrillRecord(run)
 }

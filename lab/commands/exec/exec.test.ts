@@ -6,7 +6,7 @@ import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
-import { inProcess } from '../../testing/in-process.ts'
+import { runInProcess } from '../../testing/in-process.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'ssh-keygen')
 
@@ -26,7 +26,7 @@ afterAll(() => sshd.close())
 
 async function exec(...args: readonly string[]): Promise<{ code: number | null; output: string }> {
   const env = { HOME: home, XDG_STATE_HOME: join(home, 'state') }
-  const { stdout } = await inProcess('exec', ['-i', inventory, '--json', '--timeout', '30', 'a', ...args], env)
+  const { stdout } = await runInProcess('exec', ['-i', inventory, '--json', '--timeout', '30', 'a', ...args], env)
   const events = stdout
     .trimEnd()
     .split('\n')

@@ -1,11 +1,11 @@
 import pLimit from 'p-limit'
 import { AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
-import { limitTo } from '../../../engine/inventory/groups.ts'
+import { applyLimit } from '../../../engine/inventory/groups.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { exitOf, failureOf, stopIfFailed } from '../../../engine/play/stop.ts'
 import { asUser } from '../../../engine/shell/as-user.ts'
-import { withOwnOutput } from '../../../engine/shell/own-output.ts'
+import { withOutputPipe } from '../../../engine/shell/output-pipe.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 
 interface Result {
@@ -30,7 +30,7 @@ export function exec(
   if (!/^[1-9]\d{0,5}$/.test(timeout))
     throw usageError({ message: `--timeout ${timeout}: expected a whole number of seconds` })
   const line = words.length === 1 ? words.join('') : words.map(quote).join(' ')
-  const script = withOwnOutput(user === undefined ? `exec sh -c ${quote(line)}` : asUser(user, `set +eu\n${line}`))
+  const script = withOutputPipe(user === undefined ? `exec sh -c ${quote(line)}` : asUser(user, `set +eu\n${line}`))
   return defineStep({
     title: 'Run a command',
     async perform(run: Run): Promise<void> {
@@ -60,7 +60,7 @@ export function exec(
 
 function selectHosts({ lab }: Run, pattern: string): readonly string[] {
   try {
-    return limitTo(pattern, lab.selected, lab.groups)
+    return applyLimit(pattern, lab.selected, lab.groups)
   } catch (error) {
     throw usageError({ ...failureOf(error), message: `${pattern} matches no host`, place: lab.file })
   }

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { loopback, unprivileged } from '../../../engine/play/ports.ts'
+import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
@@ -32,7 +32,10 @@ export function forward(args: readonly string[] = []): Step {
       const forwards =
         specs.length > 0
           ? specs.map(spec => ({ ...resolveSpec(run, spec, offered, services), localPort: spec.localPort }))
-          : [...offered, ...(await indirectApi(run))].map(each => ({ ...each, localPort: unprivileged(each.port) }))
+          : [...offered, ...(await indirectApi(run))].map(each => ({
+              ...each,
+              localPort: toUnprivilegedPort(each.port),
+            }))
       if (forwards.length === 0)
         throw usageError({ message: 'The lab has no NodePort', next: 'Name a port, such as 8080:default/web:80.' })
       for (const each of forwards) await listen(run, each, forwards, args)
@@ -65,7 +68,7 @@ const describe = ({ target, port, description }: ClientPort): string =>
 function parsePortSpec(text: string): PortSpec {
   const [, local, name, remote] = /^(?:(\d+):)?(?:([^:]+):)?(\d+)$/.exec(text) ?? []
   const port = Number(remote)
-  const localPort = local === undefined ? unprivileged(port) : Number(local)
+  const localPort = local === undefined ? toUnprivilegedPort(port) : Number(local)
   if ([port, localPort].every(number => number >= 1 && number <= 65535)) return { localPort, name, port }
   throw usageError({
     message: `${JSON.stringify(text)} is not a port to forward`,

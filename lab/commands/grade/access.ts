@@ -1,6 +1,6 @@
 // Rubric checks with `as`: they query a subject's RBAC permissions, as `kubectl auth can-i` does.
 import { expect } from '../../../engine/play/checks.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import { truncateList } from '../../../engine/report/text.ts'
 import { groupOf } from '../../../kube/api/objects.ts'
 import type { ClusterObjects } from './objects.ts'
 import { actionPattern, type CheckOf, subjectPattern } from './rubric.ts'
@@ -34,7 +34,7 @@ export async function checkAccess(check: CheckOf<'as'>, cluster: ClusterObjects)
   const [can, cannot] = [[check.can ?? []].flat(), [check.cannot ?? []].flat()]
   const reviews = [...can.map(action => review(action, true)), ...cannot.map(action => review(action, false))]
   const wrong = (await Promise.all(reviews)).flat()
-  expect(wrong.length === 0, `${check.as} ${shortened(wrong, 6).join('; ')}`)
+  expect(wrong.length === 0, `${check.as} ${truncateList(wrong, 6).join('; ')}`)
   return `${check.as} ${[...can.map(one => `can ${one}`), ...cannot.map(one => `cannot ${one}`)].join('; ')}`
 }
 

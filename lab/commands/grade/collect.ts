@@ -1,7 +1,7 @@
 // Joins the results that students have handed in into one CSV, with a row for every submission and every student.
 import { usageError } from '../../../engine/errors.ts'
-import { shortened } from '../../../engine/report/text.ts'
-import { addUp } from './marks.ts'
+import { truncateList } from '../../../engine/report/text.ts'
+import { sumPoints } from './marks.ts'
 import { findStudent, type Roster, type Student } from './roster.ts'
 import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
 import { cleanText, readSubmissions, type Submission, type SubmittedResult } from './submissions.ts'
@@ -40,7 +40,7 @@ interface Row {
   readonly file: string
   readonly result?: SubmittedResult
   /** Whether the result matches the rubric, and so gets points. */
-  readonly counts: boolean
+  readonly isCounted: boolean
   readonly notes: readonly string[]
 }
 
@@ -57,7 +57,7 @@ export async function collectResults(
     throw usageError({
       code: 'no-results',
       message: `${folder} has no result of grade`,
-      cause: shortened(listProblems(submissions), 10).map(cleanText).join('\n'),
+      cause: truncateList(listProblems(submissions), 10).map(cleanText).join('\n'),
       next: 'Name the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
     })
   return tabulateResults(submissions, version, { ...options, rubric, total: 'self-reported points' })
@@ -74,7 +74,7 @@ export function tabulateResults(
 ): Collection {
   const results = submissions.flatMap(submission => submission.results)
   const rows = listRows(submissions, version)
-  const others = rows.filter(({ result, counts }) => result && !counts)
+  const others = rows.filter(({ result, isCounted }) => result && !isCounted)
   const head = [
     'student',
     'file',
@@ -94,7 +94,7 @@ export function tabulateResults(
   )
   return {
     csv: table?.csv ?? formatCsv([head, ...rows.map(cellsOf)]),
-    count: rows.filter(({ counts }) => counts).length,
+    count: rows.filter(({ isCounted }) => isCounted).length,
     leftOut: [
       ...others.map(({ file, notes }) => `${file}: ${notes[0]}`),
       ...listProblems(submissions),
@@ -131,7 +131,7 @@ async function findMostCommon(results: readonly SubmittedResult[]): Promise<Rubr
 }
 
 function describeEdit({ total, checks }: SubmittedResult): string {
-  const { earned } = addUp(checks)
+  const { earned } = sumPoints(checks)
   return total && total.earned !== earned ? `edited: its total is ${total.earned}, but its checks give ${earned}` : ''
 }
 
@@ -153,7 +153,7 @@ function listRows(submissions: readonly Submission[], version: RubricVersion): r
         length > 1 ? `${length} results of this student` : '',
       ]
       const student = result.student || submission.sender?.name || ''
-      return { submission, student, file: result.file, result, counts: belongsTo(result, version), notes }
+      return { submission, student, file: result.file, result, isCounted: belongsTo(result, version), notes }
     }),
   )
   graded.sort(
@@ -165,15 +165,15 @@ function listRows(submissions: readonly Submission[], version: RubricVersion): r
     .filter(({ results }) => results.length === 0)
     .map(submission => {
       const notes = [...new Set(submission.problems.map(({ why }) => why))]
-      return { submission, student: submission.name, file: submission.path, counts: false, notes }
+      return { submission, student: submission.name, file: submission.path, isCounted: false, notes }
     })
   return [...graded, ...empty]
 }
 
-function cellsOf({ student, file, result, counts, notes }: Omit<Row, 'submission'>): readonly Cell[] {
+function cellsOf({ student, file, result, isCounted, notes }: Omit<Row, 'submission'>): readonly Cell[] {
   const about = [student, file, result?.time ?? '', notes.filter(Boolean).join('; '), result?.target ?? '']
-  if (!result || !counts) return about.map(cleanText)
-  const { earned, possible, notGraded } = addUp(result.checks)
+  if (!result || !isCounted) return about.map(cleanText)
+  const { earned, possible, notGraded } = sumPoints(result.checks)
   const each = result.checks.map(({ outcome, points }) => ({ passed: points, failed: 0, 'not-graded': '' })[outcome])
   return [...about.map(cleanText), notGraded === possible ? '' : earned, possible, notGraded, ...each]
 }
@@ -202,7 +202,7 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
     else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
     if (at === undefined) return [...cells, ...cellsOf(row)]
     if (obstacle || !row.result) return cells
-    return [...cells.slice(0, at), addUp(row.result.checks).earned, ...cells.slice(at + 1)]
+    return [...cells.slice(0, at), sumPoints(row.result.checks).earned, ...cells.slice(at + 1)]
   })
   const table =
     at === undefined
@@ -217,7 +217,7 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
 }
 
 function describeCandidates(candidates: readonly Student[]): string {
-  const labels = shortened(
+  const labels = truncateList(
     candidates.map(({ label }) => label),
     3,
   )
@@ -226,30 +226,30 @@ function describeCandidates(candidates: readonly Student[]): string {
 
 /** Merges a student's submissions into one row. If their results differ, none is chosen. */
 function chooseRow(own: readonly Row[], doubtful: readonly Row[]): Omit<Row, 'submission'> {
-  const counting = own.filter(({ counts }) => counts)
-  const row = counting.at(-1) ?? own[0]
+  const counted = own.filter(({ isCounted }) => isCounted)
+  const row = counted.at(-1) ?? own[0]
   const listFiles = (rows: readonly Row[]) => rows.map(({ file }) => file).join(', ')
   if (row === undefined) {
     const note = doubtful.length > 0 ? `no certain submission; see ${listFiles(doubtful)}` : 'no submission'
-    return { student: '', file: '', counts: false, notes: [note] }
+    return { student: '', file: '', isCounted: false, notes: [note] }
   }
   // The roster tells apart two students with one name.
   const notes = row.notes.filter(note => !note.endsWith('results of this student'))
-  if (new Set(counting.map(({ result }) => JSON.stringify(result?.checks))).size > 1)
+  if (new Set(counted.map(({ result }) => JSON.stringify(result?.checks))).size > 1)
     return {
       student: row.student,
       file: '',
-      counts: false,
-      notes: [`results differ; keep one: ${listFiles(counting)}`],
+      isCounted: false,
+      notes: [`results differ; keep one: ${listFiles(counted)}`],
     }
   const rest = own.filter(other => other !== row)
   return { ...row, notes: rest.length > 0 ? [...notes, `also handed in ${listFiles(rest)}`] : notes }
 }
 
 /** Returns why a row gets no mark, or ''. A gradebook cannot show notes, so it gets only complete, unedited totals. */
-function whyUnmarked({ result, counts, notes }: Omit<Row, 'submission'>, isGradebook: boolean): string {
-  if (!result || !counts) return notes.filter(Boolean).join('; ')
-  const { earned, possible, notGraded } = addUp(result.checks)
+function whyUnmarked({ result, isCounted, notes }: Omit<Row, 'submission'>, isGradebook: boolean): string {
+  if (!result || !isCounted) return notes.filter(Boolean).join('; ')
+  const { earned, possible, notGraded } = sumPoints(result.checks)
   if (notGraded === possible && notGraded > 0) return 'nothing was graded'
   if (!isGradebook) return ''
   return describeEdit(result) || (notGraded > 0 ? `${earned} points, but ${notGraded} more were not graded` : '')

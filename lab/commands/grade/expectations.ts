@@ -1,7 +1,7 @@
 // Compares the fields of an object, a response or a command's result with what a rubric expects.
 import * as z from 'zod'
 import { strictObject } from '../../../engine/inventory/provider-fields.ts'
-import { clip, oneLine, shortened } from '../../../engine/report/text.ts'
+import { clip, oneLine, truncateList } from '../../../engine/report/text.ts'
 import { parseQuantity, quantityPattern } from '../../../kube/manifest/quantity.ts'
 import {
   equals,
@@ -231,7 +231,7 @@ const isObject = ({ value }: Field): boolean => typeof value === 'object'
 
 function showValues({ fields }: Found): string {
   const values = valuesOf(fields).map(({ value }) => showValue(value))
-  return values.length === 0 ? 'missing' : shortened(values, 4).join(', ')
+  return values.length === 0 ? 'missing' : truncateList(values, 4).join(', ')
 }
 
 function describeMismatch(found: Found, wanted: Expected): string {
@@ -281,7 +281,7 @@ export function compare(value: unknown, wanted: Fields, kind?: string): Comparis
   }
 }
 
-export const isCount = (count: number, wanted: Expected): boolean => compare({ count }, { count: wanted }).passed
+export const matchesCount = (count: number, wanted: Expected): boolean => compare({ count }, { count: wanted }).passed
 
 const showValue = (value: unknown): string => oneLine(clip(String(value), 80)) || 'empty'
 

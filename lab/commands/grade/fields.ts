@@ -1,8 +1,8 @@
 // Reads the fields of an object by the paths of a rubric, and compares their values as Kubernetes means them.
 import { posix } from 'node:path'
-import { completeName } from '../../../kube/images/dockerfile.ts'
+import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { parseQuantity } from '../../../kube/manifest/quantity.ts'
-import { isMapping } from '../../../kube/manifest/read/reading.ts'
+import { isMapping } from '../../../kube/manifest/read/parsed.ts'
 
 export type Scalar = string | number | boolean
 
@@ -115,7 +115,7 @@ export function equals({ key, value }: Field, wanted: Scalar): boolean {
   if (typeof wanted === 'boolean') return actual.toLowerCase() === text
   if (actual === text) return true
   if (typeof value === 'number' && text.trim() !== '' && value === Number(text)) return true
-  if (key.endsWith('.image')) return (completeName(actual) ?? actual) === (completeName(text) ?? text)
+  if (key.endsWith('.image')) return (normalizeImageName(actual) ?? actual) === (normalizeImageName(text) ?? text)
   if (directoryKey.test(key)) return normalizePath(actual) === normalizePath(text)
   // The API rewrites `0.5` as `500m`. Elsewhere, 1.10 is a version, and not 1.1.
   const isQuantity = quantityKey.test(key) || [actual, text].some(side => /[a-zA-Z]$/.test(side))

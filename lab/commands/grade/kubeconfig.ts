@@ -27,8 +27,8 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
   const client = new ApiClient(new Transport(endpoint), undefined, undefined, { failsFast: true })
   const objects = new ClusterObjects(async () => new ClusterReader(client), rubric.namespace)
   const marks = await markChecks(rubric, {
-    disturbs: () => false,
-    async look(check, warn) {
+    isDisruptive: () => false,
+    async evaluateCheck(check, warn) {
       if (!('get' in check || 'as' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
       if (namespace !== 'default' && !(check.namespace ?? rubric.namespace))
         warn(`grade looks in the namespace default, not in that of the context; add --namespace ${namespace}`)

@@ -7,11 +7,11 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { connectLocal } from '../../../engine/connection/local.ts'
 import { serve } from '../../../engine/connection/testing/http.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
-import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import { type Check, CheckFailed } from '../../../engine/play/checks.ts'
 import * as confirm from '../../../engine/play/confirm.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { labOf, runningHere, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { present } from '../../../engine/resource/resource.ts'
@@ -38,7 +38,7 @@ interface Setup {
 
 /** Grades a lab whose hosts are this machine. Returns `outcome: saw` of each check, and what was printed. */
 async function grade(checks: readonly string[], setup: Setup = {}) {
-  const { yes = true, disturb = false, worker = runningHere, specs = {} } = setup
+  const { yes = true, disturb = false, worker = runningOnLocalhost, specs = {} } = setup
   const system = {
     name: 'shop',
     vars: {},
@@ -50,7 +50,7 @@ async function grade(checks: readonly string[], setup: Setup = {}) {
   const run = createRun({
     options: { yes },
     lab: labOf(['cp', 'w1'], { cluster: ['cp', 'w1'], workers: ['w1'] }),
-    provider: strictProvider({ cp: runningHere, w1: worker }),
+    provider: strictProvider({ cp: runningOnLocalhost, w1: worker }),
     connect: async host => connectLocal(host, { env: { NAME: host } }),
     known: { [systemsFact]: [system] },
     emit: event => event.type === 'notice' && printed.push(event.text),
@@ -109,7 +109,7 @@ test('without a terminal and --yes, commands are listed and not run', async () =
 
 test.each([true, false])('on a terminal, commands run if the answer is yes: %s', async answer => {
   useTerminal(true)
-  const asked = vi.spyOn(confirm, 'agrees').mockResolvedValue(answer)
+  const asked = vi.spyOn(confirm, 'promptYesNo').mockResolvedValue(answer)
   const file = join(writeFolder(), 'ran')
   await grade([`on: cp, run: touch ${file}`], { yes: false })
   expect([asked.mock.calls[0]?.[0], existsSync(file)]).toEqual([expect.stringContaining(`touch ${file}`), answer])
@@ -205,7 +205,10 @@ test('requests a NodePort, and keeps the body out of the result', async () => {
 })
 
 test('requests the host of an Ingress at the nodes, and follows the redirect to HTTPS', async () => {
-  const secure = await serve(site, await makeServer(await makeAuthority('own', 1), ['other.test'], 1))
+  const secure = await serve(
+    site,
+    await createServerCertificate(await createCaCertificate('own', 1), ['other.test'], 1),
+  )
   const plain = await serve(({ headers, url }, response) =>
     response.writeHead(301, { location: `https://${headers.host}${url}` }).end(),
   )

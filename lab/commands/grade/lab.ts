@@ -1,14 +1,14 @@
 // Grades a lab: asks for permission to run commands and disruptive checks, then runs all checks.
 import { basename } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
-import { limitTo } from '../../../engine/inventory/groups.ts'
+import { applyLimit } from '../../../engine/inventory/groups.ts'
 import { CheckFailed, expect, runCheck } from '../../../engine/play/checks.ts'
-import { agrees, askName } from '../../../engine/play/confirm.ts'
+import { promptForLabName, promptYesNo } from '../../../engine/play/confirm.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
-import { foldNames, printable } from '../../../engine/report/text.ts'
+import { formatNameRanges, printable } from '../../../engine/report/text.ts'
 import { adminConfPath, cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
@@ -18,7 +18,7 @@ import { findPodData } from '../../steps/pod-data.ts'
 import { type LabChecks, withChecks } from '../verify/verify.ts'
 import { checkAccess } from './access.ts'
 import { compare } from './expectations.ts'
-import { type Graded, type Mark, markChecks, NotGraded, needsDisturb, type Target, type Warn } from './marks.ts'
+import { type Graded, type GradingTarget, type Mark, markChecks, NotGraded, needsDisturb, type Warn } from './marks.ts'
 import { ClusterObjects, requireReady } from './objects.ts'
 import { checkRequest } from './requests.ts'
 import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
@@ -40,7 +40,7 @@ export function gradeLab(rubric: Rubric, disturb: boolean, report: (graded: Grad
         commands = await askToRun(run, rubric, disturb)
         const warnings = chosenSystems(run, undefined).flatMap(({ use }) => use.disturbs ?? [])
         if (disturb && ids.length > 0 && warnings.length > 0)
-          await askName(run, warnings.join('\n'), 'nothing was disturbed')
+          await promptForLabName(run, warnings.join('\n'), 'nothing was disturbed')
       },
     }),
     defineStep({
@@ -74,7 +74,7 @@ async function askToRun(run: Run, { checks }: Rubric, disturb: boolean): Promise
   )
   if (lines.length === 0) return false
   const text = printable(['The rubric runs these commands as root:', ...lines].join('\n'))
-  if (!run.options.yes && process.stdin.isTTY) return agrees(`${text}\nRun them? (yes/no) `, run.signal)
+  if (!run.options.yes && process.stdin.isTTY) return promptYesNo(`${text}\nRun them? (yes/no) `, run.signal)
   run.emit({ type: 'notice', level: 'info', shown: true, text })
   return run.options.yes
 }
@@ -82,7 +82,7 @@ async function askToRun(run: Run, { checks }: Rubric, disturb: boolean): Promise
 /** Lets kubectl work on a control plane. */
 const exportKubeconfig = `[ ! -e ${adminConfPath} ] || export KUBECONFIG=${adminConfPath}`
 
-class GradedLab implements Target {
+class GradedLab implements GradingTarget {
   readonly #run: Run
   readonly #rubric: Rubric
   readonly #permissions: Permissions
@@ -103,7 +103,7 @@ class GradedLab implements Target {
   async markWith(checks: LabChecks): Promise<readonly Mark[]> {
     this.#checks = checks
     // Disruptive checks stop whole workers.
-    if (this.#permissions.disturb && this.#rubric.checks.some(check => 'verify' in check && this.disturbs(check)))
+    if (this.#permissions.disturb && this.#rubric.checks.some(check => 'verify' in check && this.isDisruptive(check)))
       await this.#run.consent(await findPodData(this.#run, 'none'))
     return markChecks(this.#rubric, this)
   }
@@ -115,15 +115,15 @@ class GradedLab implements Target {
     )
   }
 
-  disturbs(check: RubricCheck): boolean {
+  isDisruptive(check: RubricCheck): boolean {
     if ('run' in check) return check.disturbs
     const { harmless, disruptive } = this.#checks
     return idsOf(check).some(id => disruptive.some(one => one.id === id) && !harmless.some(one => one.id === id))
   }
 
-  async look(check: RubricCheck, warn: Warn): Promise<string> {
+  async evaluateCheck(check: RubricCheck, warn: Warn): Promise<string> {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
-    if (this.disturbs(check) && !this.#permissions.disturb) throw new NotGraded(needsDisturb)
+    if (this.isDisruptive(check) && !this.#permissions.disturb) throw new NotGraded(needsDisturb)
     if ('get' in check) return this.#objects.evaluate(check, warn)
     if ('as' in check) return checkAccess(check, this.#objects)
     if ('run' in check) return this.#runCommand(check)
@@ -164,7 +164,7 @@ class GradedLab implements Target {
     const results = await Promise.all(hosts.map(async host => ({ host, ...(await this.#runOn(host, check)) })))
     const failed = results.filter(({ passed }) => !passed)
     const saw = (failed[0] ?? results[0])?.saw
-    const text = `${foldNames(results.filter(result => result.saw === saw).map(({ host }) => host))}: ${saw}`
+    const text = `${formatNameRanges(results.filter(result => result.saw === saw).map(({ host }) => host))}: ${saw}`
     expect(failed.length === 0, text)
     return text
   }
@@ -172,7 +172,7 @@ class GradedLab implements Target {
   #selectHosts(pattern: string): readonly string[] {
     const { selected, groups } = this.#run.lab
     try {
-      return limitTo(pattern, selected, groups)
+      return applyLimit(pattern, selected, groups)
     } catch {
       throw new NotGraded(`${pattern} matches no host of this lab`)
     }

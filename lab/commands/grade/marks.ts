@@ -3,7 +3,7 @@ import pLimit from 'p-limit'
 import { CheckFailed } from '../../../engine/play/checks.ts'
 import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
 import { clip, oneLine } from '../../../engine/report/text.ts'
-import { forLog } from '../../../engine/shell/redact.ts'
+import { sanitizeForLog } from '../../../engine/shell/redact.ts'
 import type { Rubric, RubricCheck } from './rubric.ts'
 
 export const outcomes = ['passed', 'failed', 'not-graded'] as const
@@ -36,34 +36,34 @@ export class NotGraded extends Error {}
 export const needsDisturb = 'needs --disturb'
 
 /** A lab, or the cluster of a kubeconfig. */
-export interface Target {
+export interface GradingTarget {
   /** Runs a check and returns a summary. Only `CheckFailed` fails it; any other error leaves it not graded. */
-  look(check: RubricCheck, warn: Warn): Promise<string>
-  disturbs(check: RubricCheck): boolean
+  evaluateCheck(check: RubricCheck, warn: Warn): Promise<string>
+  isDisruptive(check: RubricCheck): boolean
 }
 
 const concurrentReads = 8
 const maxSummaryLength = 500
 
 /** Read-only checks run first, in parallel. Disruptive ones run last, because the lab may not recover. */
-export async function markChecks({ checks }: Rubric, target: Target): Promise<readonly Mark[]> {
+export async function markChecks({ checks }: Rubric, target: GradingTarget): Promise<readonly Mark[]> {
   const reads = checks.filter(check => 'get' in check || 'as' in check)
   const others = checks.filter(check => !reads.some(read => read === check))
   const marks = await pLimit(concurrentReads).map(reads, check => markCheck(check, target))
-  for (const check of others.toSorted((a, b) => Number(target.disturbs(a)) - Number(target.disturbs(b))))
+  for (const check of others.toSorted((a, b) => Number(target.isDisruptive(a)) - Number(target.isDisruptive(b))))
     marks.push(await markCheck(check, target))
   return checks.flatMap(({ id }) => marks.filter(mark => mark.id === id))
 }
 
-async function markCheck(check: RubricCheck, target: Target): Promise<Mark> {
+async function markCheck(check: RubricCheck, target: GradingTarget): Promise<Mark> {
   const { id, title, points, hint } = check
   const warnings = new Set<string>()
-  const clean = (text: string): string => clip(oneLine(forLog(text)), maxSummaryLength)
+  const clean = (text: string): string => clip(oneLine(sanitizeForLog(text)), maxSummaryLength)
   const mark = (outcome: Mark['outcome'], saw: string): Mark => {
     return { id, title, points, outcome, saw: clean(saw), ...(warnings.size > 0 && { warnings: [...warnings] }) }
   }
   try {
-    return mark('passed', await target.look(check, warning => warnings.add(clean(warning))))
+    return mark('passed', await target.evaluateCheck(check, warning => warnings.add(clean(warning))))
   } catch (error) {
     if (error instanceof RunStopped) throw error
     if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: hint ?? error.next }
@@ -80,7 +80,7 @@ export interface Total {
   readonly notGraded: number
 }
 
-export function addUp(marks: readonly Pick<Mark, 'points' | 'outcome'>[]): Total {
+export function sumPoints(marks: readonly Pick<Mark, 'points' | 'outcome'>[]): Total {
   // Rounded, because 0.1 + 0.2 is not 0.3.
   const sum = (...counted: readonly Mark['outcome'][]): number =>
     Number(marks.reduce((total, { points, outcome }) => total + (counted.includes(outcome) ? points : 0), 0).toFixed(6))

@@ -4,12 +4,12 @@ import { CheckFailed, expect } from '../../../engine/play/checks.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { closest } from '../../../engine/suggest.ts'
-import { builtIn, type ServedKind } from '../../../kube/api/kinds.ts'
+import { builtInKinds, type ServedKind } from '../../../kube/api/kinds.ts'
 import { type AnyObject, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { ownerLabel } from '../../../kube/manifest/ownership.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
-import { compare, type Expected, isCount, listPaths, showExpected } from './expectations.ts'
+import { compare, type Expected, listPaths, matchesCount, showExpected } from './expectations.ts'
 import { findUnknownFields, type OpenApi } from './field-names.ts'
 import { type Field, isPresent, itemSelector, joinPaths, readFields, rootField, withoutItems } from './fields.ts'
 import { NotGraded, type Warn } from './marks.ts'
@@ -89,7 +89,7 @@ export class ClusterObjects {
 
   async #findKind(kindName: string): Promise<ServedKind | undefined> {
     const name = kindName.toLowerCase()
-    const known = builtIn.find(({ kind, resource }) => name === resource || name === kind.toLowerCase())
+    const known = builtInKinds.find(({ kind, resource }) => name === resource || name === kind.toLowerCase())
     return known ?? (await this.#discover()).get(name)
   }
 
@@ -153,11 +153,11 @@ export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: 
   const existence = objects.length > 0 ? 'exists' : 'does not exist'
   const found = check.get.includes('/') && !check.where ? `${asked} ${existence}` : `${asked}: ${number}`
   if (objects.length === 0 && !permitsNone(count)) {
-    if (count !== undefined && isCount(0, count))
+    if (count !== undefined && matchesCount(0, count))
       warn(`an empty selection fails; to permit it, write count: { anyOf: [0, ${showExpected(count)}] }`)
     throw new CheckFailed(found)
   }
-  if (count !== undefined) expect(isCount(objects.length, count), `${found}, expected ${showExpected(count)}`)
+  if (count !== undefined) expect(matchesCount(objects.length, count), `${found}, expected ${showExpected(count)}`)
 
   const summaries = objects.map(object => {
     try {
@@ -202,7 +202,7 @@ function checkDistinct(objects: readonly AnyObject[], distinct: Readonly<Record<
     const values = objects.flatMap(object => readFields(rootField(object), path)).filter(isPresent)
     const { size } = new Set(values.map(({ value }) => JSON.stringify(value)))
     const saw = `${path} has ${counted(size, 'distinct value')}`
-    expect(isCount(size, wanted), `${saw}, expected ${showExpected(wanted)}`)
+    expect(matchesCount(size, wanted), `${saw}, expected ${showExpected(wanted)}`)
     return saw
   })
 }

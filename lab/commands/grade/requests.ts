@@ -5,7 +5,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import type { AnyObject, Ingress, Service } from '../../../kube/api/objects.ts'
 import { NoResponse } from '../../../kube/checks/cluster-reader.ts'
-import { reason, sendRequest } from '../../../kube/checks/http.ts'
+import { describeRequestError, sendRequest } from '../../../kube/checks/http.ts'
 import { compare } from './expectations.ts'
 import { NotGraded } from './marks.ts'
 import type { Selection } from './objects.ts'
@@ -74,7 +74,7 @@ async function readBody(response: IncomingMessage, url: string): Promise<string>
       chunks.push(chunk)
     }
   } catch (error) {
-    throw new CheckFailed(`GET ${url}: ${reason(error)}`)
+    throw new CheckFailed(`GET ${url}: ${describeRequestError(error)}`)
   }
   return Buffer.concat(chunks).toString().trim()
 }

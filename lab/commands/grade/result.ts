@@ -7,8 +7,8 @@ import type { Output } from '../../../engine/report/failures.ts'
 import { refuseUnwritable, writeReport } from '../../../engine/report/file.ts'
 import { junitReporter } from '../../../engine/report/junit.ts'
 import { styleOf } from '../../../engine/report/layout.ts'
-import { sanitize, shortened, wrap } from '../../../engine/report/text.ts'
-import { addUp, type Graded, type Mark, type Total } from './marks.ts'
+import { sanitize, truncateList, wrap } from '../../../engine/report/text.ts'
+import { type Graded, type Mark, sumPoints, type Total } from './marks.ts'
 import type { Rubric } from './rubric.ts'
 
 export const resultFormat = 'andamio-result/1'
@@ -48,7 +48,7 @@ export async function createResult(rubric: Rubric, { target, marks }: Graded, st
     target,
     time: new Date().toISOString(),
     version: JSON.parse(await readBeside('../../../package.json')).version,
-    total: addUp(marks),
+    total: sumPoints(marks),
     checks: marks,
   })
 }
@@ -82,7 +82,7 @@ export function formatResult({ rubric, target, checks, total }: Result, stream: 
   const heading = `${rubric.title ?? rubric.name}, ${target}`
   const warnings = [...new Set(checks.flatMap(mark => mark.warnings ?? []))].map(warning => {
     const ids = checks.filter(mark => mark.warnings?.includes(warning)).map(({ id }) => id)
-    return `${style.warn('warning')}: ${shortened(ids, 3).join(', ')}: ${warning}`
+    return `${style.warn('warning')}: ${truncateList(ids, 3).join(', ')}: ${warning}`
   })
   return `${[heading, ...rows, ...warnings, `${style.bold(showTotal(total))} (self-reported)`, ...next].join('\n')}\n`
 }
@@ -106,7 +106,7 @@ const listFiles = (files: ResultFiles) =>
   })
 
 /** Call it before grading. Only earlier results are overwritten. */
-export async function refuseResultFiles(files: ResultFiles): Promise<void> {
+export async function requireWritableResultFiles(files: ResultFiles): Promise<void> {
   const list = listFiles(files)
   if (new Set(list.map(({ file }) => resolve(file))).size < list.length)
     throw usageError({ message: 'Two reports have the same file', next: 'Give each report a name of its own.' })

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { parse } from 'csv-parse/sync'
 import { usageError } from '../../../engine/errors.ts'
-import { textOfFile } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../../engine/inventory/text-file.ts'
 import { readBytes } from './small-file.ts'
 import type { Sender, Submission } from './submissions.ts'
 
@@ -69,9 +69,9 @@ export async function loadRoster(file: string): Promise<Roster> {
 
 function decode(bytes: Uint8Array): string {
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) throw new Error('it is a workbook, not CSV')
-  if (isUtf8(bytes) || bytes.subarray(0, 4).includes(0)) return textOfFile(bytes)
+  if (isUtf8(bytes) || bytes.subarray(0, 4).includes(0)) return decodeTextFile(bytes)
   // Without `stream`, some versions of Node decode this as Latin-1, which lacks Š and ’.
-  return textOfFile(Buffer.from(new TextDecoder('windows-1252').decode(bytes, { stream: true })))
+  return decodeTextFile(Buffer.from(new TextDecoder('windows-1252').decode(bytes, { stream: true })))
 }
 
 function parseRoster(bytes: Uint8Array): Roster {

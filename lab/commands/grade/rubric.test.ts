@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import * as z from 'zod'
 import type { AndamioError } from '../../../engine/errors.ts'
-import { addUp } from './marks.ts'
+import { sumPoints } from './marks.ts'
 import { loadRubric, parseRubric, rubricShape } from './rubric.ts'
 
 const project = new URL('../../../', import.meta.url)
@@ -41,7 +41,7 @@ test.each([
 ])('%s follows the schema, and its sheet has its points', async name => {
   expect(followsSchema(parse(read(`rubrics/${name}.yaml`)))).toBe(true)
   const { checks } = await loadRubric(name)
-  expect(addUp(checks.map(({ points }) => ({ points, outcome: 'passed' }))).possible).toBe(10)
+  expect(sumPoints(checks.map(({ points }) => ({ points, outcome: 'passed' }))).possible).toBe(10)
   for (const { id, points } of checks) expect(read(`rubrics/${name}.md`)).toContain(`| \`${id}\` | ${points} |`)
 })
 

@@ -1,5 +1,5 @@
 import { readFile, stat } from 'node:fs/promises'
-import { textOfFile } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../../engine/inventory/text-file.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 
 export const maxTextBytes = 1e6
@@ -17,4 +17,4 @@ export async function readBytes(path: string, maxBytes = maxTextBytes): Promise<
   return readFile(path)
 }
 
-export const readSmallFile = async (path: string): Promise<string> => textOfFile(await readBytes(path))
+export const readSmallFile = async (path: string): Promise<string> => decodeTextFile(await readBytes(path))

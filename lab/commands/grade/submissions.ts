@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { unzipSync } from 'fflate'
 import * as z from 'zod'
-import { textOfFile } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../../engine/inventory/text-file.ts'
 import { clip, megabytes, oneLine, printable } from '../../../engine/report/text.ts'
 import { outcomes } from './marks.ts'
 import { resultFormat } from './result.ts'
@@ -68,7 +68,7 @@ export async function readSubmissions(folder: string, ownFiles: readonly string[
     const children: Entry[] = []
     for (const entry of await readdir(file, { withFileTypes: true })) {
       const child = join(path, entry.name)
-      if (clutter.test(entry.name) || own.has(resolve(file, entry.name))) continue
+      if (ignoredNames.test(entry.name) || own.has(resolve(file, entry.name))) continue
       const explain = ({ message }: Error) =>
         entry.isFile() ? unreadEntry(child, message) : { path: child, problem: message }
       children.push(await read(child, entry).catch(explain))
@@ -91,7 +91,7 @@ const isTeacherFile = (entry: Entry): boolean =>
   !senderOf(entry) &&
   /^(readme(\.\w+)?|.*\.(csv|tsv|xlsx?|ods|md|ya?ml|log))$/i.test(basename(entry.path))
 
-export const clutter = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
+export const ignoredNames = /^(\..*|__MACOSX|node_modules|Thumbs\.db|desktop\.ini)$/
 export const zipName = /\.zip$/i
 const jsonName = /\.json(\.txt)?$/i
 /** Limits both a ZIP file's size and the total size of what is unpacked from it. */
@@ -115,14 +115,14 @@ function unreadEntry(path: string, why?: string): Entry {
 }
 
 /** What is left of the limits while a ZIP is read. */
-interface Allowance {
+interface ZipBudget {
   bytes: number
   depth: number
 }
 
-function parseFile(path: string, name: string, bytes: Uint8Array, allowance: Allowance): Entry {
-  if (zipName.test(name)) return parseZip(path, bytes, allowance)
-  const text = textOfFile(bytes)
+function parseFile(path: string, name: string, bytes: Uint8Array, budget: ZipBudget): Entry {
+  if (zipName.test(name)) return parseZip(path, bytes, budget)
+  const text = decodeTextFile(bytes)
   try {
     return { path, result: resultShape.parse(JSON.parse(text)) }
   } catch {
@@ -134,16 +134,16 @@ function parseFile(path: string, name: string, bytes: Uint8Array, allowance: All
 }
 
 /** Unpacks only possible results, and into memory, so `../` paths and symlinks are harmless. */
-function parseZip(path: string, bytes: Uint8Array, allowance: Allowance): Entry {
-  if (allowance.depth >= maxZipDepth) return { path, problem: archiveProblem }
+function parseZip(path: string, bytes: Uint8Array, budget: ZipBudget): Entry {
+  if (budget.depth >= maxZipDepth) return { path, problem: archiveProblem }
   const skipped = new Map<string, string | undefined>()
   function filter({ name, size, originalSize }: { name: string; size: number; originalSize: number }): boolean {
-    if (splitZipPath(name).some(part => clutter.test(part))) return false
+    if (splitZipPath(name).some(part => ignoredNames.test(part))) return false
     const [limit, needed] = [name.endsWith('/') ? undefined : limitFor(name), Math.max(size, originalSize)]
     if (limit === undefined) skipped.set(name, undefined)
     else if (needed > limit) skipped.set(name, describeSize(needed, limit))
-    else if (needed > allowance.bytes) skipped.set(name, `the archive has more than ${megabytes(maxZipBytes)}`)
-    else allowance.bytes -= needed
+    else if (needed > budget.bytes) skipped.set(name, `the archive has more than ${megabytes(maxZipBytes)}`)
+    else budget.bytes -= needed
     return !skipped.has(name)
   }
   let files: Readonly<Record<string, Uint8Array>>
@@ -153,12 +153,12 @@ function parseZip(path: string, bytes: Uint8Array, allowance: Allowance): Entry 
     return { path, problem: archiveProblem }
   }
   const below = (name: string): string => [path, ...splitZipPath(name)].filter(Boolean).join('/')
-  allowance.depth += 1
+  budget.depth += 1
   const entries = [
-    ...Object.entries(files).map(([name, content]) => parseFile(below(name), name, content, allowance)),
+    ...Object.entries(files).map(([name, content]) => parseFile(below(name), name, content, budget)),
     ...[...skipped].map(([name, why]) => unreadEntry(below(name), why)),
   ]
-  allowance.depth -= 1
+  budget.depth -= 1
   return nest(path, entries)
 }
 

@@ -2,7 +2,7 @@
 import { expect } from '../../../engine/play/checks.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
-import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/reading.ts'
+import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/parsed.ts'
 import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { statusOf } from '../../../kube/manifest/status.ts'
 import { compare, type Fields, listPaths } from './expectations.ts'

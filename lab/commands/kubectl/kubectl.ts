@@ -9,7 +9,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { adminConf, adminConfPath, pickControlPlane, type ReachedAdminConf } from '../../../kube/api/cluster.ts'
+import { type AdminAccess, adminConfPath, fetchAdminConf, pickControlPlane } from '../../../kube/api/cluster.ts'
 import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
 import { findProgram } from '../../../providers/shared/call-tool.ts'
 import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
@@ -20,22 +20,22 @@ export function kubectl(args: readonly string[]): Step {
   return defineStep({
     title: 'Run kubectl',
     async perform(run: Run): Promise<void> {
-      const found = await adminConf(run.reach())
+      const found = await fetchAdminConf(run.reach())
       if (found.is !== 'present')
         throw noCluster(run.lab.name, adviseOnCluster(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
       const program = await findProgram('kubectl', [])
       // A Windows program in WSL2 reads neither this system's paths nor its environment.
-      if (program && !program.endsWith('.exe')) await runHere(run, program, args, found.state)
+      if (program && !program.endsWith('.exe')) await runLocally(run, program, args, found.state)
       else await runOnControlPlane(run, args, found.state.host)
     },
   })
 }
 
-async function runHere(
+async function runLocally(
   run: Run,
   program: string,
   args: readonly string[],
-  { host, conf }: ReachedAdminConf,
+  { host, conf }: AdminAccess,
 ): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-kubectl-'))
   try {

@@ -2,9 +2,9 @@ import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { unlessAborted } from '../../../engine/connection/failures.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
-import { shownPath } from '../../../engine/inventory/text-file.ts'
+import { displayPath } from '../../../engine/inventory/text-file.ts'
 import { cacheFolder, stateFolder } from '../../../engine/play/folders.ts'
-import { isOrphaned, listLocalLabs } from '../../../providers/local/lab-of-another.ts'
+import { isOrphaned, listLocalLabs } from '../../../providers/local/discovery.ts'
 import { listHostFolders, listLabs, type StoredLab } from '../../identity/record.ts'
 import { providerFor } from '../../inventory/providers.ts'
 
@@ -54,7 +54,7 @@ async function readState(stored: StoredLab, signal: AbortSignal): Promise<string
   }
   const provider = await providerFor({ lab, stateFolder: folder, cacheFolder: cacheFolder(), emit() {}, signal }, [])
   const current = await provider.place?.()
-  if (current !== place && !(await provider.isHere?.())) return `unknown: you are using ${current}`
+  if (current !== place && !(await provider.hasResources?.())) return `unknown: you are using ${current}`
   const hosts = [...(await provider.find(listHostFolders(folder).map(path => basename(path)))).values()]
   const counts = (['running', 'stopped', 'unknown'] as const).flatMap(state => {
     const { length } = hosts.filter(({ is }) => is === state)
@@ -65,7 +65,7 @@ async function readState(stored: StoredLab, signal: AbortSignal): Promise<string
 
 export function formatLabs(labs: readonly ListedLab[]): readonly string[] {
   if (labs.length === 0) return ['There is no lab on this machine.']
-  const show = (file: string): string => `${shownPath(file, process.cwd())}${existsSync(file) ? '' : ' (missing)'}`
+  const show = (file: string): string => `${displayPath(file, process.cwd())}${existsSync(file) ? '' : ' (missing)'}`
   const rows = [
     ['NAME', 'PROVIDER', 'STATE', 'INVENTORY', 'PLACE'],
     ...labs.map(lab => [

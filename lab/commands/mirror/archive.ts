@@ -23,18 +23,18 @@ import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
-import { buildEnvironmentOf, mirrorStepsFor, spareImage, spareStepsOf } from '../../steps/mirror.ts'
+import { buildEnvironmentOf, mirrorStepsFor, optionalStepsOf, provisionerImage } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = [...new Set([...mirrorStepsFor(run), ...spareStepsOf(run.lab), gatewayCrds])]
+    const steps = [...new Set([...mirrorStepsFor(run), ...optionalStepsOf(run.lab), gatewayCrds])]
     await buildMirror(options, steps)
-    const images = listImages(run, spareImage())
+    const images = listImages(run, provisionerImage())
     const addImages = async (cache: ImageCache) => {
       await forEachWithProgress({ task: 'Building images', unit: 'images', concurrency: 1 }, images, options, context =>
-        withBuiltImage(context, image => cache.keep(context, image), buildEnvironmentOf(run)),
+        withBuiltImage(context, image => cache.save(context, image), buildEnvironmentOf(run)),
       )
       return images.map(({ name, tag }) => ({ name, tag }))
     }

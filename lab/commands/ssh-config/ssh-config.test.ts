@@ -15,7 +15,7 @@ import { labLayout } from '../../../engine/state/layout.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { labEndpoint } from '../../../providers/shared/keys.ts'
-import { inProcess } from '../../testing/in-process.ts'
+import { runInProcess } from '../../testing/in-process.ts'
 import { sshConfig } from './ssh-config.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'ssh-keygen', 'scp')
@@ -64,7 +64,7 @@ async function printedBy(act: () => Promise<unknown>): Promise<readonly string[]
 
 async function print(...flags: readonly string[]): Promise<string> {
   const run = async () =>
-    expect(await inProcess('ssh-config', ['-i', inventory, ...flags], env)).toMatchObject({ exit: 0 })
+    expect(await runInProcess('ssh-config', ['-i', inventory, ...flags], env)).toMatchObject({ exit: 0 })
   const [text = ''] = await printedBy(run)
   return text
 }

@@ -5,13 +5,13 @@ import { adviseRestore, commandFor } from '../../../engine/inventory/command-for
 import type { Run } from '../../../engine/play/run.ts'
 import { clip } from '../../../engine/report/text.ts'
 import { type AnyObject, conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
-import { podReadiness, podState, readiness } from '../../../kube/api/readiness.ts'
+import { nodeReadiness, podReadiness, podState } from '../../../kube/api/readiness.ts'
 import { describeCrowding, findCrowdedPods } from '../../../kube/checks/spread.ts'
 import { alarmFailures } from '../../../kube/control-plane/alarms.ts'
 import { type EtcdMember, hasQuorum, nameOf } from '../../../kube/control-plane/etcd.ts'
-import { type AdvisedLab, adviseChoice, adviseRestoreOrRestart } from '../../../kube/control-plane/etcd-data.ts'
-import { asidePath, whyUnhealthy } from '../../../kube/faults/components.ts'
-import { type AddonName, type AddonState, addons, addonTrouble } from '../../../kube/kubeadm/addons.ts'
+import { type AdviceContext, adviseOnMovedData, adviseRestoreOrRestart } from '../../../kube/control-plane/etcd-data.ts'
+import { disabledManifestPath, whyUnhealthy } from '../../../kube/faults/components.ts'
+import { type AddonName, type AddonState, addons, describeAddonProblem } from '../../../kube/kubeadm/addons.ts'
 import { type Component, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { adviseUndo } from '../../../kube/manifest/diagnosis.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
@@ -24,7 +24,7 @@ export interface Cause extends Problem {
   readonly part: string
 }
 
-type Lab = Run['lab'] & AdvisedLab
+type Lab = Run['lab'] & AdviceContext
 
 const onHost = (lab: Lab, host: string, command: string): string => `${commandFor(lab, 'exec', host)} -- ${command}`
 
@@ -82,7 +82,7 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
     const found = cause(
       host,
       `has its data in ${otherFolder}, which up does not manage`,
-      adviseChoice(lab, host, otherFolder),
+      adviseOnMovedData(lab, host, otherFolder),
     )
     return [stopped.some(({ name }) => name === 'etcd') ? found : { ...found, severity: 'warning' as const }]
   })
@@ -122,7 +122,7 @@ const effectOfStoppedUnit: Readonly<Record<string, string>> = {
 }
 
 function causesOn(lab: Lab, observed: HostEvidence, { whyNoApi }: Evidence): readonly Cause[] {
-  const { host, inactive, stopped, forwards, refusesProbes } = observed
+  const { host, inactive, stopped, hasIpForwarding, refusesProbes } = observed
   const hasRuntime = !inactive.some(({ unit }) => unit === 'containerd')
   const unitCauses = inactive
     // A kubelet that starts without its runtime exits.
@@ -157,7 +157,7 @@ function causesOn(lab: Lab, observed: HostEvidence, { whyNoApi }: Evidence): rea
     ...unitCauses,
     ...(refusesProbes ? [probes] : []),
     ...stopped.filter(component => !isConsequence(component)).map(component => componentCause(lab, host, component)),
-    ...(forwards || !lab.groups.get('cluster')?.includes(host) ? [] : [forwarding]),
+    ...(hasIpForwarding || !lab.groups.get('cluster')?.includes(host) ? [] : [forwarding]),
   ]
 }
 
@@ -169,7 +169,7 @@ function componentCause(lab: Lab, host: string, { name, manifest, error }: Stopp
   if (manifest === 'aside')
     return cause(
       `has no manifest in ${manifests}; one is beside that folder`,
-      onHost(lab, host, `mv ${asidePath(name)} ${manifests}`),
+      onHost(lab, host, `mv ${disabledManifestPath(name)} ${manifests}`),
     )
   if (error?.includes('cannot assign requested address'))
     return cause('has an address that its host no longer has', commandFor(lab, 'up'))
@@ -255,7 +255,7 @@ export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly 
 function nodeCauses(lab: Lab, node: Node): readonly Cause[] {
   const { name } = node.metadata
   const [part, next] = [`Node ${name}`, kubectl(lab, `describe node ${name}`)]
-  const { ready, why } = readiness(node)
+  const { ready, why } = nodeReadiness(node)
   if (!ready) return [{ part, message: `${part} is not Ready: ${why}`, next }]
   return ['MemoryPressure', 'DiskPressure', 'PIDPressure']
     .filter(type => conditionOf(node.status.conditions, type)?.status === 'True')
@@ -286,7 +286,7 @@ function findUnschedulableNodes(lab: Lab, nodes: readonly Node[]): readonly Caus
 }
 
 function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][number]): Cause | undefined {
-  const message = addonTrouble(name, state)
+  const message = describeAddonProblem(name, state)
   const { workload } = addons[name]
   const isScaledDown = state.missing.length === 0 && workload.kind === 'Deployment'
   const next = isScaledDown

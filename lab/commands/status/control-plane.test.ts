@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
-import { whyNotRead } from '../../../engine/shell/testing/read-only.ts'
+import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
+import { whyNotReadOnly } from '../../../engine/shell/testing/read-only.ts'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
@@ -8,10 +8,10 @@ import { defineSystem } from '../../../kube/systems/system.ts'
 import { FakeLab, haGroups } from '../../testing/fake-lab.ts'
 import { controlPlaneFindings, evidenceScript, expiryFindings, readEvidence } from './control-plane.ts'
 
-const authority = await makeAuthority('test', 3650)
+const authority = await createCaCertificate('test', 3650)
 
 async function issue(lab: FakeLab, host: string, days: number): Promise<void> {
-  const { certificate } = await makeServer(authority, ['kubernetes'], days)
+  const { certificate } = await createServerCertificate(authority, ['kubernetes'], days)
   write(lab.path(host, 'etc/kubernetes/pki/apiserver.crt'), certificate)
 }
 
@@ -21,7 +21,7 @@ async function findings(lab: FakeLab) {
 }
 
 test('the script only reads', () => {
-  expect(whyNotRead('sh -s', evidenceScript(components))).toBeUndefined()
+  expect(whyNotReadOnly('sh -s', evidenceScript(components))).toBeUndefined()
 })
 
 test('a healthy control plane shows its members, and the first expiry on any host', async () => {
@@ -76,7 +76,7 @@ test('a certificate is a trouble from the moment when it expires', async () => {
 test("the next expiry may be a system's, unless that was switched off", async () => {
   const lab = new FakeLab()
   await issue(lab, 'cp', 365)
-  write(`${lab.run().stateFolder}/pki/shop.crt`, (await makeServer(authority, ['shop'], 90)).certificate)
+  write(`${lab.run().stateFolder}/pki/shop.crt`, (await createServerCertificate(authority, ['shop'], 90)).certificate)
   expect((await findings(lab)).texts.at(-1)).toContain('in 364 days')
   const use = () => ({ credentials: { certificate: ['shop'], tokens: [] } })
   lab.systems = [defineSystem({ name: 'shop', summary: 'A shop.', vars: {}, use })]

@@ -44,7 +44,7 @@ export interface HostEvidence {
   readonly stopped: readonly StoppedComponent[]
   /** Units that are not active, with their systemd state. */
   readonly inactive: readonly { readonly unit: string; readonly state: string }[]
-  readonly forwards: boolean
+  readonly hasIpForwarding: boolean
   /** Undefined if etcd does not belong on it, and during its init or join. */
   readonly etcd: EtcdData | undefined
   /** Its API server has `--anonymous-auth=false`, and probes by HTTP. */
@@ -73,7 +73,7 @@ if [ -e ${paths.ca} ] || [ -e ${paths.kubernetes}/pki/etcd/ca.crt ]; then
   echo "units:kubelet $(systemctl is-active kubelet)"
   if [ -e ${paths.apiProxy}/haproxy.cfg ]; then echo "units:api-proxy $(systemctl is-active api-proxy)"; fi
   echo "forwarding:$(cat /proc/sys/net/ipv4/ip_forward)"
-  if [ -e ${paths.initBegun} ] || [ -e ${paths.joinBegun} ]; then echo 'unfinished:'; fi
+  if [ -e ${paths.initMarker} ] || [ -e ${paths.joinMarker} ]; then echo 'unfinished:'; fi
   if [ -e ${paths.kubernetes}/pki/etcd/ca.crt ]; then echo 'etcd CA:'; fi
   if grep -qse --anonymous-auth=false ${paths.manifests}/kube-apiserver.yaml && grep -q httpGet ${paths.manifests}/kube-apiserver.yaml; then echo 'refuses probes:'; fi
   ${raw(etcdDataScript(paths))}
@@ -113,7 +113,7 @@ export function parseEvidence(host: string, names: readonly Component[], output:
     components: names,
     stopped,
     inactive,
-    forwards,
+    hasIpForwarding: forwards,
     etcd,
     refusesProbes: files.has('refuses probes'),
     files,

@@ -8,7 +8,7 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
-import { tryRead } from '../../steps/host-data.ts'
+import { tryReadOn } from '../../steps/host-data.ts'
 import type { Cause } from './causes.ts'
 
 /** etcd allocates its log in files of this size. */
@@ -16,7 +16,7 @@ const fullKibibytes = 64 * 1024
 const gibibyte = 1024 * 1024
 
 /** The kubelet evicts pods from 85 % on. A large disk still has enough free space then. */
-const isFilling = (percent: number, freeKibibytes: number): boolean => percent >= 80 && freeKibibytes < 8 * gibibyte
+const isNearlyFull = (percent: number, freeKibibytes: number): boolean => percent >= 80 && freeKibibytes < 8 * gibibyte
 
 /** The file systems of the operating system, etcd, containers, the registry, local volumes and NFS exports. */
 const dataFolders =
@@ -24,7 +24,7 @@ const dataFolders =
 
 export async function diskCauses(run: Run): Promise<readonly Cause[]> {
   const causes = run.lab.hosts.map(({ name }) => findFullDisks(run, name))
-  return (await Promise.all([findFullMachine(run), ...causes])).flat()
+  return (await Promise.all([checkLocalDisk(run), ...causes])).flat()
 }
 
 const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 1024)} MiB are free`
@@ -32,15 +32,15 @@ const describeFree = (kibibytes: number): string => `${Math.floor(kibibytes / 10
 const severityAt = (freeKibibytes: number) => errorIf(freeKibibytes < fullKibibytes)
 
 /** `folders` is inserted into a shell command, so the caller must quote it. */
-export async function listFillingDisks(run: Run, host: string, folders: string) {
-  const output = (await tryRead(run, host, `df -Pk ${folders} 2>/dev/null || :`)) ?? ''
+export async function listNearlyFullDisks(run: Run, host: string, folders: string) {
+  const output = (await tryReadOn(run, host, `df -Pk ${folders} 2>/dev/null || :`)) ?? ''
   return [...new Map([...output.matchAll(/ (\d+) +(\d+)% +(\/.*)$/gm)].map(row => [row[3], row])).values()]
     .map(([, free, percent, mount = '']) => ({ free: Number(free), percent: Number(percent), mount }))
-    .filter(({ percent, free }) => isFilling(percent, free))
+    .filter(({ percent, free }) => isNearlyFull(percent, free))
 }
 
 async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> {
-  const [disks, advice] = await Promise.all([listFillingDisks(run, host, dataFolders), adviseOnRegistry(run, host)])
+  const [disks, advice] = await Promise.all([listNearlyFullDisks(run, host, dataFolders), adviseOnRegistry(run, host)])
   return disks.map(({ free, percent, mount }) => {
     const part = `disk ${mount} on ${host}`
     const message = `The ${part} is ${percent} % full: ${describeFree(free)}${advice}`
@@ -58,7 +58,7 @@ async function adviseOnRegistry({ lab, stateFolder }: Run, host: string): Promis
 }
 
 /** The disks of local hosts are sparse files, so they may report more free space than this machine has. */
-async function findFullMachine({ lab, stateFolder }: Run): Promise<readonly Cause[]> {
+async function checkLocalDisk({ lab, stateFolder }: Run): Promise<readonly Cause[]> {
   if (lab.provider !== 'local') return []
   const free = (await freeBytesAt(stateFolder)) / 1024
   if (free > gibibyte) return []

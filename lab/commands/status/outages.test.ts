@@ -2,11 +2,11 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { connectLocal } from '../../../engine/connection/local.ts'
-import { evaluateRoles } from '../../../engine/play/ask-roles.ts'
 import { play } from '../../../engine/play/play.ts'
 import { type AnyRole, defineRole } from '../../../engine/play/role.ts'
+import { evaluateRoles } from '../../../engine/play/role-evaluation.ts'
 import { defineStep } from '../../../engine/play/step.ts'
-import { labOf, runningHere, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Outage } from '../../../engine/resource/health.ts'
 import { type AnyResource, onOperator, present } from '../../../engine/resource/resource.ts'
@@ -17,8 +17,8 @@ import { declaredObjects } from '../../../kube/manifest/pipeline.ts'
 import { labPlays } from '../../../playbooks/lib/lab-plays.mjs'
 import { eventsOf } from '../../testing/events-of.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
-import { inProcess } from '../../testing/in-process.ts'
-import { ownInventory } from '../../testing/own-inventory.ts'
+import { runInProcess } from '../../testing/in-process.ts'
+import { writeUniqueInventory } from '../../testing/own-inventory.ts'
 import { findOutages } from './outages.ts'
 import { status } from './status.ts'
 
@@ -35,7 +35,7 @@ const roleWith = (...outages: readonly Outage[]) =>
   })
 
 async function causesOf(...played: readonly AnyRole[]) {
-  const provider = strictProvider({ a: runningHere })
+  const provider = strictProvider({ a: runningOnLocalhost })
   const run = createRun({ lab: labOf(['a']), provider, connect: async host => connectLocal(host) })
   await run.find()
   const causes = await findOutages(run, () => [play('Test', { on: 'all', roles: played })]).onHosts
@@ -63,7 +63,7 @@ test('a role with a mistake is a warning, and hides no other role', async () => 
 /** Evaluates the roles of `up` for the shipped inventory as `status` does, without any host. */
 async function listResourcesOfStatus(file: string, env: Record<string, string>) {
   const found: (readonly [string, AnyResource])[] = []
-  await inProcess('status', ['--inventory', file], env, (words, options) => [
+  await runInProcess('status', ['--inventory', file], env, (words, options) => [
     defineStep({
       title: 'List',
       async perform(run) {
@@ -80,9 +80,9 @@ async function listResourcesOfStatus(file: string, env: Record<string, string>) 
 }
 
 test('every unit in the plan of the default lab is a fault when it is stopped', async () => {
-  const [{ file }, folder] = [await ownInventory(), writeFolder()]
+  const [{ file }, folder] = [await writeUniqueInventory(), writeFolder()]
   const env = { XDG_STATE_HOME: folder, XDG_CONFIG_HOME: folder }
-  const { stdout } = await inProcess('up', ['--inventory', file, '--check', '--json'], env)
+  const { stdout } = await runInProcess('up', ['--inventory', file, '--check', '--json'], env)
   // kubeadm starts the kubelet, which causes.test.ts stops.
   const planned = eventsOf(stdout)
     .flatMap(event => (event.type === 'resource.end' && event.kind === 'systemd-unit' ? [event] : []))

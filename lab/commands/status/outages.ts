@@ -2,13 +2,13 @@
 
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { evaluateRoles } from '../../../engine/play/ask-roles.ts'
 import type { AnyRole } from '../../../engine/play/role.ts'
+import { evaluateRoles } from '../../../engine/play/role-evaluation.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Step } from '../../../engine/play/step.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
-import { ask } from '../../../engine/resource/ask.ts'
 import type { Outage } from '../../../engine/resource/health.ts'
+import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { defaultServiceSubnet, serviceSubnetFact } from '../../../kube/nodes/service-subnet.ts'
 import { packagesFact } from '../../../kube/source.ts'
@@ -62,7 +62,10 @@ async function probeHealth(
     const probes = lists
       .flatMap(list => (list.status === 'fulfilled' ? list.value : []))
       .flatMap(({ resource: { kind, id, health } }) => (health ? [{ kind, id, ...health }] : []))
-    const answers = await ask(probes, { session: api => run.api(api), ...(session && { host: session.connection }) })
+    const answers = await probeResources(probes, {
+      session: api => run.api(api),
+      ...(session && { host: session.connection }),
+    })
     const unknown = [...answers.values()].find(answer => answer.is === 'unknown')
     return [
       ...[...answers].flatMap(

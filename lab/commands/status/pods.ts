@@ -5,7 +5,7 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
-import { needsOnlyOpenNodes, statusOf } from '../../../kube/manifest/status.ts'
+import { statusOf, waitsOnlyForSchedulableNodes } from '../../../kube/manifest/status.ts'
 import { type ClusterObjects, isTerminating } from './causes.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
@@ -23,7 +23,7 @@ function isNeeded(pod: Pod, controllers: readonly AnyObject[]): boolean {
   const [controller] = controllers
   // A controller replaces a pod that has failed or was evicted, and leaves the old one for its logs.
   if (pod.status.phase === 'Failed' && controller && !statusOf(controller).failed) return false
-  if (podState(pod).reason === 'Unschedulable' && controllers.some(needsOnlyOpenNodes)) return false
+  if (podState(pod).reason === 'Unschedulable' && controllers.some(waitsOnlyForSchedulableNodes)) return false
   return [pod, ...controllers].some(object => isLabelledByUs(object) || isAddon(object))
 }
 

@@ -7,8 +7,8 @@ import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'
-import { isOurs, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
-import { fieldAt } from '../../../kube/manifest/read/reading.ts'
+import { isManagedByLab, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
 import { type Cause, kubectl } from './causes.ts'
 
@@ -31,7 +31,7 @@ export const portsOf = (pod: Pod): readonly ContainerPort[] =>
 
 /** Whether this field of a Service of the lab's manifests was set by hand. */
 const isEditedByHand = (lab: string, service: Service, field: 'selector' | 'ports'): boolean =>
-  isOurs(lab, service) && isSetByKubectl(service, 'spec', field)
+  isManagedByLab(lab, service) && isSetByKubectl(service, 'spec', field)
 
 /** Sends no extra request for a healthy lab. An unedited Service only gets a warning: its pods may come later. */
 export async function serviceCauses(

@@ -7,11 +7,11 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
-import { readiness } from '../../../kube/api/readiness.ts'
-import { type AddonName, addons, addonTrouble, readAddon } from '../../../kube/kubeadm/addons.ts'
-import { closedFirewall, firewallScript } from '../../../kube/nodes/firewall.ts'
+import { nodeReadiness } from '../../../kube/api/readiness.ts'
+import { type AddonName, addons, describeAddonProblem, readAddon } from '../../../kube/kubeadm/addons.ts'
+import { findFirewallProblem, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { dnsPart, requestAdmission, requestNetwork, requestSystems } from '../../steps/requests.ts'
+import { dnsPart, testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/requests.ts'
 import { newestBackup } from '../backup/history.ts'
 
 import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'
@@ -92,9 +92,9 @@ async function clusterCauses(
   if (!sendsRequests || nodesUnready(run, seen).length > 0) return listObjectCauses(onHosts)
   const isHealthy = seen.failing.size === 0 && !listObjectCauses(onHosts).some(isError)
   const { reader } = expectPresent(await run.api(cluster), 'The cluster')
-  const [network, admission] = await Promise.all([requestNetwork(run, reader), requestAdmission(run, reader)])
+  const [network, admission] = await Promise.all([testNetwork(run, reader), testAdmissionWebhooks(run, reader)])
   const causes = [...network.filter(({ part }) => isHealthy || part !== dnsPart), ...admission]
-  const systems = isHealthy && causes.length === 0 ? await requestSystems(run) : []
+  const systems = isHealthy && causes.length === 0 ? await testSystems(run) : []
   return [...causes, ...systems, ...listObjectCauses([...onHosts, ...causes])]
 }
 
@@ -105,7 +105,7 @@ export function listHealthProblems(
 ): Record<'unavailable' | 'unready', readonly string[]> {
   const unavailable = [...unavailableHosts(run), ...('why' in seen ? [seen.why.replace(/\.$/, '')] : [])]
   const symptoms = [
-    ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...addonTroubles(seen)] : []),
+    ...('nodes' in seen ? [...nodesUnready(run, seen), ...podsUnready(seen), ...listAddonProblems(seen)] : []),
     ...firewalls.map(({ message }) => message),
     ...findings.flatMap(({ trouble }) => trouble ?? []),
   ]
@@ -115,8 +115,8 @@ export function listHealthProblems(
 }
 
 /** `CoreDNS is scaled to 0 replicas: names do not resolve in pods`. */
-export const addonTroubles = (seen: ObservedCluster): readonly string[] =>
-  seen.addons.flatMap(addon => addonTrouble(addon.name, addon) ?? [])
+export const listAddonProblems = (seen: ObservedCluster): readonly string[] =>
+  seen.addons.flatMap(addon => describeAddonProblem(addon.name, addon) ?? [])
 
 export const unavailableHosts = ({ lab, found }: Run): readonly string[] =>
   lab.hosts.flatMap(({ name }) => {
@@ -128,7 +128,7 @@ const nodesUnready = ({ lab }: Run, { nodes }: ObservedCluster): readonly string
   (lab.groups.get('cluster') ?? []).flatMap(host => {
     const node = nodes.find(({ metadata }) => metadata.name === host)
     if (node === undefined) return [`${host} is not a node`]
-    return readiness(node).ready ? [] : [`node ${host} is not Ready`]
+    return nodeReadiness(node).ready ? [] : [`node ${host} is not Ready`]
   })
 
 const podsUnready = ({ pods, failing }: ObservedCluster): readonly string[] =>
@@ -142,7 +142,7 @@ async function closedFirewalls(run: Run): Promise<readonly Failure[]> {
       .reach()
       .readOn(host, firewallScript)
       .catch(() => undefined)
-    return (answer?.is === 'present' && closedFirewall(run.view(host), answer.state)) || []
+    return (answer?.is === 'present' && findFirewallProblem(run.view(host), answer.state)) || []
   })
   return (await Promise.all(found)).flat()
 }

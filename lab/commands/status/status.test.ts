@@ -15,7 +15,7 @@ import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
-import { inProcess } from '../../testing/in-process.ts'
+import { runInProcess } from '../../testing/in-process.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
@@ -40,7 +40,7 @@ const env = { HOME: home, XDG_STATE_HOME: join(home, 'state') }
 
 /** Runs `status` for a lab whose hosts listen on these ports. */
 function status(ports: Readonly<Record<string, number>>, ...flags: readonly string[]) {
-  return inProcess('status', ['--inventory', inventoryOf(ports), ...flags], env)
+  return runInProcess('status', ['--inventory', inventoryOf(ports), ...flags], env)
 }
 
 function inventoryOf(ports: Readonly<Record<string, number>>): string {

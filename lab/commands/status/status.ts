@@ -13,7 +13,7 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 import { adviseOnCluster } from '../../steps/manual-cluster.ts'
 import type { Cause } from './causes.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
-import { addonTroubles, type LabState, listHealthProblems, readState, unavailableHosts } from './state.ts'
+import { type LabState, listAddonProblems, listHealthProblems, readState, unavailableHosts } from './state.ts'
 import { findUnfinishedRun } from './unfinished.ts'
 
 /**
@@ -50,7 +50,10 @@ export function status(playsOfUp?: PlaysOfUp): Step {
 const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
   ...hostLines(run, 'nodes' in seen ? seen.nodes : undefined),
   ...('pods' in seen ? podLines(seen.pods) : [noCluster(seen.why)]),
-  ...('addons' in seen ? addonTroubles(seen) : []).map(trouble => ({ text: `ADDONS  ${trouble}`, data: { trouble } })),
+  ...('addons' in seen ? listAddonProblems(seen) : []).map(trouble => ({
+    text: `ADDONS  ${trouble}`,
+    data: { trouble },
+  })),
   ...findings.map(({ text, data }) => ({ text, data })),
   ...firewalls.map(failure => ({
     text: `FIREWALL  ${failure.message}: ${failure.cause}\n${failure.next}`,
@@ -180,8 +183,8 @@ function requireReady(run: Run, state: LabState): void {
       },
       exitCode.unreachable,
     )
-  const troubles = listHealthProblems(run, state)
-  if (troubles.unavailable.length + troubles.unready.length > 0) throw notReady(run, troubles, state.causes)
+  const problems = listHealthProblems(run, state)
+  if (problems.unavailable.length + problems.unready.length > 0) throw notReady(run, problems, state.causes)
 }
 
 /** For scripts: exit 69 if a host or the cluster does not exist or answer, 70 if all do and something else is wrong. */

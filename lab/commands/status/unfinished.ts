@@ -8,7 +8,7 @@ import { readUnfinishedRun } from '../../../engine/play/unfinished-run.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { explainHeldClaim } from '../../../kube/manifest/held-claim.ts'
+import { explainTerminatingClaim } from '../../../kube/manifest/terminating-claim.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { findAddressChange } from '../../steps/storage-address.ts'
 import type { Cause } from './causes.ts'
@@ -33,7 +33,7 @@ export async function findDeletedClaims(
   pods: readonly Pod[],
 ): Promise<readonly Cause[]> {
   const causes = claims.map(async claim => {
-    const held = await explainHeldClaim(lab, reader, claim, pods)
+    const held = await explainTerminatingClaim(lab, reader, claim, pods)
     return held ? [{ part: showRef(refOf(claim)), message: `${held.message}: ${held.cause}`, next: held.next }] : []
   })
   return (await Promise.all(causes)).flat()

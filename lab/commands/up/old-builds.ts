@@ -12,13 +12,13 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import {
   type Build,
-  collectNodeScript,
-  collectRegistryScript,
+  excludeBuilds,
+  findReferencedBuilds,
   findUsedBuilds,
-  namedIn,
+  nodeGcScript,
   readBuildLog,
+  registryGcScript,
   updateBuildLog,
-  without,
 } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { registry } from '../../../kube/registry/target.ts'
@@ -28,7 +28,7 @@ import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { isRestore } from '../../steps/export-move.ts'
 import { hasChangedLab } from '../../steps/network-repair.ts'
 import { findBackedUpBuilds } from '../backup/history.ts'
-import { listFillingDisks } from '../status/disks.ts'
+import { listNearlyFullDisks } from '../status/disks.ts'
 
 const title = 'Remove old builds'
 
@@ -50,7 +50,7 @@ export const prepareRegistry = (): Step =>
       const [host] = run.lab.groups.get(labRegistry.group) ?? []
       const { builds } = await readBuildLog(run.stateFolder)
       if (!host || withoutNewest(builds).length === 0) return
-      if ((await listFillingDisks(run, host, quote(folderOn(run, host)))).length > 0) await collect(run)
+      if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length > 0) await collectGarbage(run)
     },
   })
 
@@ -67,25 +67,27 @@ export const removeOldBuilds = (): Step =>
       const pushes = [...run.changedOn(registry.name)].filter(key => key.startsWith(prefix))
       if (pushes.length === 0 || isRestore(run)) return
       const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
-      if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection) await collect(run)
+      if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection)
+        await collectGarbage(run)
     },
   })
 
 const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(keyOf(collection))
 
-async function collect(run: Run): Promise<void> {
+async function collectGarbage(run: Run): Promise<void> {
   // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
   if (hasCollected(run) || run.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
   const { builds } = await readBuildLog(run.stateFolder)
   const unused = await findUnused(run, withoutNewest(withoutCurrent(run, builds)))
   if (unused.length > 0) await removeBuilds(run, unused)
-  const left = hasCollected(run) ? without(builds, unused) : builds
+  const left = hasCollected(run) ? excludeBuilds(builds, unused) : builds
   if (!run.options.check) await updateBuildLog(run.stateFolder, () => ({ builds: left, pushesSinceCollection: 0 }))
 }
 
 const folderOn = (run: Run, host: string): string => run.view(host).varsOf(registryRole).folder
 
-const withoutCurrent = (run: Run, builds: readonly Build[]) => without(builds, imagesForLab(run.view(registry.name)))
+const withoutCurrent = (run: Run, builds: readonly Build[]) =>
+  excludeBuilds(builds, imagesForLab(run.view(registry.name)))
 
 const withoutNewest = (builds: readonly Build[]): readonly Build[] =>
   builds.filter(
@@ -97,9 +99,9 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
   if (builds.length === 0) return []
   try {
     const { reader } = expectPresent(await run.api(cluster), 'The cluster')
-    const unused = without(builds, [
+    const unused = excludeBuilds(builds, [
       ...(await findUsedBuilds(reader, builds)),
-      ...namedIn(manifestObjects(run.view(cluster.name)), builds),
+      ...findReferencedBuilds(manifestObjects(run.view(cluster.name)), builds),
       ...(await findBackedUpBuilds(run, builds)),
     ])
     // Skip tags that a user has overwritten. Include missing tags: an interrupted run may have left their layers.
@@ -128,8 +130,8 @@ async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
   )
   const removal = task(collection, registry, changes, async () => {
     for (const host of run.hostsIn(labRegistry.group).slice(0, 1))
-      await runOn(host, collectRegistryScript(folderOn(run, host), builds))
-    await Promise.all(nodes.map(node => runOn(node, collectNodeScript(builds))))
+      await runOn(host, registryGcScript(folderOn(run, host), builds))
+    await Promise.all(nodes.map(node => runOn(node, nodeGcScript(builds))))
   })
   // Its failure must not keep an edit from being deployed.
   const resource = { ...removal, attempt: { block: Symbol(title), isFallback: false } }

@@ -1,5 +1,5 @@
 import { usageError } from '../../../engine/errors.ts'
-import { agrees } from '../../../engine/play/confirm.ts'
+import { promptYesNo } from '../../../engine/play/confirm.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { play } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -11,20 +11,20 @@ import { isTransient } from '../../../kube/api/errors.ts'
 import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { expectPresent, nodes, readerOf } from '../../../kube/nodes/target.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
-import { findObstacles } from '../../../kube/upgrade/drain.ts'
+import { findDrainObstacles } from '../../../kube/upgrade/drain.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import {
-  type Findings,
   findUpgradeBlocker,
   findVersionBlocker,
-  impossible,
+  type InstalledByHost,
   planUpgrade,
   type Upgrade,
   upgradeFact,
+  upgradeImpossible,
   upgradeOf,
 } from '../../../kube/upgrade/plan.ts'
 import { controlPlanesUpgrade, isDrained, nodesUpgrade } from '../../../roles/upgrade/role.ts'
-import { ifFound } from '../../steps/control-plane.ts'
+import { ifSurveyFindsWork } from '../../steps/control-plane.ts'
 import { throwIf } from '../../steps/survey.ts'
 import { backup } from '../backup/backup.ts'
 
@@ -34,7 +34,7 @@ export const needLaterVersion = (): Step =>
     title: 'Compare the pinned version with that of the nodes',
     async perform(run: Run): Promise<void> {
       const version = pinnedVersion(run.view(sharedTarget))
-      const upgrade = version === undefined ? undefined : planUpgrade(version, await readFindings(run, []))
+      const upgrade = version === undefined ? undefined : planUpgrade(version, await readInstalledVersions(run, []))
       if (upgrade) throwIf(findVersionBlocker(upgrade))
     },
   })
@@ -53,14 +53,19 @@ export const prepareUpgrade = (): Step =>
       const { members, managesSettings, etcd } = surveyOf(view)
       const etcdMembers = etcd?.members ?? []
       if (version === undefined || members.length === 0) return
-      const findings = await readFindings(run, etcdMembers)
+      const findings = await readInstalledVersions(run, etcdMembers)
       const upgrade = planUpgrade(version, findings)
       if (!upgrade) return
       throwIf(findUpgradeBlocker(upgrade, findings))
       if (run.isPartial)
-        throwIf(impossible('It concerns every node.', 'Run up once without --limit, --only and --skip.'))
+        throwIf(upgradeImpossible('It concerns every node.', 'Run up once without --limit, --only and --skip.'))
       if (!managesSettings)
-        throwIf(impossible("It would overwrite the manual changes to kubeadm's files.", 'Run up --yes to accept that.'))
+        throwIf(
+          upgradeImpossible(
+            "It would overwrite the manual changes to kubeadm's files.",
+            'Run up --yes to accept that.',
+          ),
+        )
       const isResumed = [...etcdMembers, ...members].some(
         host => (upgrade.outdated[host]?.kubeadm ?? version) === version,
       )
@@ -74,7 +79,7 @@ export const prepareUpgrade = (): Step =>
 
 const downtime = 'With one control plane, the API is unavailable while it restarts; pods keep running.'
 
-async function readFindings(run: Run, etcdMembers: readonly string[]): Promise<Findings> {
+async function readInstalledVersions(run: Run, etcdMembers: readonly string[]): Promise<InstalledByHost> {
   const hosts = new Set([...etcdMembers, ...[controlPlaneGroup, 'workers'].flatMap(run.reach().hostsOf)])
   const read = (host: string) => readInstalled(readerOf(run.reach()), host).catch(error => unknown(error.message))
   return new Map(await Promise.all([...hosts].map(async host => [host, await read(host)] as const)))
@@ -85,9 +90,11 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
   const drained = run.hostsIn('cluster').filter(host => host in outdated && isDrained(run.view(sharedTarget), host))
   const api = await run.api(cluster)
   if (isResumed && api.is !== 'present') return []
-  const { blocking, losses } = await findObstacles(expectPresent(api, 'The cluster').reader, drained, isResumed).catch(
-    error => (isResumed && isTransient(error) ? { blocking: [], losses: [] } : Promise.reject(error)),
-  )
+  const { blocking, losses } = await findDrainObstacles(
+    expectPresent(api, 'The cluster').reader,
+    drained,
+    isResumed,
+  ).catch(error => (isResumed && isTransient(error) ? { blocking: [], losses: [] } : Promise.reject(error)))
   if (blocking.length > 0)
     throwIf({
       code: 'drain-blocked',
@@ -102,7 +109,7 @@ async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonl
   const question = `This will upgrade ${Object.keys(outdated).join(', ')} to Kubernetes ${version}. Only a restore can undo it.`
   if (losses.length > 0) return run.consent(losses, { reason: question })
   if (run.options.check || run.options.yes) return
-  if (await agrees(`${question}\nContinue? (yes/no) `, run.signal)) return
+  if (await promptYesNo(`${question}\nContinue? (yes/no) `, run.signal)) return
   throw usageError({
     code: 'not-confirmed',
     message: 'Nothing was upgraded',
@@ -110,7 +117,7 @@ async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonl
   })
 }
 
-const ifUpgrading = (step: Step): Step => ifFound((_, view) => upgradeOf(view) !== undefined, step)
+const ifUpgrading = (step: Step): Step => ifSurveyFindsWork((_, view) => upgradeOf(view) !== undefined, step)
 
 /** Runs before any host joins, because a new host already has the new version. */
 export const upgradeControlPlanes = (): Step =>

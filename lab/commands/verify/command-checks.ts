@@ -1,11 +1,11 @@
 // The checks of the system `cluster` that run commands of andamio, which a system cannot import.
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { shortened } from '../../../engine/report/text.ts'
+import { truncateList } from '../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { AnySystem } from '../../../kube/systems/system.ts'
 import cluster from '../../../systems/cluster/system.ts'
-import { type Gathered, gather } from '../diagnose/diagnose.ts'
+import { type Diagnostics, gatherDiagnostics } from '../diagnose/diagnose.ts'
 import { drillCheck } from '../drill/check.ts'
 
 /** Files of `diagnose`, each with a pattern that matches real content but no error message. */
@@ -29,7 +29,7 @@ const expectedFiles = (
 ]
 
 export function evaluateDiagnosis(
-  gathered: readonly Gathered[],
+  gathered: readonly Diagnostics[],
   nodes: readonly string[],
   controlPlanes: readonly string[],
 ): string {
@@ -39,7 +39,7 @@ export function evaluateDiagnosis(
   const empty = expectedFiles(nodes, controlPlanes).filter(([path, text]) => !text.test(files.get(path) ?? ''))
   expect(
     empty.length === 0,
-    `no data in ${shortened(
+    `no data in ${truncateList(
       empty.map(([path]) => path),
       5,
     ).join(', ')}`,
@@ -55,7 +55,11 @@ const diagnosis: Check = {
   title: 'diagnose gathers objects, events and logs from the cluster and its hosts',
   async look(run) {
     const { groups } = run.lab
-    return evaluateDiagnosis(await gather(run), groups.get('cluster') ?? [], groups.get(controlPlaneGroup) ?? [])
+    return evaluateDiagnosis(
+      await gatherDiagnostics(run),
+      groups.get('cluster') ?? [],
+      groups.get(controlPlaneGroup) ?? [],
+    )
   },
 }
 

@@ -1,20 +1,20 @@
 import { expect, it } from 'vitest'
 import { oncePerRun } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { byNumber, verifyLab, withIds, withoutRepeats } from './verify.ts'
+import { selectByIds, sortByNumber, verifyLab, withoutRepeats } from './verify.ts'
 
 it('sorts checks by number, those of the lab and of its systems together', () => {
   const ids = ['S1-A1', 'S1-A8', 'S1-A9-5MB', 'S1-A9-100MB', 'kv-1', 'S1-A5-probe', 'S1-A10', 'S1-A5', 'kv-2']
   const list = ids.map(id => ({ id, title: id, look: async () => '' }))
-  expect(byNumber(list).map(({ id }) => id)).toEqual([
+  expect(sortByNumber(list).map(({ id }) => id)).toEqual([
     ...['S1-A1', 'S1-A5-probe', 'S1-A5', 'S1-A8', 'S1-A9-5MB', 'S1-A9-100MB', 'S1-A10', 'kv-1', 'kv-2'],
   ])
 })
 
 it('selects checks by their ids, and refuses an id that none has', () => {
   const list = ['S3-10', 'S3-10-node', 'S3-21'].map(id => ({ id, title: id, look: async () => '' }))
-  expect(withIds(list, ['S3-21', 'S3-10']).map(({ id }) => id)).toEqual(['S3-10', 'S3-21'])
-  expect(() => withIds(list, ['S3-10', 'S3-22'])).toThrow('no check "S3-22"')
+  expect(selectByIds(list, ['S3-21', 'S3-10']).map(({ id }) => id)).toEqual(['S3-10', 'S3-21'])
+  expect(() => selectByIds(list, ['S3-10', 'S3-22'])).toThrow('no check "S3-22"')
 })
 
 it('the production report takes neither a system nor --disturb', () => {

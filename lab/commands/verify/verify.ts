@@ -1,18 +1,18 @@
 import { usageError } from '../../../engine/errors.ts'
 import { type Check, checks, expect } from '../../../engine/play/checks.ts'
-import { askName } from '../../../engine/play/confirm.ts'
+import { promptForLabName } from '../../../engine/play/confirm.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
-import { chosenSystems, numbered, withLab } from '../../inventory/lab-systems.ts'
+import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
 import { findPodData } from '../../steps/pod-data.ts'
 import { commandChecks } from './command-checks.ts'
 import { productionReport } from './production/report.ts'
 
 /** A8: the storage host exports its folder to the cluster's nodes only. */
-export const exported: Check = {
+export const nfsExportCheck: Check = {
   id: 'S1-A8',
   title: 'The storage host exports the folder to the nodes alone',
   async look(run: Run): Promise<string> {
@@ -54,7 +54,7 @@ export function clientsOf(path: string, shown: string): readonly string[] | unde
 const title = 'Verify the lab'
 
 /** Checks for every lab, whatever runs on it. */
-const commonChecks: readonly Check[] = [nodesAndPods, exported]
+const commonChecks: readonly Check[] = [nodesAndPods, nfsExportCheck]
 
 interface Choice {
   /** Also checks that delete, stop and restart things. */
@@ -71,7 +71,7 @@ interface Choice {
 export function verifyLab(choice: Choice): Step {
   const { production, system, disturb, ids } = choice
   if (!production) return acceptanceChecks(choice)
-  if (system === undefined && !disturb) return productionReport(lines => (ids ? withIds(lines, ids) : lines))
+  if (system === undefined && !disturb) return productionReport(lines => (ids ? selectByIds(lines, ids) : lines))
   throw usageError({
     message: `--production cannot be combined with ${disturb ? '--disturb' : 'a system'}`,
     next: 'The report checks the whole cluster and changes nothing. Select lines with --id.',
@@ -87,7 +87,7 @@ const acceptanceChecks = (choice: Choice): Step =>
       await withChecks(run, choice, ({ harmless, disruptive }) => {
         // A lab that does not recover from a disruption would fail all later checks.
         const list = withoutRepeats([...harmless, ...disruptive])
-        return checks(title, byNumber(choice.ids ? withIds(list, choice.ids) : list)).perform(run)
+        return checks(title, sortByNumber(choice.ids ? selectByIds(list, choice.ids) : list)).perform(run)
       })
     },
   })
@@ -100,7 +100,7 @@ export function withChecks<T>(
   { disturb, system: name, ids }: Choice,
   work: (checks: LabChecks) => Promise<T>,
 ): Promise<T> {
-  return withLab(run, false, async labFor => {
+  return withCheckContext(run, false, async labFor => {
     const harmless = name === undefined ? [...commonChecks] : []
     const disruptive: Check[] = []
     for (const { system, use } of chosenSystems(run, name)) {
@@ -109,7 +109,7 @@ export function withChecks<T>(
       const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
       const mayDisturb = disturb && use.disturbs !== undefined
       const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
-      const all = numbered(system, [...first, ...last])
+      const all = withDefaultIds(system, [...first, ...last])
       harmless.push(...all.slice(0, first.length))
       disruptive.push(...all.slice(first.length))
     }
@@ -122,7 +122,7 @@ export const withoutRepeats = (list: readonly Check[]): readonly Check[] =>
   list.filter((check, index) => index === list.findIndex(({ id, look }) => id === check.id && look === check.look))
 
 /** Throws `check-unknown` for an id that none of the checks has. */
-export function withIds<T extends Check>(list: readonly T[], ids: readonly string[]): readonly T[] {
+export function selectByIds<T extends Check>(list: readonly T[], ids: readonly string[]): readonly T[] {
   const known = list.map(({ id }) => id)
   const unknown = ids.find(id => !known.includes(id))
   if (unknown === undefined) return list.filter(({ id }) => ids.includes(id))
@@ -137,7 +137,7 @@ export function withIds<T extends Check>(list: readonly T[], ids: readonly strin
 }
 
 /** Sorts `S1-A9-5MB` before `S1-A10`. Checks with the same number, or without one, keep their order. */
-export function byNumber(list: readonly Check[]): readonly Check[] {
+export function sortByNumber(list: readonly Check[]): readonly Check[] {
   const numberOf = ({ id }: Check): number => Number(/^S1-A(\d+)/.exec(id)?.[1] ?? Number.POSITIVE_INFINITY)
   return list.toSorted((a, b) => (numberOf(a) === numberOf(b) ? 0 : numberOf(a) - numberOf(b)))
 }
@@ -149,7 +149,7 @@ export const confirmDisturbing = ({ system: name }: Pick<Choice, 'system'> = {})
     asks: true,
     async perform(run: Run): Promise<void> {
       const warnings = chosenSystems(run, name).flatMap(({ use: { disturbs } }) => disturbs ?? [])
-      if (warnings.length > 0) return askName(run, warnings.join('\n'), 'nothing was disturbed')
+      if (warnings.length > 0) return promptForLabName(run, warnings.join('\n'), 'nothing was disturbed')
       throw usageError({
         code: 'nothing-to-disturb',
         message: `${name ?? run.lab.name} has no disruptive checks`,

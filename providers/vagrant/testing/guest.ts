@@ -5,7 +5,7 @@ import { quote } from '../../../engine/shell/quote.ts'
 export interface Guest {
   readonly hostKey: string
   /** In the order in which the kernel numbers them. */
-  readonly cards: readonly GuestNic[]
+  readonly nics: readonly GuestNic[]
 }
 
 interface GuestNic {
@@ -26,7 +26,7 @@ export const nat: GuestNic = { name: 'eth0', address: '10.0.2.15/24', gateway: '
 /** A machine of VirtualBox with a private network, as most Vagrantfiles describe it. */
 export const guestAt = (address: string): Guest => ({
   hostKey,
-  cards: [nat, { name: 'eth1', address: `${address}/24` }],
+  nics: [nat, { name: 'eth1', address: `${address}/24` }],
 })
 
 /**
@@ -35,7 +35,7 @@ export const guestAt = (address: string): Guest => ({
  * machine's NICs. Needs root.
  */
 export function runInGuest(
-  { hostKey, cards }: Guest,
+  { hostKey, nics }: Guest,
   command: string,
 ): { stdout: string; stderr: string; code: number } {
   const setUp = [
@@ -43,7 +43,7 @@ export function runInGuest(
     'mount -t tmpfs none /etc/ssh',
     `echo ${quote(hostKey)} > /etc/ssh/ssh_host_ed25519_key.pub`,
     'mount -t tmpfs none /sys/class/net',
-    ...cards.flatMap(({ name, address, gateway, virtual }, i) => [
+    ...nics.flatMap(({ name, address, gateway, virtual }, i) => [
       `ip link add ${name} type veth peer name peer${i}`,
       `ip link set peer${i} up`,
       `ip addr add ${address} brd + dev ${name}`,

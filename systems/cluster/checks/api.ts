@@ -14,7 +14,7 @@ import type { Sandbox } from '../../sandbox.ts'
 const namespace = 'rbac'
 
 /** Arguments of `sendRequest` for a request with a token, or with no credentials. */
-async function requestTo(
+async function buildRequest(
   run: Run,
   path: string,
   token?: string,
@@ -27,7 +27,8 @@ async function requestTo(
   return [body ? 'POST' : 'GET', url, { ...endpoint, ...content, headers, limitMs: 120_000, run }]
 }
 
-const requestApi = async (...request: Parameters<typeof requestTo>) => requestText(...(await requestTo(...request)))
+const requestApi = async (...request: Parameters<typeof buildRequest>) =>
+  requestText(...(await buildRequest(...request)))
 
 async function tokenOf(run: Run, name: string): Promise<string> {
   const [reader, account] = [await clusterOf(run), { ...kindOf('ServiceAccount'), namespace, name }]
@@ -54,16 +55,20 @@ export const pipeline: Lesson = {
       expect((expected as readonly number[]).includes(status), `${who}: ${status}, not ${expected.join(' or ')}`)
       return `${who} ${status}`
     })
-    return [(await Promise.all(statuses)).join(', '), await admission(sandbox), await noPlainPort(run)].join('; ')
+    return [
+      (await Promise.all(statuses)).join(', '),
+      await checkAdmission(sandbox),
+      await checkNoInsecurePort(run),
+    ].join('; ')
   },
 }
 
 /** Both pods are dry runs. */
-async function admission(sandbox: Sandbox): Promise<string> {
+async function checkAdmission(sandbox: Sandbox): Promise<string> {
   const podWith = (containerPort: number) => ({
     ...kinds.pod,
     metadata: { namespace: sandbox.namespace, name: 'example' },
-    spec: sandbox.podOf('example', ['serve'], { container: { ports: [{ containerPort }] } }).spec,
+    spec: sandbox.podTemplate('example', ['serve'], { container: { ports: [{ containerPort }] } }).spec,
   })
   const [account] = stringsAt(await sandbox.writer.dryRun(podWith(80)), 'spec.serviceAccountName')
   expect(account === 'default', `admission gave a pod the ServiceAccount ${account}`)
@@ -72,7 +77,7 @@ async function admission(sandbox: Sandbox): Promise<string> {
   return `admission adds the ServiceAccount; port 70000: 422 for ${refusal.fields.join(', ')}`
 }
 
-async function noPlainPort(run: Run): Promise<string> {
+async function checkNoInsecurePort(run: Run): Promise<string> {
   for (const host of run.lab.groups.get(controlPlaneGroup) ?? []) {
     const sockets = await outputOf(run, host, `ss -Hltnp | awk '/"kube-apiserver"/ { print $4 }'`)
     const ports = [...new Set(sockets.match(/\d+$/gm))].join(', ')
@@ -99,7 +104,9 @@ export const watch: Lesson = {
       version = JSON.parse(text).metadata.resourceVersion
       return true
     })
-    const stream = await sendRequest(...(await requestTo(run, `${path}&watch=true&resourceVersion=${version}`, token)))
+    const stream = await sendRequest(
+      ...(await buildRequest(run, `${path}&watch=true&resourceVersion=${version}`, token)),
+    )
     let text = ''
     try {
       expect(stream.statusCode === 200, `the watch is answered with ${stream.statusCode}`)

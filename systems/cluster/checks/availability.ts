@@ -8,21 +8,21 @@ import { clusterOf, until } from '../../../kube/checks/cluster-reader.ts'
 import { waitUntilLabReady } from '../../../kube/checks/hosts.ts'
 import { requestText, untilAllRespond } from '../../../kube/checks/http.ts'
 import { limitSeconds } from '../../../kube/checks/namespace.ts'
-import { kubectlOf, outputOf } from '../../../kube/checks/scene.ts'
+import { outputOf, runKubectl } from '../../../kube/checks/scene.ts'
 import { describeHealth } from '../../../kube/control-plane/etcd.ts'
-import { type Part, untilHealthy, whileStopped, whyUnhealthy } from '../../../kube/faults/components.ts'
+import { type HostComponent, untilHealthy, whileStopped, whyUnhealthy } from '../../../kube/faults/components.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { formatSeconds, kinds } from '../../lessons/checks/lesson.ts'
 import { inSandbox, type Sandbox } from '../../sandbox.ts'
-import { etcdctl, etcdHosts, healthyMembers, membersOf, quorumOf, seeStatus } from './etcd.ts'
+import { etcdctl, etcdHosts, healthyMembers, membersOf, quorumOf, statusHint } from './etcd.ts'
 import { deployWeb, nameOf, readyEndpoints, replicas } from './web.ts'
 
 const hostsOf = (run: Run, group: string): readonly string[] => run.lab.groups.get(group) ?? []
 
-const apiServers = (run: Run): readonly Part[] =>
+const apiServers = (run: Run): readonly HostComponent[] =>
   hostsOf(run, controlPlaneGroup).map(host => ({ host, name: 'kube-apiserver' }))
 
-const needsControlPlanes = (run: Run, check: Check): Check =>
+const skipUnlessHa = (run: Run, check: Check): Check =>
   skipUnless(hostsOf(run, controlPlaneGroup).length >= 3, 'needs three control planes', check)
 
 /** API servers take a while to reconnect to etcd, and until then the pods of their hosts show an old state. */
@@ -32,12 +32,12 @@ async function untilRecovered(run: Run): Promise<void> {
 }
 
 /** Waits for the lab to recover, even if the experiment failed, so that the next check can run. */
-async function thenSettle(run: Run, experiment: Promise<string>): Promise<string> {
+async function withRecovery(run: Run, experiment: Promise<string>): Promise<string> {
   await experiment.catch(() => undefined)
-  const settling = run.signal.aborted ? undefined : untilRecovered(run)
-  await settling?.catch(() => undefined)
+  const recovery = run.signal.aborted ? undefined : untilRecovered(run)
+  await recovery?.catch(() => undefined)
   const summary = await experiment
-  await settling
+  await recovery
   return summary
 }
 
@@ -47,14 +47,14 @@ async function readyCondition(run: Run, name: string) {
 }
 
 export const controlPlanes = (run: Run): Check =>
-  needsControlPlanes(run, {
+  skipUnlessHa(run, {
     id: 'S4-24',
     title: 'All API servers serve, and workers reach them through a load balancer',
     async look() {
       const hosts = hostsOf(run, controlPlaneGroup)
       await untilHealthy(run, apiServers(run), 60)
       for (const host of hosts)
-        expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready`, seeStatus)
+        expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready`, statusHint)
       const proxy = `https://127.0.0.1:${proxyPort}`
       const workers = hostsOf(run, 'workers').filter(host => !hosts.includes(host))
       for (const host of workers) {
@@ -66,35 +66,35 @@ export const controlPlanes = (run: Run): Check =>
   })
 
 export const lostApiServer = (run: Run): Check =>
-  needsControlPlanes(run, {
+  skipUnlessHa(run, {
     id: 'S4-24-stop',
     title: 'kubectl keeps working while an API server is stopped',
     look() {
       const hosts = hostsOf(run, controlPlaneGroup)
       // The last one, because this run's own connection is to the first.
-      const part: Part = { host: hosts.at(-1) ?? '', name: 'kube-apiserver' }
+      const part: HostComponent = { host: hosts.at(-1) ?? '', name: 'kube-apiserver' }
       const experiment = whileStopped(run, [part], async () => {
         // HAProxy balances round-robin, so each server would get two requests.
         const requests = 2 * hosts.length
         for (let sent = 0; sent < requests; sent++) {
-          const nodes = await kubectlOf(run, ['get', 'nodes', '--output=name'])
+          const nodes = await runKubectl(run, ['get', 'nodes', '--output=name'])
           expect(nodes.includes(`node/${part.host}`), `kubectl lists ${nodes}`)
         }
         expect((await whyUnhealthy(run, part)) !== undefined, `the API server of ${part.host} has not stopped`)
         return `stopped on ${part.host}: ${requests} of ${requests} commands on ${pickControlPlane(run)} worked, through HAProxy`
       })
-      return thenSettle(run, experiment)
+      return withRecovery(run, experiment)
     },
   })
 
-const elected = ['kube-scheduler', 'kube-controller-manager'] as const
+const electedComponents = ['kube-scheduler', 'kube-controller-manager'] as const
 
 type LeaseSpec = Lease['spec']
 
 async function leaseOf(run: Run, name: string): Promise<LeaseSpec> {
   const ref = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', namespace: 'kube-system', name }
   const lease = await (await clusterOf(run)).get<Lease>(ref)
-  expect(lease !== undefined, `there is no Lease ${name}`, seeStatus)
+  expect(lease !== undefined, `there is no Lease ${name}`, statusHint)
   return lease.spec
 }
 
@@ -102,7 +102,7 @@ async function leaseOf(run: Run, name: string): Promise<LeaseSpec> {
 const holderOf = ({ holderIdentity = '' }: LeaseSpec): string => holderIdentity.split('_')[0] ?? ''
 
 /** Waits for a renewal, because a Lease also names a holder that has died. */
-async function untilHeld(run: Run, name: string): Promise<LeaseSpec> {
+async function untilLeaseRenewed(run: Run, name: string): Promise<LeaseSpec> {
   let lease = await leaseOf(run, name)
   await until(run, `a renewal of the Lease ${name}`, limitSeconds, async () => {
     const before = lease
@@ -115,12 +115,12 @@ async function untilHeld(run: Run, name: string): Promise<LeaseSpec> {
 }
 
 export const leases = (run: Run): Check =>
-  needsControlPlanes(run, {
+  skipUnlessHa(run, {
     id: 'S4-25',
     title: 'One scheduler and one controller manager lead',
     async look() {
-      const held = elected.map(async name => {
-        const lease = await untilHeld(run, name)
+      const held = electedComponents.map(async name => {
+        const lease = await untilLeaseRenewed(run, name)
         return `${name}: ${holderOf(lease)} renews a Lease of ${lease.leaseDurationSeconds} s`
       })
       return (await Promise.all(held)).join('; ')
@@ -139,8 +139,8 @@ export function checkTakeover(name: string, last: LeaseSpec, next: LeaseSpec): s
   return summary
 }
 
-async function killLeader(run: Run, name: (typeof elected)[number]): Promise<string> {
-  let last = await untilHeld(run, name)
+async function killLeader(run: Run, name: (typeof electedComponents)[number]): Promise<string> {
+  let last = await untilLeaseRenewed(run, name)
   const host = holderOf(last)
   return whileStopped(run, [{ host, name }], async () => {
     let next = last
@@ -156,15 +156,15 @@ async function killLeader(run: Run, name: (typeof elected)[number]): Promise<str
 /** Sequential: both may be on one host, and an interrupted run does not wait for its lock to start a part again. */
 async function killLeaders(run: Run): Promise<string> {
   const summaries: string[] = []
-  for (const name of elected) summaries.push(await killLeader(run, name))
+  for (const name of electedComponents) summaries.push(await killLeader(run, name))
   return summaries.join('; ')
 }
 
 export const takeover = (run: Run): Check =>
-  needsControlPlanes(run, {
+  skipUnlessHa(run, {
     id: 'S4-25-takeover',
     title: 'Another scheduler and controller manager take over from killed leaders',
-    look: () => thenSettle(run, killLeaders(run)),
+    look: () => withRecovery(run, killLeaders(run)),
   })
 
 export const stoppedKubelet: Check = {
@@ -172,7 +172,7 @@ export const stoppedKubelet: Check = {
   title: 'A node without its kubelet becomes NotReady',
   async look(run) {
     const host = hostsOf(run, 'workers').at(-1) ?? ''
-    expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready before`, seeStatus)
+    expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready before`, statusHint)
     const experiment = whileStopped(run, [{ host, name: 'kubelet' }], async () => {
       let message: string | undefined
       const seconds = await until(run, `${host} to be NotReady`, limitSeconds, async () => {
@@ -182,7 +182,7 @@ export const stoppedKubelet: Check = {
       })
       return `${host} after ${formatSeconds(seconds)}: ${message} Ready again with its kubelet`
     })
-    return thenSettle(run, experiment)
+    return withRecovery(run, experiment)
   },
 }
 
@@ -193,7 +193,7 @@ export function lostWorker(run: Run): Check {
     id: 'S4-29',
     title: 'The pods of a lost worker move, and their Service keeps its endpoints',
     look: () =>
-      thenSettle(
+      withRecovery(
         run,
         inSandbox(run, 'worker', sandbox => loseWorker(sandbox, spare)),
       ),
@@ -237,7 +237,7 @@ export const quorum = (run: Run, show: () => Promise<void> = async () => undefin
     id: 'S4-07',
     title: 'etcd takes writes with a majority of its members, and none without',
     look: () =>
-      thenSettle(
+      withRecovery(
         run,
         inSandbox(run, 'quorum', sandbox => loseQuorum(sandbox, show)),
       ),
@@ -245,7 +245,7 @@ export const quorum = (run: Run, show: () => Promise<void> = async () => undefin
 
 async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<string> {
   const { run, writer } = sandbox
-  const parts = etcdHosts(run).map((host): Part => ({ host, name: 'etcd' }))
+  const parts = etcdHosts(run).map((host): HostComponent => ({ host, name: 'etcd' }))
   const needed = quorumOf(parts.length)
   const [spare, decisive] = [parts.slice(needed), parts.slice(needed - 1, needed)]
   const url = `http://${pickControlPlane(run)}:${(await deployWeb(sandbox, 1)).nodePort}/`
@@ -258,7 +258,7 @@ async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<
       return true
     })
   /** Deleting a key that does not exist needs the quorum like any write, and leaves nothing behind. */
-  const whyEtcdRefuses = () =>
+  const tryEtcdWrite = () =>
     etcdctl(run, '--command-timeout 10s del /andamio/verify').then(
       () => undefined,
       (error: Error) => /Error: (.*)/.exec(error.message)?.[1] ?? error.message,
@@ -266,7 +266,7 @@ async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<
 
   await write('with-all')
   const summary = await whileStopped(run, spare, async () => {
-    await sandbox.until('a write to etcd', async () => (await whyEtcdRefuses()) ?? true)
+    await sandbox.until('a write to etcd', async () => (await tryEtcdWrite()) ?? true)
     await write('with-majority')
     await sandbox.until(`${needed} healthy members`, async () => {
       const members = await membersOf(run)
@@ -275,7 +275,7 @@ async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<
     await show()
     return whileStopped(run, decisive, async () => {
       const args = ['-n', sandbox.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
-      const [refusal, created] = await Promise.all([whyEtcdRefuses(), kubectlOf(run, args).catch(() => undefined)])
+      const [refusal, created] = await Promise.all([tryEtcdWrite(), runKubectl(run, args).catch(() => undefined)])
       expect(refusal !== undefined && created === undefined, `${needed - 1} of ${parts.length} members took a write`)
       const { status } = await requestText('GET', url, { limitMs: 30_000, run })
       expect(status === 200, `without a quorum, a running pod answers with ${status}`)

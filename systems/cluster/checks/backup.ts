@@ -12,11 +12,11 @@ import { createKey, readKey } from '../../../kube/backup/key.ts'
 import { stageEtcd } from '../../../kube/backup/restore-etcd.ts'
 import {
   identityScript,
-  intactScript,
   packControlPlane,
   parseIdentity,
   saveScript,
-  timerFolder,
+  scheduledSnapshotFolder,
+  verifyChecksumScript,
 } from '../../../kube/backup/snapshot.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
@@ -59,7 +59,7 @@ export function snapshotTimer(run: Run): Check {
   /** Lists only this cluster's snapshots: the timer also keeps those of an earlier cluster. */
   async function list(): Promise<readonly string[]> {
     const namespace = await (await clusterOf(run)).get({ apiVersion: 'v1', kind: 'Namespace', name: 'kube-system' })
-    const script = sh`cd ${timerFolder} && { LC_ALL=C grep -lsF -e ${namespace?.metadata.uid ?? ''} etcd-*.db || :; }`
+    const script = sh`cd ${scheduledSnapshotFolder} && { LC_ALL=C grep -lsF -e ${namespace?.metadata.uid ?? ''} etcd-*.db || :; }`
     return (await outputOf(run, storage, script)).match(/^etcd-.*\.db$/gm) ?? []
   }
   return skipUnless(keep > 0, 'needs vars: { etcd-snapshots: { keep: 24 } }', {
@@ -68,23 +68,23 @@ export function snapshotTimer(run: Run): Check {
     async look() {
       const before = await list()
       // At the limit, a new snapshot would rotate out one of the user's.
-      const hasRoom = before.length < keep
+      const isBelowLimit = before.length < keep
       for (const host of etcdHosts(run)) {
-        const script = `${hasRoom ? 'systemctl start etcd-snapshot.service || :' : ''}
+        const script = `${isBelowLimit ? 'systemctl start etcd-snapshot.service || :' : ''}
 echo $(systemctl is-active etcd-snapshot.timer) $(systemctl show --value --property Result etcd-snapshot.service)`
         const state = await (await run.hostWriter(host)).run(script, { what: 'etcd-snapshot', timeoutSeconds: 1800 })
         const advice = `See journalctl -u etcd-snapshot on ${host}, or run up.`
         expect(state.trim() === 'active success', `the timer of ${host} and its last result: ${state}`, advice)
       }
       const after = await list()
-      const newest = `${timerFolder}/${after.at(-1)}`
+      const newest = `${scheduledSnapshotFolder}/${after.at(-1)}`
       const summary = `${storage} has ${counted(after.length, 'snapshot')} of at most ${keep}`
-      expect(!hasRoom || after.length > before.length, `${summary}: the service has added none`)
+      expect(!isBelowLimit || after.length > before.length, `${summary}: the service has added none`)
       expect(after.length <= keep, summary)
       await outputOf(
         run,
         storage,
-        sh`${raw(intactScript)}
+        sh`${raw(verifyChecksumScript)}
 intact ${newest} || { echo ${newest} has a wrong checksum >&2; exit 1; }`,
       )
       return `${summary}; ${newest} is intact`
@@ -92,7 +92,7 @@ intact ${newest} || { echo ${newest} has a wrong checksum >&2; exit 1; }`,
   })
 }
 
-const stage = `${nodePaths().ours}/restore`
+const stagingFolder = `${nodePaths().stateDir}/restore`
 
 /**
  * Starts an etcd on the data in `folder`, and prints its keys below a prefix. It has its own network, ends with its
@@ -121,7 +121,7 @@ export const restore: Check = {
         await sandbox.writer.delete(sandbox.ref(kinds.configMap, 'object-a'))
         await sandbox.create(kinds.configMap, 'object-b', {})
         await stageEtcd(on, run.view(host).lab.addressOf(host).now(), backup)
-        const script = `programs=/proc/$(pidof -s etcd)/root/usr/local/bin${readRestoredScript(stage, prefix)}`
+        const script = `programs=/proc/$(pidof -s etcd)/root/usr/local/bin${readRestoredScript(stagingFolder, prefix)}`
         const restored = namesIn(await on.run(script, { what: 'etcd on the restored data', timeoutSeconds: 300 }))
         const running = namesIn(await etcdctl(run, `get --prefix --keys-only ${prefix}`))
         const summary = `A created, backup, A deleted, B created: the restored etcd has [${restored}], the running one [${running}]`
@@ -129,7 +129,7 @@ export const restore: Check = {
         return summary
       } finally {
         await rm(folder, { recursive: true })
-        await on.run(sh`rm -rf ${stage}`, { what: 'remove the restored data' })
+        await on.run(sh`rm -rf ${stagingFolder}`, { what: 'remove the restored data' })
       }
     }),
 }

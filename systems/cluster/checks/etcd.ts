@@ -27,7 +27,7 @@ import { kinds, type Lesson } from '../../lessons/checks/lesson.ts'
 const clientPort = 2379
 const pki = `${nodePaths().kubernetes}/pki`
 
-export const seeStatus = 'Find the cause with status.'
+export const statusHint = 'Find the cause with status.'
 
 export const etcdHosts = (run: Run): readonly string[] => etcdHostsOf(run.view(sharedTarget).lab)
 
@@ -41,7 +41,7 @@ export const etcdctl = (run: Run, args: string): Promise<string> =>
 /** Throws `NoResponse`, which `until` retries, because a busy member can time out even on the member list. */
 export async function membersOf(run: Run): Promise<readonly EtcdMember[]> {
   const result = await readMembers(readerOf(run.reach()), [firstEtcdHost(run)])
-  if (result.is === 'unknown') throw new NoResponse(`the members of etcd cannot be read: ${result.why}`, seeStatus)
+  if (result.is === 'unknown') throw new NoResponse(`the members of etcd cannot be read: ${result.why}`, statusHint)
   return expectPresent(result, 'The members of etcd')
 }
 
@@ -65,7 +65,7 @@ export function checkMembers(hosts: readonly string[], members: readonly EtcdMem
   const leaders = [...new Set(votes)].map(id => members.find(member => member.id === id)?.name)
   const [leader] = leaders
   const isAgreed = votes.length === members.length && leaders.length === 1 && leader !== undefined
-  expect(isAgreed, `${votes.length} members name as their leader: ${leaders.map(name => name ?? 'none')}`, seeStatus)
+  expect(isAgreed, `${votes.length} members name as their leader: ${leaders.map(name => name ?? 'none')}`, statusHint)
   return `${describeHealth(members)}, the quorum is ${quorumOf(members.length)}, ${leader} leads`
 }
 
@@ -85,7 +85,7 @@ export const store: Lesson = {
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
     // The scheduling gate saves a node from starting the pod.
-    await sandbox.pod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
+    await sandbox.createPod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
     const keys = await listKeys()
     expect(keys.includes(key), `no ${key} among ${counted(keys.length, 'key')}`)
     return `${health}; ${counted(keys.length, 'key')} in /registry/pods, with ${key} since its pod was created`
@@ -118,7 +118,7 @@ export function checkTopology(
     const certificate = flag('etcd-certfile')
     expect(certificate === `${pki}/apiserver-etcd-client.crt`, `${host} shows etcd ${certificate || 'no certificate'}`)
     const unused = endpoints.filter(address => !peers.includes(`${address}:${clientPort}`))
-    expect(unused.length === 0, `the API server of ${host} has no connection to ${unused.join(', ')}`, seeStatus)
+    expect(unused.length === 0, `the API server of ${host} has no connection to ${unused.join(', ')}`, statusHint)
   }
   const [names, hosts] = [members.map(({ name }) => name).sort(), clients.map(({ host }) => host)]
   const place = isExternal

@@ -16,7 +16,7 @@ import { checkTakeover } from './availability.ts'
 import { checkSnapshot } from './backup.ts'
 import { checkCertificates, listScript, parseCertificates } from './certificates.ts'
 import { checkEncryption, checkMembers, checkTopology, type EtcdClient, healthyMembers, quorumOf } from './etcd.ts'
-import { checkSubnets, wrongLookups } from './network.ts'
+import { checkSubnets, findWrongLookups } from './network.ts'
 import { checkNamespaces, compareKubelet, parseContainers } from './nodes.ts'
 import { checkLimits, missingSteps } from './workloads.ts'
 
@@ -187,8 +187,11 @@ test('limits are wanted of every container, a probe of every pod that runs on', 
 
 test('a lookup is right only with its own result', () => {
   const output = 'web 10.96.0.15\nweb.ns 110.96.0.1\nmissing. lookup missing. on 10.96.0.10:53: no such host'
-  expect(wrongLookups({ web: '10.96.0.15', 'missing.': 'no such host' }, output)).toEqual([])
-  expect(wrongLookups({ 'web.ns': '10.96.0.1', other: '1' }, output)).toEqual(['web.ns 110.96.0.1', 'other: no answer'])
+  expect(findWrongLookups({ web: '10.96.0.15', 'missing.': 'no such host' }, output)).toEqual([])
+  expect(findWrongLookups({ 'web.ns': '10.96.0.1', other: '1' }, output)).toEqual([
+    'web.ns 110.96.0.1',
+    'other: no answer',
+  ])
 })
 
 test("a pod's address is in its node's subnet and in no other", () => {

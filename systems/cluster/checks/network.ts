@@ -5,29 +5,29 @@ import type { Run } from '../../../engine/play/run.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { type Node, type Pod, refOf, type Service } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { podReadiness, readiness } from '../../../kube/api/readiness.ts'
+import { nodeReadiness, podReadiness } from '../../../kube/api/readiness.ts'
 import { flannelPods } from '../../../kube/nodes/pod-network.ts'
 import { dnsServiceAddress } from '../../../kube/nodes/service-subnet.ts'
 import { addons } from '../../../roles/addons/role.ts'
 import { untilRules } from '../../ingress/load-balancer-checks.ts'
 import { formatSeconds, kinds, type Lesson, nodesOf } from '../../lessons/checks/lesson.ts'
 import { inSandbox, type Sandbox } from '../../sandbox.ts'
-import { seeStatus } from './etcd.ts'
-import { client, getFromClient, nameOf, port, readInPod, replicas, startPod, web } from './web.ts'
+import { statusHint } from './etcd.ts'
+import { ensureClientPod, ensureWeb, getFromClient, nameOf, port, readInPod, replicas, startPod } from './web.ts'
 
 /** The Service `kubernetes` has the first address of the lab's range, which is at least a /24. */
 export async function readServiceAddresses(reader: Pick<ClusterReader, 'get'>): Promise<{ api: string; dns: string }> {
   const service = await reader.get<Service>({ ...kinds.service, namespace: 'default', name: 'kubernetes' })
   const api = service?.spec.clusterIP
-  expect(api !== undefined, 'the Service kubernetes is missing', seeStatus)
+  expect(api !== undefined, 'the Service kubernetes is missing', statusHint)
   return { api, dns: dnsServiceAddress(`${api}/24`) }
 }
 
-export const serviceSpreads: Lesson = {
+export const serviceLoadBalancing: Lesson = {
   id: 'S4-15',
   title: 'kube-proxy spreads the connections to a Service over its pods',
   async look(sandbox) {
-    const { pods, clusterIP } = await web(sandbox)
+    const { pods, clusterIP } = await ensureWeb(sandbox)
     let counts: readonly number[] = []
     await sandbox.until('answers of all pods', async () => {
       const responses = await getFromClient(sandbox, Array(30).fill(`http://${clusterIP}:${port}`))
@@ -45,7 +45,7 @@ export const proxyRules = (run: Run): Lesson => ({
   title: "Every node has iptables rules that route to a Service's pods",
   ...(proxyModeOf(run) !== 'iptables' && { skip: `kube-proxy is in mode ${proxyModeOf(run)}` }),
   async look(sandbox) {
-    const { pods } = await web(sandbox)
+    const { pods } = await ensureWeb(sandbox)
     await untilRules(sandbox, replicas)
     return `${run.lab.groups.get('cluster')?.join(', ')}: to ${pods.map(({ status }) => status.podIP).join(', ')}`
   },
@@ -55,9 +55,9 @@ export const podNetwork: Lesson = {
   id: 'S4-17',
   title: 'Pods reach each other without NAT, and by the name of a Service after a replacement',
   async look(sandbox) {
-    const frontend = await client(sandbox)
+    const frontend = await ensureClientPod(sandbox)
     const podAffinityTerm = { labelSelector: { matchLabels: { app: 'client' } }, topologyKey: 'kubernetes.io/hostname' }
-    const hasOtherNode = nodesOf((await web(sandbox)).pods).length > 1
+    const hasOtherNode = nodesOf((await ensureWeb(sandbox)).pods).length > 1
     const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [podAffinityTerm] } }
     await sandbox.create(kinds.service, 'backend', { spec: { selector: { app: 'backend' }, ports: [{ port }] } })
     async function callNewBackend(): Promise<Pod> {
@@ -85,22 +85,22 @@ const dnsPods = { namespace: 'kube-system', labelSelector: 'k8s-app=kube-dns' }
 const readyDnsPods = async ({ writer }: Sandbox): Promise<readonly Pod[]> =>
   (await writer.list<Pod>(kinds.pod, dnsPods)).filter(pod => podReadiness(pod).ready)
 
-async function twoDnsPods(sandbox: Sandbox): Promise<readonly [Pod, ...Pod[]]> {
+async function expectTwoDnsPods(sandbox: Sandbox): Promise<readonly [Pod, ...Pod[]]> {
   const [first, ...others] = await readyDnsPods(sandbox)
-  expect(first !== undefined && others.length > 0, `${first ? 'one' : 'no'} pod of CoreDNS is ready`, seeStatus)
+  expect(first !== undefined && others.length > 0, `${first ? 'one' : 'no'} pod of CoreDNS is ready`, statusHint)
   return [first, ...others]
 }
 
 /** The lines of `toolbox lookup` that do not have the expected result. */
-export const wrongLookups = (expected: Readonly<Record<string, string>>, output: string): readonly string[] =>
+export const findWrongLookups = (expected: Readonly<Record<string, string>>, output: string): readonly string[] =>
   Object.entries(expected).flatMap(([name, result]) => {
     const line = output.split('\n').find(line => line.startsWith(`${name} `))
     return line?.endsWith(` ${result}`) ? [] : (line ?? `${name}: no answer`)
   })
 
 async function lookUp(sandbox: Sandbox, expected: Readonly<Record<string, string>>): Promise<true | string> {
-  await client(sandbox)
-  return wrongLookups(expected, await sandbox.inPod('client', 'lookup', ...Object.keys(expected))).join('; ') || true
+  await ensureClientPod(sandbox)
+  return findWrongLookups(expected, await sandbox.exec('client', 'lookup', ...Object.keys(expected))).join('; ') || true
 }
 
 /** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
@@ -110,8 +110,8 @@ export const dns: Lesson = {
   id: 'S4-20',
   title: 'CoreDNS resolves a Service by all four forms of its name',
   async look(sandbox) {
-    const { length } = await twoDnsPods(sandbox)
-    const { clusterIP } = await web(sandbox)
+    const { length } = await expectTwoDnsPods(sandbox)
+    const { clusterIP } = await ensureWeb(sandbox)
     const { api, dns } = await readServiceAddresses(sandbox.writer)
     const domain = `${sandbox.namespace}.svc.cluster.local.`
     const names = ['web', `web.${sandbox.namespace}`, `web.${sandbox.namespace}.svc`, `web.${domain}`]
@@ -132,7 +132,7 @@ export const lostDnsReplica: Check = {
   title: 'Names resolve while a pod of CoreDNS is replaced',
   look: run =>
     inSandbox(run, 'dns', async sandbox => {
-      const pods = await twoDnsPods(sandbox)
+      const pods = await expectTwoDnsPods(sandbox)
       const expected = { [apiName]: (await readServiceAddresses(sandbox.writer)).api }
       await sandbox.until('a first answer', () => lookUp(sandbox, expected))
       await sandbox.writer.delete(refOf(pods[0]))
@@ -152,7 +152,11 @@ export function checkSubnets(nodes: readonly Node[], flannel: readonly Pod[], po
   for (const node of nodes) {
     const name = nameOf(node)
     const hasFlannel = flannel.some(pod => pod.spec.nodeName === name && podReadiness(pod).ready)
-    expect(hasFlannel && readiness(node).ready, `${name}: ${readiness(node).why || 'Flannel is not ready'}`, seeStatus)
+    expect(
+      hasFlannel && nodeReadiness(node).ready,
+      `${name}: ${nodeReadiness(node).why || 'Flannel is not ready'}`,
+      statusHint,
+    )
     const [network, bits] = node.spec.podCIDR?.split('/') ?? []
     expect(network !== undefined, `${name} has no subnet for pods`)
     const subnet = new BlockList()
@@ -170,7 +174,7 @@ export const cni: Lesson = {
   id: 'S4-21',
   title: 'The CNI plugin gives each node a subnet, and connects their pods',
   async look(sandbox) {
-    const [{ pods }, from] = await Promise.all([web(sandbox), client(sandbox)])
+    const [{ pods }, from] = await Promise.all([ensureWeb(sandbox), ensureClientPod(sandbox)])
     const where = { namespace: flannelPods.namespace, labelSelector: flannelPods.selector }
     const [nodes, flannel] = [
       await sandbox.writer.list<Node>(kinds.node),

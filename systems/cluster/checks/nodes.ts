@@ -7,7 +7,7 @@ import { outputOf } from '../../../kube/checks/scene.ts'
 import { criSocket, nodePaths } from '../../../kube/kubeadm/config.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { kubelet } from '../../../roles/kubelet/role.ts'
-import { kinds, type Lesson, shared } from '../../lessons/checks/lesson.ts'
+import { kinds, type Lesson, oncePerSandbox } from '../../lessons/checks/lesson.ts'
 import { readServiceAddresses } from './network.ts'
 import { port, readInPod, startPod } from './web.ts'
 
@@ -89,9 +89,9 @@ export const parseContainers = (output: string): readonly Container[] =>
   })
 
 /** A pod with two containers: a client with resource limits, and a server without. */
-const pair = shared(async sandbox => {
+const ensureTwoContainerPod = oncePerSandbox(async sandbox => {
   const resources = { requests: { cpu: '10m', memory: '16Mi' }, limits: { cpu: '1', memory: '512Mi' } }
-  const [server] = sandbox.podOf('pair', ['serve']).spec.containers
+  const [server] = sandbox.podTemplate('pair', ['serve']).spec.containers
   const containers = [
     { ...server, name: 'client', args: ['load', `http://localhost:${port}`, '1m'], resources },
     { ...server, name: 'server' },
@@ -114,7 +114,7 @@ export const runtime: Lesson = {
   id: 'S4-16',
   title: 'containerd runs a pod with a pause container, and cgroups enforce its limits',
   async look(sandbox) {
-    const { node, client, server } = await pair(sandbox)
+    const { node, client, server } = await ensureTwoContainerPod(sandbox)
     const [version] = stringsAt(
       await sandbox.writer.get({ ...kinds.node, name: node }),
       'status.nodeInfo.containerRuntimeVersion',
@@ -132,8 +132,8 @@ export function checkNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client'
   const kindsWith = (count: number, containers: readonly Container[]) =>
     namespaceKinds.filter((_, at) => new Set(containers.map(({ namespaces }) => namespaces[at])).size === count)
   const [common, own] = [kindsWith(1, [pause, client, server]), kindsWith(3, [pause, client, server])]
-  const ofHost = [...new Set([pause, client, server].flatMap(container => kindsWith(1, [host, container])))]
-  expect(ofHost.length === 0, `the pod shares ${ofHost.join(', ')} with its node`)
+  const sharedWithHost = [...new Set([pause, client, server].flatMap(container => kindsWith(1, [host, container])))]
+  expect(sharedWithHost.length === 0, `the pod shares ${sharedWithHost.join(', ')} with its node`)
   const summary = `both share ${common.join(' and ') || 'nothing'} with pause, and have their own ${own.join(' and ')}`
   expect(String(common) === 'net,ipc' && String(own) === 'pid,mnt', summary)
   return summary
@@ -143,7 +143,7 @@ export const namespaces: Lesson = {
   id: 'S4-34',
   title: 'The containers of a pod share their network, and not their processes',
   async look(sandbox) {
-    const summary = checkNamespaces(await pair(sandbox))
+    const summary = checkNamespaces(await ensureTwoContainerPod(sandbox))
     // Commands run in the first container.
     const response = await readInPod(sandbox, 'pair', 'get', `http://localhost:${port}`)
     expect(response === 'pair', `localhost answers ${response}`)

@@ -1,10 +1,10 @@
-// The workload that most checks of the cluster use: the Deployment and Service `web`, and a pod that calls them.
+// The workload that most checks of the cluster use: the Deployment and Service `ensureWeb`, and a pod that calls them.
 
 import { expect } from '../../../engine/play/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import type { EndpointSlice, KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
 import { NoResponse } from '../../../kube/checks/cluster-reader.ts'
-import { kinds, shared, untilPods } from '../../lessons/checks/lesson.ts'
+import { kinds, oncePerSandbox, untilPods } from '../../lessons/checks/lesson.ts'
 import type { Sandbox } from '../../sandbox.ts'
 
 export const port = 8080
@@ -27,7 +27,7 @@ export async function deployWeb(
   const labelSelector = { matchLabels: { app: 'web' } }
   const spread = { topologyKey: 'kubernetes.io/hostname', maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }
   const topologySpreadConstraints = [{ ...spread, labelSelector, nodeTaintsPolicy: 'Honor' }]
-  const template = sandbox.podOf('web', ['serve'], { topologySpreadConstraints, ...spec })
+  const template = sandbox.podTemplate('web', ['serve'], { topologySpreadConstraints, ...spec })
   await sandbox.create(kinds.service, 'web', {
     spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port }] },
   })
@@ -41,41 +41,41 @@ export async function deployWeb(
   return { pods, seconds, clusterIP, nodePort }
 }
 
-export const web = shared(sandbox => deployWeb(sandbox, replicas))
+export const ensureWeb = oncePerSandbox(sandbox => deployWeb(sandbox, replicas))
 
 export async function startPod(
   sandbox: Sandbox,
   name: string,
   spec: Readonly<Record<string, Json>> = {},
 ): Promise<Pod> {
-  await sandbox.pod(name, spec)
+  await sandbox.createPod(name, spec)
   const [pod] = await sandbox.untilReady(name)
   return pod as Pod
 }
 
-export const client = shared(sandbox => startPod(sandbox, 'client'))
+export const ensureClientPod = oncePerSandbox(sandbox => startPod(sandbox, 'client'))
 
 /** Runs an idempotent command in a pod and returns its output. Retries if the connection to the API is lost. */
 export async function readInPod(sandbox: Sandbox, pod: string, ...command: readonly string[]): Promise<string> {
   let output = ''
   await sandbox.until(`an answer of ${pod}`, async () => {
-    output = await sandbox.inPod(pod, ...command)
+    output = await sandbox.exec(pod, ...command)
     return true
   })
   return output
 }
 
-/** Sends requests from the pod `client` and returns the responses. Throws `NoResponse`, which `until` retries. */
+/** Sends requests from the pod `ensureClientPod` and returns the responses. Throws `NoResponse`, which `until` retries. */
 export async function getFromClient(sandbox: Sandbox, urls: readonly string[]): Promise<readonly string[]> {
-  await client(sandbox)
-  const output = await sandbox.inPod('client', 'get', ...urls).catch((error: Error) => {
+  await ensureClientPod(sandbox)
+  const output = await sandbox.exec('client', 'get', ...urls).catch((error: Error) => {
     // Omits the command from the message, because it lists every URL.
     throw new NoResponse(error.message.replace(/^kubectl .*?: /, ''))
   })
   return output.split('\n')
 }
 
-/** Names of the ready pods behind the Service `web`. */
+/** Names of the ready pods behind the Service `ensureWeb`. */
 export async function readyEndpoints({ writer, namespace }: Sandbox): Promise<readonly string[]> {
   const slices = await writer.list<EndpointSlice>(
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },

@@ -1,14 +1,14 @@
 import { type Check, expect } from '../../../engine/play/checks.ts'
-import { counted, shortened } from '../../../engine/report/text.ts'
+import { counted, truncateList } from '../../../engine/report/text.ts'
 import { type Event, type KubeObject, type Pod, refOf } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { kindOf } from '../../../kube/checks/namespace.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { flannelPods } from '../../../kube/nodes/pod-network.ts'
 import { formatSeconds, kinds, type Lesson, nodesOf, untilPods } from '../../lessons/checks/lesson.ts'
-import { podFor, untilOn, untilRefused } from '../../lessons/checks/placement.ts'
-import { type Sandbox, trialNamespace } from '../../sandbox.ts'
-import { nameOf, port, readyEndpoints, replicas, startPod, web } from './web.ts'
+import { createPlaceholderPod, untilScheduled, untilUnschedulable } from '../../lessons/checks/placement.ts'
+import { type Sandbox, sandboxNamespace } from '../../sandbox.ts'
+import { ensureWeb, nameOf, port, readyEndpoints, replicas, startPod } from './web.ts'
 
 const eventsIn = ({ writer, namespace }: Sandbox): Promise<readonly Event[]> =>
   writer.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace })
@@ -41,7 +41,7 @@ export const objectFlow: Lesson = {
   id: 'S4-03',
   title: 'A Deployment becomes a ReplicaSet, pods on nodes, and endpoints',
   async look(sandbox) {
-    const { pods, seconds } = await web(sandbox)
+    const { pods, seconds } = await ensureWeb(sandbox)
     const [set] = await sandbox.writer.list(
       { apiVersion: 'apps/v1', kind: 'ReplicaSet' },
       { namespace: sandbox.namespace },
@@ -65,7 +65,7 @@ export const reconciliation: Lesson = {
   title: 'Controllers replace a deleted pod, and follow a new number of replicas',
   alone: true,
   async look(sandbox) {
-    const { pods } = await web(sandbox)
+    const { pods } = await ensureWeb(sandbox)
     const [victim] = pods as readonly [Pod]
     const startedAt = performance.now()
     await sandbox.deletePod(nameOf(victim))
@@ -81,11 +81,11 @@ export const reconciliation: Lesson = {
   },
 }
 
-export const namespaceDeletion = (trialOf: () => Promise<Sandbox>): Check => ({
+export const namespaceDeletion = (getSandbox: () => Promise<Sandbox>): Check => ({
   id: 'S4-05-namespace',
   title: 'A namespace gets a ServiceAccount, and takes its objects with it',
   async look() {
-    const sandbox = await trialOf()
+    const sandbox = await getSandbox()
     await sandbox.create(kinds.configMap, 'last', {})
     const listAll = async () => {
       const lists = ['ServiceAccount', 'ConfigMap', 'Deployment', 'Service', 'Pod'].map(kind =>
@@ -110,10 +110,10 @@ export const resourceFilter: Lesson = {
   title: 'The scheduler leaves a pod Pending that fits on no node, and says why',
   async look(sandbox) {
     const requesting = (cpu: string) => ({ container: { resources: { requests: { cpu } } } })
-    await podFor(sandbox, 'small', requesting('1m'))
-    await podFor(sandbox, 'too-large', requesting('1000'))
-    const node = await untilOn(sandbox, 'small')
-    await untilRefused(sandbox, 'too-large')
+    await createPlaceholderPod(sandbox, 'small', requesting('1m'))
+    await createPlaceholderPod(sandbox, 'too-large', requesting('1000'))
+    const node = await untilScheduled(sandbox, 'small')
+    await untilUnschedulable(sandbox, 'too-large')
     const message = await untilEvent(sandbox, 'too-large', 'FailedScheduling')
     expect(message.includes('Insufficient cpu'), message)
     return `1m CPU: ${node}; 1000 CPUs: FailedScheduling, ${message.split('. ')[0]}`
@@ -141,15 +141,15 @@ export const liveness: Lesson = {
 }
 
 /** kubeadm and Flannel set no limits on purpose: a node cannot work without these pods. */
-const isPartOfNode = ({ metadata }: Pod): boolean =>
+const isNodeComponent = ({ metadata }: Pod): boolean =>
   metadata.namespace === flannelPods.namespace ||
   (metadata.namespace === 'kube-system' &&
     (metadata.labels?.tier === 'control-plane' || metadata.labels?.['k8s-app'] === 'kube-proxy'))
 
 /** Every container needs a memory limit, and every long-running pod needs a probe. */
 export function checkLimits(all: readonly Pod[]): string {
-  const ofLab = all.filter(({ metadata }) => !metadata.namespace?.startsWith(trialNamespace('')))
-  const pods = ofLab.filter(pod => !isPartOfNode(pod))
+  const labPods = all.filter(({ metadata }) => !metadata.namespace?.startsWith(sandboxNamespace('')))
+  const pods = labPods.filter(pod => !isNodeComponent(pod))
   const problems = pods.flatMap(pod => {
     const name = `${pod.metadata.namespace}/${nameOf(pod)}`
     const isLimited = valuesAt(pod, 'spec.containers').every(
@@ -161,8 +161,12 @@ export function checkLimits(all: readonly Pod[]): string {
     return lacks.length > 0 ? `${name} has no ${lacks.join(' and no ')}` : []
   })
   expect(pods.length > 0, 'there is no pod to judge')
-  expect(problems.length === 0, shortened(problems, 5).join('; '), 'Add resources.limits.memory and a probe to them.')
-  return `${counted(pods.length, 'pod')}; not judged: ${ofLab.length - pods.length} of the control plane, kube-proxy and Flannel`
+  expect(
+    problems.length === 0,
+    truncateList(problems, 5).join('; '),
+    'Add resources.limits.memory and a probe to them.',
+  )
+  return `${counted(pods.length, 'pod')}; not judged: ${labPods.length - pods.length} of the control plane, kube-proxy and Flannel`
 }
 
 export const limits: Check = {

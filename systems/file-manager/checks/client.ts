@@ -7,7 +7,7 @@ import { withTimeout } from '../../../engine/connection/failures.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
 import { type Check, expect } from '../../../engine/play/checks.ts'
 import { brokerPort, serverPort } from '../../../images/file-manager/protocol/limits.ts'
-import type { FileManagerFixture } from './visit.ts'
+import type { FileManagerFixture } from './fixture.ts'
 
 const program = fileURLToPath(new URL('../../../images/file-manager/client/clienteFileManager.mjs', import.meta.url))
 
@@ -41,23 +41,23 @@ interface ClientOptions {
   /** One command as arguments. */
   readonly args?: readonly string[]
   /** Working folder within the fixture's folder. */
-  readonly place?: string
+  readonly subfolder?: string
   /** Default: true. */
   readonly json?: boolean
 }
 
 /** Starts the real client through a node, as a user would. */
 export async function startClient(
-  visit: FileManagerFixture,
+  fixture: FileManagerFixture,
   node: string,
-  { commands = [], args = [], place = 'client', json = true }: ClientOptions,
+  { commands = [], args = [], subfolder = 'client', json = true }: ClientOptions,
 ): Promise<ClientResult> {
-  const { run } = visit
+  const { run } = fixture
   const flags = ['--lab', labKey(run.lab), ...(json ? ['--json'] : [])]
-  const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(visit, node)), ...args], {
-    cwd: await visit.place(place),
+  const child = spawn(process.execPath, [program, ...flags, ...(await addressArguments(fixture, node)), ...args], {
+    cwd: await fixture.ensureSubfolder(subfolder),
     // The client's state is temporary; the credentials are the user's own.
-    env: { ...process.env, XDG_STATE_HOME: join(visit.folder, 'state') },
+    env: { ...process.env, XDG_STATE_HOME: join(fixture.folder, 'state') },
     stdio: 'pipe',
     signal: withTimeout(run.signal, limitMs),
   })
@@ -78,12 +78,12 @@ async function addressArguments({ run: { ports } }: FileManagerFixture, node: st
 
 /** Like `startClient`, but the check fails unless all commands succeeded. */
 export async function expectClientSuccess(
-  visit: FileManagerFixture,
+  fixture: FileManagerFixture,
   node: string,
   commands: readonly string[],
-  place?: string,
+  subfolder?: string,
 ): Promise<ClientResult & { readonly server: string }> {
-  const result = await startClient(visit, node, { commands, ...(place !== undefined && { place }) })
+  const result = await startClient(fixture, node, { commands, ...(subfolder !== undefined && { subfolder }) })
   expect(
     result.exit === 0,
     `clienteFileManager ${node}, ${commands.join(', ')}: status ${result.exit}; ${describeClientFailure(result)}`,
@@ -94,7 +94,7 @@ export async function expectClientSuccess(
 }
 
 /** File names in the last listing of the server. */
-export const listed = ({ events }: Pick<ClientResult, 'events'>): readonly string[] =>
+export const remoteFileNames = ({ events }: Pick<ClientResult, 'events'>): readonly string[] =>
   events.flatMap(({ type, where, name }) => (type === 'file' && where === 'remote' && name !== undefined ? [name] : []))
 
 export const describeClientFailure = ({ events, stderr }: ClientResult): string =>
@@ -105,16 +105,16 @@ const eventsOf = (stdout: string): readonly ClientEvent[] =>
   stdout.split('\n').flatMap(line => (line.endsWith('}') ? [JSON.parse(line) as ClientEvent] : []))
 
 /** A10 to A14: the real client, as a user runs it on this machine. */
-export function clientChecks(visit: FileManagerFixture): readonly Check[] {
-  const [first, ...others] = visit.files.map(({ name }) => name)
+export function clientChecks(fixture: FileManagerFixture): readonly Check[] {
+  const [first, ...others] = fixture.files.map(({ name }) => name)
   return [
     {
       id: 'S1-A10',
       title: 'A client connects through every node',
       async look() {
         const summary: string[] = []
-        for (const address of visit.nodes)
-          summary.push(`${address} -> ${(await expectClientSuccess(visit, address, [])).server}`)
+        for (const address of fixture.nodes)
+          summary.push(`${address} -> ${(await expectClientSuccess(fixture, address, [])).server}`)
         return summary.join(', ')
       },
     },
@@ -122,7 +122,7 @@ export function clientChecks(visit: FileManagerFixture): readonly Check[] {
       id: 'S1-A11',
       title: 'ls lists the files of this machine',
       async look() {
-        const { events } = await expectClientSuccess(visit, visit.node, ['ls'])
+        const { events } = await expectClientSuccess(fixture, fixture.node, ['ls'])
         const localFiles = events.flatMap(({ type, where, name }) =>
           type === 'file' && where === 'here' ? [name] : [],
         )
@@ -134,26 +134,30 @@ export function clientChecks(visit: FileManagerFixture): readonly Check[] {
       id: 'S1-A12',
       title: 'lls lists the files of the server',
       async look() {
-        const remoteFiles = listed(await expectClientSuccess(visit, visit.node, ['lls']))
+        const remoteFiles = remoteFileNames(await expectClientSuccess(fixture, fixture.node, ['lls']))
         return remoteFiles.length === 0 ? 'none yet' : abbreviateNames(remoteFiles)
       },
     },
     {
       id: 'S1-A13',
       title: 'A file is uploaded, and listed then',
-      look: () => uploadAndList(visit, [first ?? '']),
+      look: () => uploadAndList(fixture, [first ?? '']),
     },
     {
       id: 'S1-A14',
       title: 'Several files can be uploaded',
-      look: () => uploadAndList(visit, others),
+      look: () => uploadAndList(fixture, others),
     },
   ]
 }
 
 /** Uploads files, then expects the server to list them and all earlier test files. */
-async function uploadAndList(visit: FileManagerFixture, names: readonly string[]): Promise<string> {
-  const result = await expectClientSuccess(visit, visit.node, [...names.map(name => `upload ${name}`), 'lls', 'exit'])
+async function uploadAndList(fixture: FileManagerFixture, names: readonly string[]): Promise<string> {
+  const result = await expectClientSuccess(fixture, fixture.node, [
+    ...names.map(name => `upload ${name}`),
+    'lls',
+    'exit',
+  ])
   const done = result.events.filter(({ type, outcome }) => type === 'transfer.end' && outcome === 'done')
   expect(
     sameNames(
@@ -162,9 +166,9 @@ async function uploadAndList(visit: FileManagerFixture, names: readonly string[]
     ),
     `uploaded ${done.map(({ name }) => name).join(', ')}`,
   )
-  const all = visit.files.map(({ name }) => name)
+  const all = fixture.files.map(({ name }) => name)
   const expected = all.slice(0, all.indexOf(names.at(-1) ?? '') + 1)
-  const remoteFiles = listed(result)
+  const remoteFiles = remoteFileNames(result)
   expect(
     expected.every(name => remoteFiles.includes(name)),
     `${expected.join(', ')} should be listed; found: ${abbreviateNames(remoteFiles)}`,

@@ -5,8 +5,8 @@ import { FileManagerError } from '../../../images/file-manager/protocol/errors.t
 import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
 import { connect, type Session } from '../../../images/file-manager/protocol/session.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
+import type { FileManagerFixture } from './fixture.ts'
 import { namespace, podsOf } from './pods.ts'
-import type { FileManagerFixture } from './visit.ts'
 
 /** Connects to a server through the broker on `node`; the cluster chooses the server. The caller closes the session. */
 async function connectToServer({ access, run }: FileManagerFixture, node: string): Promise<Session> {
@@ -27,15 +27,15 @@ async function connectToServer({ access, run }: FileManagerFixture, node: string
  * may not know the new endpoints yet, so a failed connection counts as one attempt.
  */
 export async function connectToNamedServer<T>(
-  visit: FileManagerFixture,
+  fixture: FileManagerFixture,
   name: string,
   attempts: number,
   use: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { nodes } = visit
+  const { nodes } = fixture
   const reached = new Set<string>()
-  for (let attempt = 0; attempt < attempts && !visit.run.signal.aborted; attempt++) {
-    const session = await connectToServer(visit, nodes[attempt % nodes.length] ?? '').catch(ignoreTransientError)
+  for (let attempt = 0; attempt < attempts && !fixture.run.signal.aborted; attempt++) {
+    const session = await connectToServer(fixture, nodes[attempt % nodes.length] ?? '').catch(ignoreTransientError)
     if (session === undefined) continue
     try {
       if (session.welcome.name === name) return await use(session)
@@ -70,7 +70,7 @@ interface Attempt {
   /** Monotonic milliseconds. */
   readonly began: number
   readonly ended: number
-  readonly met: boolean
+  readonly succeeded: boolean
 }
 
 interface ConnectionStats {
@@ -84,42 +84,42 @@ interface ConnectionStats {
  * Opens a connection every second, through one node after the other, without retries: what impatient users would see.
  * Continues until it is stopped.
  */
-export function visitEverySecond(visit: FileManagerFixture): {
+export function startConnectionProbe(fixture: FileManagerFixture): {
   stop(): void
-  readonly visited: Promise<ConnectionStats>
+  readonly stats: Promise<ConnectionStats>
 } {
   const controller = new AbortController()
-  const { nodes } = visit
+  const { nodes } = fixture
   const tryConnect = async (node: string): Promise<Attempt> => {
     const began = performance.now()
-    const met = await connectToServer(visit, node).then(
+    const succeeded = await connectToServer(fixture, node).then(
       session => session.close().then(() => true),
       () => false,
     )
-    return { began, ended: performance.now(), met }
+    return { began, ended: performance.now(), succeeded }
   }
   const connectUntilStopped = async (): Promise<ConnectionStats> => {
-    const visits: Promise<Attempt>[] = []
+    const results: Promise<Attempt>[] = []
     while (!controller.signal.aborted) {
-      visits.push(tryConnect(nodes[visits.length % nodes.length] ?? ''))
+      results.push(tryConnect(nodes[results.length % nodes.length] ?? ''))
       await pause(intervalMs, undefined, { signal: controller.signal }).catch(() => undefined)
     }
-    return summary(await Promise.all(visits))
+    return summarizeAttempts(await Promise.all(results))
   }
-  return { stop: () => controller.abort(), visited: connectUntilStopped() }
+  return { stop: () => controller.abort(), stats: connectUntilStopped() }
 }
 
 /** Expects attempts in the order in which they started. */
-export function summary(visits: readonly Attempt[]): ConnectionStats {
-  const failures = visits.flatMap(({ began, ended, met }, index) => {
-    if (met) return []
-    const next = visits.slice(index + 1).find(later => later.met)
+export function summarizeAttempts(results: readonly Attempt[]): ConnectionStats {
+  const failures = results.flatMap(({ began, ended, succeeded }, index) => {
+    if (succeeded) return []
+    const next = results.slice(index + 1).find(later => later.succeeded)
     return [((next ?? { ended }).ended - began) / 1000]
   })
-  return { connections: visits.length, failed: failures.length, longest: Math.max(0, ...failures) }
+  return { connections: results.length, failed: failures.length, longest: Math.max(0, ...failures) }
 }
 
-export const describeVisits = ({ connections, failed, longest }: ConnectionStats): string =>
+export const describeConnectionStats = ({ connections, failed, longest }: ConnectionStats): string =>
   failed === 0
     ? `none of ${connections} connections failed meanwhile`
     : `${failed} of ${connections} connections failed meanwhile, for ${longest.toFixed(1)} s`
@@ -128,16 +128,16 @@ export const describeVisits = ({ connections, failed, longest }: ConnectionStats
 const connections = 40
 
 /** A18: connections are spread over the servers, and each server's log mentions clients. */
-export const balanced = (visit: FileManagerFixture): Check => ({
+export const loadBalancing = (fixture: FileManagerFixture): Check => ({
   id: 'S1-A18',
   title: 'Every server gets clients',
   async look() {
-    const reader = await clusterOf(visit.run)
+    const reader = await clusterOf(fixture.run)
     const pods = (await podsOf(reader, 'server')).map(({ metadata }) => metadata.name)
     const reached = new Map(pods.map(name => [name, 0]))
-    const { nodes } = visit
+    const { nodes } = fixture
     for (let count = 0; count < connections; count++) {
-      const session = await connectToServer(visit, nodes[count % nodes.length] ?? '')
+      const session = await connectToServer(fixture, nodes[count % nodes.length] ?? '')
       const { name } = session.welcome
       await session.close()
       reached.set(name, (reached.get(name) ?? 0) + 1)

@@ -1,13 +1,20 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Check, expect } from '../../../engine/play/checks.ts'
-import { onHost, onMaster, scene, showCommand, showOutput, withCommands } from '../../../kube/checks/scene.ts'
+import {
+  scene,
+  showCommand,
+  showHostCommand,
+  showKubectl,
+  showOutput,
+  withCommands,
+} from '../../../kube/checks/scene.ts'
 import { describeClientFailure, startClient } from './client.ts'
-import { balanced } from './connections.ts'
-import { onStorageHost } from './lost.ts'
-import { replacement } from './replaced.ts'
-import { sharedPlace } from './stored.ts'
-import { type FileManagerFixture, withOutcome } from './visit.ts'
+import { loadBalancing } from './connections.ts'
+import { onStorageHost } from './durability.ts'
+import { type FileManagerFixture, failOnClientError } from './fixture.ts'
+import { replacement } from './replacement.ts'
+import { sharedStorageLocation } from './storage.ts'
 
 /** Columns like those of `-o wide`, which is too wide for a terminal. */
 const podColumns = '-o custom-columns=POD:.metadata.name,PHASE:.status.phase,ADDRESS:.status.podIP,NODE:.spec.nodeName'
@@ -16,15 +23,15 @@ const volumeColumns =
 const servers = `get pods --selector app=server ${podColumns}`
 
 /** The presentation, scene by scene: each command as a user would type it, and its output. */
-export function demoScenes(visit: FileManagerFixture): readonly Check[] {
-  const { run } = visit
-  const [first = '', ...others] = visit.files.map(({ name }) => name)
-  const [node = ''] = visit.nodes
-  const another = visit.nodes.at(-1) ?? ''
-  const [removed, newcomer] = replacement(visit)
-  const master = (args: string) => onMaster(run, args)
-  const client = (address: string, args: readonly string[], place?: string) =>
-    showClientCommand(visit, address, args, place)
+export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
+  const { run } = fixture
+  const [first = '', ...others] = fixture.files.map(({ name }) => name)
+  const [node = ''] = fixture.nodes
+  const another = fixture.nodes.at(-1) ?? ''
+  const [deletionCheck, newServerCheck] = replacement(fixture)
+  const master = (args: string) => showKubectl(run, args)
+  const client = (address: string, args: readonly string[], subfolder?: string) =>
+    showClientCommand(fixture, address, args, subfolder)
   const scenes = [
     scene('S1-A1', 'The cluster', () => master('get nodes')),
     scene('S1-A3', 'A broker, three servers', async () => {
@@ -37,7 +44,7 @@ export function demoScenes(visit: FileManagerFixture): readonly Check[] {
       master("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
     ),
     scene('S1-A10', 'A client connects through any node', async () => {
-      for (const address of visit.nodes) await showSession(visit, address)
+      for (const address of fixture.nodes) await showSession(fixture, address)
     }),
     scene('S1-A11', 'The files of this machine', () => client(node, ['ls'])),
     scene('S1-A12', 'The files of the server, before', () => client(node, ['lls'])),
@@ -49,52 +56,52 @@ export function demoScenes(visit: FileManagerFixture): readonly Check[] {
       for (const name of others) await client(node, ['upload', name])
       await client(node, ['lls'])
     }),
-    withCommands(onStorageHost(visit), async () => {
-      const { host, folder } = sharedPlace(run)
-      await onHost(run, host, `ls -la ${folder}`)
+    withCommands(onStorageHost(fixture), async () => {
+      const { host, folder } = sharedStorageLocation(run)
+      await showHostCommand(run, host, `ls -la ${folder}`)
     }),
     scene('S1-A16', 'A second client sees them through another node', async () => {
-      await showSession(visit, another)
+      await showSession(fixture, another)
       await client(another, ['lls'], 'second')
     }),
     scene('S1-A17', 'It downloads one', async () => {
       await client(another, ['download', first], 'second')
-      const content = await readFile(join(await visit.place('second'), first), 'utf8')
+      const content = await readFile(join(await fixture.ensureSubfolder('second'), first), 'utf8')
       showCommand(run, `cat ${first}`)
       showOutput(run, content)
-      expect(content === visit.files[0]?.content, `it is not what was uploaded: ${content}`)
+      expect(content === fixture.files[0]?.content, `it is not what was uploaded: ${content}`)
     }),
-    withCommands(balanced(visit), () => master('logs --selector app=server --prefix --tail 3')),
-    ...(removed
+    withCommands(loadBalancing(fixture), () => master('logs --selector app=server --prefix --tail 3')),
+    ...(deletionCheck
       ? [
           withCommands(
-            removed,
+            deletionCheck,
             () => master(servers),
             () => master(servers),
           ),
         ]
       : []),
-    ...(newcomer ? [withCommands(newcomer, () => client(node, ['lls']))] : []),
+    ...(newServerCheck ? [withCommands(newServerCheck, () => client(node, ['lls']))] : []),
   ]
-  return scenes.map(withOutcome)
+  return scenes.map(failOnClientError)
 }
 
 /** Starts and ends a session; the client itself prints the name of the server. */
-async function showSession(visit: FileManagerFixture, node: string): Promise<void> {
-  showCommand(visit.run, `clienteFileManager ${node}`)
-  const result = await startClient(visit, node, { commands: ['exit'], json: false })
-  showOutput(visit.run, `${result.stderr}${result.stdout}> exit`)
+async function showSession(fixture: FileManagerFixture, node: string): Promise<void> {
+  showCommand(fixture.run, `clienteFileManager ${node}`)
+  const result = await startClient(fixture, node, { commands: ['exit'], json: false })
+  showOutput(fixture.run, `${result.stderr}${result.stdout}> exit`)
   expect(result.exit === 0, describeClientFailure(result))
 }
 
 async function showClientCommand(
-  visit: FileManagerFixture,
+  fixture: FileManagerFixture,
   node: string,
   args: readonly string[],
-  place = 'client',
+  subfolder = 'client',
 ): Promise<void> {
-  showCommand(visit.run, `clienteFileManager ${node} ${args.join(' ')}`)
-  const result = await startClient(visit, node, { args, place, json: false })
-  showOutput(visit.run, result.stderr + result.stdout)
+  showCommand(fixture.run, `clienteFileManager ${node} ${args.join(' ')}`)
+  const result = await startClient(fixture, node, { args, subfolder, json: false })
+  showOutput(fixture.run, result.stderr + result.stdout)
   expect(result.exit === 0, describeClientFailure(result))
 }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import type { CheckedLab } from '../../../kube/systems/system.ts'
-import { registered } from './broker-log.ts'
+import { parseServerCount } from './broker-log.ts'
 import { abbreviateNames } from './client.ts'
-import { describeVisits, summary } from './connections.ts'
+import { describeConnectionStats, summarizeAttempts } from './connections.ts'
 import { checks, disruptiveChecks } from './index.ts'
-import { mountShown } from './replaced.ts'
+import { describeMount } from './replacement.ts'
 
 async function checksOf(variant: string, disturb: boolean): Promise<readonly number[]> {
   const ends: (() => Promise<void>)[] = []
@@ -31,24 +31,26 @@ test('reports an NFS mount with its source and free space, and refuses any other
   const df = '10.55.0.6:/mnt/nfs-share   9.8G  1.2G  8.1G  13% /proc/77/root/app/FileManagerDir'
   const nfs =
     '640 632 0:58 /FileManagerDir /app/FileManagerDir rw,noatime - nfs4 10.55.0.6:/mnt/nfs-share rw,vers=4.1,hard'
-  expect(mountShown(`${nfs}\n${df}`)).toBe('10.55.0.6:/mnt/nfs-share by nfs4, 8.1G of 9.8G free')
+  expect(describeMount(`${nfs}\n${df}`)).toBe('10.55.0.6:/mnt/nfs-share by nfs4, 8.1G of 9.8G free')
   const local = '640 632 98:0 /var/lib/kubelet/x /app/FileManagerDir rw,relatime - ext4 /dev/ubda rw'
-  expect(() => mountShown(`${local}\n${df}`)).toThrow('/app/FileManagerDir is ext4 /dev/ubda')
+  expect(() => describeMount(`${local}\n${df}`)).toThrow('/app/FileManagerDir is ext4 /dev/ubda')
 })
 
 test('reads the number of registered servers from the last line about one', () => {
-  expect(registered('2026-01-01T00:00:00Z server registered: server-deployment-a at 10.244.1.7 (3 servers)')).toBe(3)
-  expect(registered('2026-01-01T00:00:00Z server server-deployment-a left: lost (1 server)')).toBe(1)
-  expect(registered('2026-01-01T00:00:00Z client connected from 10.244.0.0:4711')).toBeUndefined()
+  expect(
+    parseServerCount('2026-01-01T00:00:00Z server registered: server-deployment-a at 10.244.1.7 (3 servers)'),
+  ).toBe(3)
+  expect(parseServerCount('2026-01-01T00:00:00Z server server-deployment-a left: lost (1 server)')).toBe(1)
+  expect(parseServerCount('2026-01-01T00:00:00Z client connected from 10.244.0.0:4711')).toBeUndefined()
 })
 
 test('computes the longest outage from one connection per second', () => {
-  const visit = (began: number, ended: number, met: boolean) => ({ began, ended, met })
+  const visit = (began: number, ended: number, succeeded: boolean) => ({ began, ended, succeeded: succeeded })
   const well = [visit(0, 50, true), visit(1000, 1040, true)]
-  expect(describeVisits(summary(well))).toBe('none of 2 connections failed meanwhile')
+  expect(describeConnectionStats(summarizeAttempts(well))).toBe('none of 2 connections failed meanwhile')
   const hung = [visit(0, 50, true), visit(1000, 6000, false), visit(2000, 2100, false), visit(3000, 3500, true)]
-  expect(summary(hung)).toEqual({ connections: 4, failed: 2, longest: 2.5 })
-  expect(summary([visit(0, 4000, false)]).longest).toBe(4)
+  expect(summarizeAttempts(hung)).toEqual({ connections: 4, failed: 2, longest: 2.5 })
+  expect(summarizeAttempts([visit(0, 4000, false)]).longest).toBe(4)
 })
 
 test('shortens a long list of names to the last ones', () => {

@@ -3,12 +3,12 @@ import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
-import { labs } from '../../../images/file-manager/testing/lab.ts'
+import { useLabs } from '../../../images/file-manager/testing/lab.ts'
 import { request } from './request.ts'
 
 suiteNeeds('openssl')
 
-const parts = labs()
+const parts = useLabs()
 
 function requestOf(broker: { port: number }, server: { port: number }, lab = 'lab'): Promise<void> {
   const stored = { lab: 'lab', ca: parts.made.authority, token: parts.made.clientToken }

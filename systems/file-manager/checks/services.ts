@@ -6,8 +6,8 @@ import type { Pod, Service } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import { clusterOf, nodeAddresses } from '../../../kube/checks/cluster-reader.ts'
 import type { Variant } from '../variants.ts'
+import type { FileManagerFixture } from './fixture.ts'
 import { type App, describePod, describeReplicas, namespace, nodeOf, podsOf } from './pods.ts'
-import type { FileManagerFixture } from './visit.ts'
 
 const ports: readonly (readonly [App, number])[] = [
   ['broker', brokerPort],
@@ -15,11 +15,11 @@ const ports: readonly (readonly [App, number])[] = [
 ]
 
 /** A5: both Services have the ports that clients use, and every node answers on them. */
-export const services = (visit: FileManagerFixture): Check => ({
+export const services = (fixture: FileManagerFixture): Check => ({
   id: 'S1-A5',
   title: 'Broker and servers answer on every node',
   async look() {
-    const { run } = visit
+    const { run } = fixture
     const reader = await clusterOf(run)
     for (const [app, port] of ports) {
       const ref = { apiVersion: 'v1', kind: 'Service', name: `${app}-service`, namespace }
@@ -31,7 +31,7 @@ export const services = (visit: FileManagerFixture): Check => ({
         `${ref.name} is ${found.spec.type} ${first?.nodePort ?? ''}`,
       )
     }
-    const { authority } = visit.access
+    const { authority } = fixture.access
     const results = await Promise.all(
       [...nodeAddresses(run)].flatMap(([node, host]) =>
         ports.map(async ([app, port]) => {
@@ -110,7 +110,7 @@ export const imagesAvailable = ({ run }: FileManagerFixture): Check => ({
     const summary = await Promise.all(
       workers.map(async worker => {
         const { connection } = await run.session(worker)
-        const stdin = `set -eu\n${images.map(haveOrPull).join('\n')}`
+        const stdin = `set -eu\n${images.map(pullIfMissingScript).join('\n')}`
         const { code, stdout, stderr } = await connection.exec('sh -s', {
           stdin,
           timeoutSeconds: pullSeconds,
@@ -138,7 +138,7 @@ function imageOf(app: App, pods: readonly Pod[]): string {
 }
 
 /** Pulls as the kubelet does: through containerd, from the registry that certs.d names. */
-const haveOrPull = (image: string): string => {
+const pullIfMissingScript = (image: string): string => {
   const name = quote(image)
   return `if ctr --namespace k8s.io images list --quiet | grep -qxF ${name}; then echo has; else
   ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${name} >/dev/null

@@ -5,10 +5,10 @@ import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { controlPlaneGroup, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
-import { podReadiness, readiness } from '../../../kube/api/readiness.ts'
+import { nodeReadiness, podReadiness } from '../../../kube/api/readiness.ts'
 import { nodeAddresses, until } from '../../../kube/checks/cluster-reader.ts'
 import { sendRequest, untilAllRespond } from '../../../kube/checks/http.ts'
-import { kubectlOf, kubectlScript } from '../../../kube/checks/scene.ts'
+import { kubectlScript, runKubectl } from '../../../kube/checks/scene.ts'
 import { hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { components } from '../../../kube/kubeadm/config.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
@@ -46,7 +46,7 @@ export const componentsRun: Lesson = {
       const isProxied = running.some(
         ({ metadata, spec }) => metadata.labels?.['k8s-app'] === 'kube-proxy' && spec.nodeName === name,
       )
-      expect(readiness(node).ready && isProxied, `${name}: ${readiness(node).why || 'no kube-proxy'}`)
+      expect(nodeReadiness(node).ready && isProxied, `${name}: ${nodeReadiness(node).why || 'no kube-proxy'}`)
       return `${name} (kubelet ${kubeletVersion}, ${containerRuntimeVersion})`
     })
     return `${parts.join(', ')} on ${controlPlanes.join(', ')}; kubelet, kube-proxy and runtime on ${described.join(', ')}`
@@ -61,7 +61,7 @@ export const cluster: readonly Lesson[] = [
     async look({ run }) {
       const readAs = (account: string) => {
         const user = `system:serviceaccount:${namespace}:${account}`
-        return kubectlOf(run, ['-n', namespace, 'get', 'secret', 'password', '--output=name', `--as=${user}`])
+        return runKubectl(run, ['-n', namespace, 'get', 'secret', 'password', '--output=name', `--as=${user}`])
       }
       await readAs('reader')
       const refusal = await readAs('visitor').then(
@@ -96,7 +96,7 @@ export const cluster: readonly Lesson[] = [
         const open = await Promise.all(urls.map(url => responds(run, url)))
         return open.includes(true) ? 'one still answers' : true
       })
-      await sandbox.inPod('page', 'get', 'http://door')
+      await sandbox.exec('page', 'get', 'http://door')
       const balancer = address ?? 'no address, because the lab has no load balancer'
       return `LoadBalancer: ${balancer}; NodePort: ${port} on ${urls.length} nodes; ClusterIP: only from pods`
     },

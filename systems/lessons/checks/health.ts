@@ -1,9 +1,9 @@
 import { expect } from '../../../engine/play/checks.ts'
 import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../kube/api/objects.ts'
 import { podState } from '../../../kube/api/readiness.ts'
-import { podTroubles } from '../../../kube/nodes/pods-ready.ts'
+import { diagnosePods } from '../../../kube/nodes/pods-ready.ts'
 import type { Sandbox } from '../../sandbox.ts'
-import { formatSeconds, kinds, type Lesson, namespace, podLike, shared } from './lesson.ts'
+import { createPodFromDeployment, formatSeconds, kinds, type Lesson, namespace, oncePerSandbox } from './lesson.ts'
 
 /** The probes of the pod `patient` succeed while this file exists. */
 const healthFile = '/state/well'
@@ -11,36 +11,36 @@ const healthFile = '/state/well'
 /** What the kubelet reports when each probe of `patient` fails. They are an exec, an HTTP and a TCP probe. */
 const failures = { Startup: 'no such file', Readiness: 'statuscode: 404', Liveness: 'connection refused' }
 
-const slowStart = shared(async sandbox => {
+const slowStart = oncePerSandbox(async sandbox => {
   const selector = { app: 'patient' }
   await sandbox.create(kinds.service, 'patient', { spec: { selector, ports: [{ port: 80, targetPort: 8080 }] } })
   // Without the init container that writes the health file, the pod does not become ready.
-  await podLike(sandbox, 'patient', 'patient')
+  await createPodFromDeployment(sandbox, 'patient', 'patient')
   await untilRestarted(sandbox, 0)
-  const { startedAt = '', finishedAt = '' } = (await patientIn(sandbox)).lastState?.terminated ?? {}
+  const { startedAt = '', finishedAt = '' } = (await readContainerStatus(sandbox)).lastState?.terminated ?? {}
   const ran = (Date.parse(finishedAt) - Date.parse(startedAt)) / 1000
   // Five failures, one every three seconds, the first one at once; times are in whole seconds.
   expect(ran >= 11, `restarted after ${ran} s`)
-  await sandbox.inPod('patient', 'write', healthFile, 'yes')
+  await sandbox.exec('patient', 'write', healthFile, 'yes')
   await untilServing(sandbox, true)
   return `not started: restarted after ${ran} s`
 })
 
-const notReady = shared(async sandbox => {
+const notReady = oncePerSandbox(async sandbox => {
   await slowStart(sandbox)
-  const { restartCount } = await patientIn(sandbox)
-  await sandbox.inPod('patient', 'remove', healthFile)
+  const { restartCount } = await readContainerStatus(sandbox)
+  await sandbox.exec('patient', 'remove', healthFile)
   const out = await untilServing(sandbox, false)
-  await sandbox.inPod('patient', 'write', healthFile, 'yes')
+  await sandbox.exec('patient', 'write', healthFile, 'yes')
   const back = await untilServing(sandbox, true)
-  const { restartCount: after } = await patientIn(sandbox)
+  const { restartCount: after } = await readContainerStatus(sandbox)
   expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
   return `not ready: out of its Service after ${formatSeconds(out)}, back after ${formatSeconds(back)}, not restarted`
 })
 
-const hanging = shared(async sandbox => {
+const hanging = oncePerSandbox(async sandbox => {
   await notReady(sandbox)
-  const { restartCount } = await patientIn(sandbox)
+  const { restartCount } = await readContainerStatus(sandbox)
   await sandbox.writer.getFromPod(sandbox.namespace, 'patient', 8080, '/hang')
   const hung = await untilRestarted(sandbox, restartCount)
   await untilServing(sandbox, true)
@@ -82,11 +82,11 @@ export const health: readonly Lesson[] = [
     id: 'S5-19',
     title: 'The cluster says why a pod does not run',
     async look(sandbox) {
-      const { containers } = sandbox.podOf('any', []).spec
+      const { containers } = sandbox.podTemplate('any', []).spec
       const image = `${containers[0]?.image.replace(/:[^:]*$/, '')}:none`
-      await sandbox.pod('no-image', { container: { image } })
-      await sandbox.pod('crashes', { container: { args: ['serv'] } })
-      await sandbox.pod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
+      await sandbox.createPod('no-image', { container: { image } })
+      await sandbox.createPod('crashes', { container: { args: ['serv'] } })
+      await sandbox.createPod('too-large', { container: { resources: { requests: { cpu: '1000' } } } })
       const causes = [
         ['no-image', /^(ErrImagePull|ImagePullBackOff)$/, 'not found'],
         // The kubelet may show the last exit for most of the pause before a restart.
@@ -98,9 +98,9 @@ export const health: readonly Lesson[] = [
         await sandbox.until(`${name} to fail`, async () => {
           const pod = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, name))
           // What a person reads in `kubectl describe pod` and `kubectl logs --previous`.
-          const [trouble = 'it runs'] = pod ? await podTroubles(sandbox.writer, [pod]) : []
+          const [problem = 'it runs'] = pod ? await diagnosePods(sandbox.writer, [pod]) : []
           reason = (pod && podState(pod).reason) ?? ''
-          return reasons.test(reason) && trouble.includes(cause) ? true : trouble
+          return reasons.test(reason) && problem.includes(cause) ? true : problem
         })
         return `${name}: ${reason}, ${cause}`
       })
@@ -109,7 +109,9 @@ export const health: readonly Lesson[] = [
   },
 ]
 
-async function patientIn(sandbox: Sandbox): Promise<Partial<ContainerStatus> & { readonly restartCount: number }> {
+async function readContainerStatus(
+  sandbox: Sandbox,
+): Promise<Partial<ContainerStatus> & { readonly restartCount: number }> {
   const found = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, 'patient'))
   return found?.status.containerStatuses?.[0] ?? { restartCount: 0 }
 }
@@ -117,7 +119,7 @@ async function patientIn(sandbox: Sandbox): Promise<Partial<ContainerStatus> & {
 /** Waits for one more restart. The kubelet counts it a moment before it says how the container ended. */
 const untilRestarted = (sandbox: Sandbox, before: number): Promise<number> =>
   sandbox.until('a restart of patient', async () => {
-    const { restartCount, lastState } = await patientIn(sandbox)
+    const { restartCount, lastState } = await readContainerStatus(sandbox)
     return restartCount > before && lastState?.terminated ? true : `${restartCount} restarts`
   })
 

@@ -24,15 +24,17 @@ export interface Lesson {
 export function concurrentChecks(
   { run, ids }: Pick<CheckedLab, 'run' | 'ids'>,
   lessons: readonly Lesson[],
-  trialOf: () => Promise<Sandbox>,
+  getSandbox: () => Promise<Sandbox>,
 ): readonly Check[] {
-  const together = lessons.filter(({ id, alone, skip }) => !alone && skip === undefined && (ids?.includes(id) ?? true))
+  const concurrent = lessons.filter(
+    ({ id, alone, skip }) => !alone && skip === undefined && (ids?.includes(id) ?? true),
+  )
   let results: Map<Lesson, Promise<string>> | undefined
   async function resultOf(lesson: Lesson): Promise<string> {
-    const sandbox = await trialOf()
+    const sandbox = await getSandbox()
     // Node warns about more than ten listeners.
     setMaxListeners(0, run.signal)
-    results ??= new Map(together.map(one => [one, deferRejection(one.look(sandbox))]))
+    results ??= new Map(concurrent.map(one => [one, deferRejection(one.look(sandbox))]))
     return results.get(lesson) ?? Promise.allSettled(results.values()).then(() => lesson.look(sandbox))
   }
   return lessons.map(lesson => ({ ...lesson, look: () => resultOf(lesson) }))
@@ -45,7 +47,7 @@ function deferRejection(result: Promise<string>): Promise<string> {
 }
 
 /** One experiment for several lessons: the first one starts it, and all get its result. */
-export function shared<T>(experiment: (sandbox: Sandbox) => Promise<T>): (sandbox: Sandbox) => Promise<T> {
+export function oncePerSandbox<T>(experiment: (sandbox: Sandbox) => Promise<T>): (sandbox: Sandbox) => Promise<T> {
   const results = new WeakMap<Sandbox, Promise<T>>()
   return sandbox => {
     const result = results.get(sandbox) ?? experiment(sandbox)
@@ -80,7 +82,7 @@ export async function specOf(sandbox: Sandbox, kind: KindRef, name: string): Pro
 }
 
 /** Creates a single pod with the first container of a workload in `lessons`, under another name. */
-export async function podLike(sandbox: Sandbox, workload: string, name: string): Promise<void> {
+export async function createPodFromDeployment(sandbox: Sandbox, workload: string, name: string): Promise<void> {
   const { template } = await specOf(sandbox, kinds.deployment, workload)
   const { containers, initContainers: _, ...spec } = (template as { readonly spec: Fields }).spec
   const [first = null] = containers as readonly Json[]

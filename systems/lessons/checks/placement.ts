@@ -7,21 +7,28 @@ import type { Sandbox } from '../../sandbox.ts'
 import { kinds, type Lesson } from './lesson.ts'
 
 /** Creates a pod that is scheduled but never starts, because it mounts a missing ConfigMap. */
-export const podFor = (sandbox: Sandbox, name: string, spec: Readonly<Record<string, Json>> = {}): Promise<void> =>
-  sandbox.pod(name, { ...spec, volumes: [{ name: 'settings', configMap: { name: 'missing' } }] })
+export const createPlaceholderPod = (
+  sandbox: Sandbox,
+  name: string,
+  spec: Readonly<Record<string, Json>> = {},
+): Promise<void> =>
+  sandbox.createPod(name, { ...spec, volumes: [{ name: 'settings', configMap: { name: 'missing' } }] })
 
 /** Where the scheduler puts a pod, or why it finds no node. */
-async function decisionOn(sandbox: Sandbox, name: string): Promise<{ readonly node?: string; readonly why?: string }> {
+async function readSchedulingResult(
+  sandbox: Sandbox,
+  name: string,
+): Promise<{ readonly node?: string; readonly why?: string }> {
   const pod = await sandbox.writer.get<Pod>(sandbox.ref(kinds.pod, name))
   const scheduled = conditionOf(pod?.status.conditions, 'PodScheduled')
   if (pod?.spec.nodeName !== undefined) return { node: pod.spec.nodeName }
   return scheduled?.message === undefined ? {} : { why: scheduled.message }
 }
 
-export async function untilOn(sandbox: Sandbox, name: string, expected?: string): Promise<string> {
+export async function untilScheduled(sandbox: Sandbox, name: string, expected?: string): Promise<string> {
   let found = ''
   await sandbox.until(`a node for ${name}`, async () => {
-    const { node, why = 'the scheduler has not seen it yet' } = await decisionOn(sandbox, name)
+    const { node, why = 'the scheduler has not seen it yet' } = await readSchedulingResult(sandbox, name)
     found = node ?? ''
     return node === undefined ? why : true
   })
@@ -29,10 +36,10 @@ export async function untilOn(sandbox: Sandbox, name: string, expected?: string)
   return found
 }
 
-export async function untilRefused(sandbox: Sandbox, name: string): Promise<string> {
+export async function untilUnschedulable(sandbox: Sandbox, name: string): Promise<string> {
   let refusal = ''
   await sandbox.until(`the scheduler to refuse ${name}`, async () => {
-    const { node, why } = await decisionOn(sandbox, name)
+    const { node, why } = await readSchedulingResult(sandbox, name)
     expect(node === undefined, `${name} is on ${node}`)
     refusal = why ?? ''
     return why === undefined ? 'it has not seen it yet' : true
@@ -53,16 +60,16 @@ export const nodeAffinity: Lesson = {
     const node = { ...kinds.node, name: sandbox.run.lab.groups.get('workers')?.at(-1) ?? '' }
     const label = (gpu: string | null, speed: string | null) =>
       sandbox.writer.patch(node, { metadata: { labels: { 'lessons/gpu': gpu, 'lessons/cpu-speed': speed } } })
-    await podFor(sandbox, 'needs-gpu', { nodeSelector: { 'lessons/gpu': 'true' } })
-    await podFor(sandbox, 'needs-speed', { affinity: { nodeAffinity: required(speedAbove(3000)) } })
+    await createPlaceholderPod(sandbox, 'needs-gpu', { nodeSelector: { 'lessons/gpu': 'true' } })
+    await createPlaceholderPod(sandbox, 'needs-speed', { affinity: { nodeAffinity: required(speedAbove(3000)) } })
     const preference = { weight: 1, preference: { matchExpressions: speedAbove(2500) } }
     const preferred = { preferredDuringSchedulingIgnoredDuringExecution: [preference] }
-    await podFor(sandbox, 'prefers-speed', { affinity: { nodeAffinity: preferred } })
-    const anywhere = await untilOn(sandbox, 'prefers-speed')
-    for (const name of ['needs-gpu', 'needs-speed']) await untilRefused(sandbox, name)
+    await createPlaceholderPod(sandbox, 'prefers-speed', { affinity: { nodeAffinity: preferred } })
+    const anywhere = await untilScheduled(sandbox, 'prefers-speed')
+    for (const name of ['needs-gpu', 'needs-speed']) await untilUnschedulable(sandbox, name)
     try {
       await label('true', '3200')
-      for (const name of ['needs-gpu', 'needs-speed']) await untilOn(sandbox, name, node.name)
+      for (const name of ['needs-gpu', 'needs-speed']) await untilScheduled(sandbox, name, node.name)
     } finally {
       await label(null, null)
     }
@@ -74,17 +81,17 @@ const podAffinity: Lesson = {
   id: 'S3-31',
   title: 'Pod affinity schedules a pod beside another',
   async look(sandbox) {
-    await podFor(sandbox, 'partner')
-    const node = await untilOn(sandbox, 'partner')
+    await createPlaceholderPod(sandbox, 'partner')
+    const node = await untilScheduled(sandbox, 'partner')
     const podAffinityTerm = {
       labelSelector: { matchLabels: { app: 'partner' } },
       topologyKey: 'kubernetes.io/hostname',
     }
     const preferredDuringSchedulingIgnoredDuringExecution = [{ weight: 100, podAffinityTerm }]
-    await podFor(sandbox, 'follower', {
+    await createPlaceholderPod(sandbox, 'follower', {
       affinity: { podAffinity: { preferredDuringSchedulingIgnoredDuringExecution } },
     })
-    await untilOn(sandbox, 'follower', node)
+    await untilScheduled(sandbox, 'follower', node)
     return `both on ${node}`
   },
 }
@@ -100,15 +107,18 @@ export const taints: Lesson = {
     let refusal: string
     try {
       await taint('lessons/reserved=true:NoSchedule')
-      await podFor(sandbox, 'stranger', { nodeSelector })
-      await podFor(sandbox, 'guest', { nodeSelector, tolerations: [{ key: 'lessons/reserved', operator: 'Exists' }] })
-      await untilOn(sandbox, 'guest', node)
-      refusal = await untilRefused(sandbox, 'stranger')
+      await createPlaceholderPod(sandbox, 'stranger', { nodeSelector })
+      await createPlaceholderPod(sandbox, 'guest', {
+        nodeSelector,
+        tolerations: [{ key: 'lessons/reserved', operator: 'Exists' }],
+      })
+      await untilScheduled(sandbox, 'guest', node)
+      refusal = await untilUnschedulable(sandbox, 'stranger')
     } finally {
       await taint('lessons/reserved-')
     }
     expect(refusal.includes('untolerated taint'), refusal)
-    await untilOn(sandbox, 'stranger', node)
+    await untilScheduled(sandbox, 'stranger', node)
     return `${node} took the pod that tolerates the taint; the other one waited until it was removed`
   },
 }

@@ -21,7 +21,7 @@ export const volumesOf = async (sandbox: Sandbox): Promise<readonly PersistentVo
   )
 
 /** Deletes the checks' namespace, and waits until its volumes are gone, too. Returns the seconds it took. */
-export async function removeAll(sandbox: Sandbox): Promise<number> {
+export async function deleteSandboxAndVolumes(sandbox: Sandbox): Promise<number> {
   const startedAt = performance.now()
   await sandbox.end()
   await sandbox.until('its volumes to be gone', async () => {
@@ -51,7 +51,7 @@ async function untilBound(sandbox: Sandbox, name: string): Promise<string> {
 }
 
 /** Claims a shared volume and returns its name. Claims of the other classes would wait for a pod. */
-export async function newVolume(sandbox: Sandbox, name: string): Promise<string> {
+export async function provisionVolume(sandbox: Sandbox, name: string): Promise<string> {
   await claim(sandbox, name, 'lento-compartido', 'ReadWriteMany')
   return untilBound(sandbox, name)
 }
@@ -99,7 +99,7 @@ export const storage: readonly Lesson[] = [
     id: 'S3-03',
     title: 'A PVC gets a dynamically provisioned volume',
     async look(sandbox) {
-      const name = await newVolume(sandbox, 'alone')
+      const name = await provisionVolume(sandbox, 'alone')
       const volume = await sandbox.writer.get<PersistentVolume>({ ...kinds.volume, name })
       return `a claim got ${volume?.spec.nfs?.path} on ${volume?.spec.nfs?.server}`
     },

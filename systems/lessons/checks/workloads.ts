@@ -1,19 +1,19 @@
 import { expect } from '../../../engine/play/checks.ts'
 import { type Pod, refOf } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
-import { formatSeconds, kinds, type Lesson, namespace, nodesOf, shared, specOf, untilPods } from './lesson.ts'
+import { formatSeconds, kinds, type Lesson, namespace, nodesOf, oncePerSandbox, specOf, untilPods } from './lesson.ts'
 
 const maxReplicas = 4
 
-const scaled = shared(async sandbox => {
+const scaleUp = oncePerSandbox(async sandbox => {
   const spec = await specOf(sandbox, kinds.deployment, 'web')
   await sandbox.create(kinds.deployment, 'web', { spec: { ...spec, replicas: 1 } })
   await sandbox.writer.patch(sandbox.ref(kinds.deployment, 'web'), { spec: { replicas: maxReplicas } })
   return untilPods(sandbox, 'web', maxReplicas)
 })
 
-const healed = shared(async sandbox => {
-  const pods = await scaled(sandbox)
+const checkSelfHealing = oncePerSandbox(async sandbox => {
+  const pods = await scaleUp(sandbox)
   const [victim = ''] = pods.map(({ metadata }) => metadata.name)
   await sandbox.writer.delete(sandbox.ref(kinds.pod, victim))
   let successor: Pod | undefined
@@ -28,14 +28,14 @@ const healed = shared(async sandbox => {
 })
 
 export const workloads: readonly Lesson[] = [
-  { id: 'S3-18', title: 'A Deployment keeps the desired number of replicas', look: healed },
-  { id: 'S5-02', title: 'A deleted pod of a Deployment is replaced', look: healed },
+  { id: 'S3-18', title: 'A Deployment keeps the desired number of replicas', look: checkSelfHealing },
+  { id: 'S5-02', title: 'A deleted pod of a Deployment is replaced', look: checkSelfHealing },
   {
     id: 'S3-32',
     title: 'Pod anti-affinity spreads a Deployment over the nodes',
     async look(sandbox) {
       const workers = sandbox.run.lab.groups.get('workers') ?? []
-      const nodes = nodesOf(await scaled(sandbox))
+      const nodes = nodesOf(await scaleUp(sandbox))
       const observed = `${maxReplicas} pods on ${nodes.join(', ')}`
       expect(nodes.length === Math.min(maxReplicas, workers.length), observed)
       return observed
@@ -52,7 +52,7 @@ export const workloads: readonly Lesson[] = [
       const pods = await untilPods(sandbox, 'store', 2)
       const victim = pods.find(({ metadata }) => metadata.name === 'store-1')
       expect(victim !== undefined, `the pods are ${pods.map(({ metadata }) => metadata.name).join(' and ')}`)
-      await sandbox.inPod('store-1', 'write', '/data/note', 'mine')
+      await sandbox.exec('store-1', 'write', '/data/note', 'mine')
       await sandbox.writer.delete(refOf(victim))
       await sandbox.until('another store-1', async () => {
         const found = await sandbox.writer.get<Pod>(refOf(victim))
@@ -80,7 +80,7 @@ export const workloads: readonly Lesson[] = [
         const text = await file()
         return text === after ? true : `the file still says ${text}`
       })
-      const variables = (await sandbox.inPod('page', 'read', '/proc/self/environ')).split('\0')
+      const variables = (await sandbox.exec('page', 'read', '/proc/self/environ')).split('\0')
       expect(variables.includes(`GREETING=${before}`), variables.join(' '))
       return `the file says "${after}" ${formatSeconds(seconds)} after the change, the variable still "${before}"`
     },

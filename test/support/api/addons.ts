@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { Late } from '../../../engine/resource/late.ts'
 import { type AnyObject, type ObjectRef, showRef } from '../../../kube/api/objects.ts'
-import { type AddonName, addons, addonTrouble, kubeadmAddon, readAddon } from '../../../kube/kubeadm/addons.ts'
-import { readParts } from '../../../kube/kubeadm/cluster-parts.ts'
+import { type AddonName, addons, describeAddonProblem, kubeadmAddon, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { initConfig, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { readInitStatus } from '../../../kube/kubeadm/init-status.ts'
 import { versions } from '../../../kube/versions.ts'
 import { kubeProxy, kubeProxyObjects } from '../../../roles/addons/role.ts'
 import { step } from '../step.ts'
@@ -81,7 +81,9 @@ export function addonsOf(): void {
     for (const phase of ['upload-config all', 'bootstrap-token', 'addon all'])
       await runKubernetes('kubeadm', ['init', 'phase', ...phase.split(' '), ...files])
     await allAvailable()
-    expect((await readParts(session.reader, 'cp')).missing, 'what misses').toEqual(['the mark of its control plane'])
+    expect((await readInitStatus(session.reader, 'cp')).missing, 'what misses').toEqual([
+      'the mark of its control plane',
+    ])
     for (const name of names)
       expect(await readAddon(session.reader, name), name).toEqual({ missing: [], off: false, ready: true })
     expect(await play(list), 'changes').toEqual([])
@@ -133,7 +135,7 @@ export function addonsOf(): void {
       numberReady: 0,
     })
     expect(
-      await Promise.all(names.map(async name => addonTrouble(name, await readAddon(session.reader, name)))),
+      await Promise.all(names.map(async name => describeAddonProblem(name, await readAddon(session.reader, name)))),
       'reported problems',
     ).toEqual([
       'CoreDNS is scaled to 0 replicas: names do not resolve in pods',

@@ -7,10 +7,10 @@ import { beforeAll, expect } from 'vitest'
 import { present } from '../../../engine/resource/resource.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import type { AnyObject, Node, ObjectRef } from '../../../kube/api/objects.ts'
-import { readiness, restored } from '../../../kube/api/readiness.ts'
+import { nodeReadiness, restoredNodeMessage } from '../../../kube/api/readiness.ts'
 import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
-import { editedSince, releaseNodes, volumesOutside } from '../../../kube/backup/objects.ts'
-import { findSnapshot, keysOf } from '../../../kube/backup/stored-snapshots.ts'
+import { listEditedSince, listVolumesOutside, markNodesRestored } from '../../../kube/backup/objects.ts'
+import { encryptionKeyNames, findSnapshot } from '../../../kube/backup/stored-snapshots.ts'
 import { encryptionFlag } from '../../../kube/kubeadm/config.ts'
 import { step } from '../step.ts'
 import { begin, controlPlane, root, session } from './stage.ts'
@@ -61,14 +61,14 @@ export function backupObjects(): void {
     const before = new Date(Date.now() - 1000)
     await api.apply(volumeOn('192.0.2.1'))
     await api.apply(object(claim, { spec: { ...access, resources: { requests: size } } }))
-    expect(await editedSince(api, before)).toContain('PersistentVolumeClaim default/data')
-    expect(await editedSince(api, new Date(Date.now() + 1000)), 'objects of the future').toEqual([])
+    expect(await listEditedSince(api, before)).toContain('PersistentVolumeClaim default/data')
+    expect(await listEditedSince(api, new Date(Date.now() + 1000)), 'objects of the future').toEqual([])
   })
 
   step('volumes outside the folders of a backup are named', async () => {
-    expect(await volumesOutside(api, ['192.0.2.1:/mnt/nfs-share'])).toEqual([])
+    expect(await listVolumesOutside(api, ['192.0.2.1:/mnt/nfs-share'])).toEqual([])
     for (const other of ['192.0.2.1:/mnt/nfs', '192.0.2.2:/mnt/nfs-share', '/mnt/nfs-share'])
-      expect(await volumesOutside(api, [other])).toEqual(['192.0.2.1:/mnt/nfs-share/data of PersistentVolume data'])
+      expect(await listVolumesOutside(api, [other])).toEqual(['192.0.2.1:/mnt/nfs-share/data of PersistentVolume data'])
   })
 
   const inDefault = (apiVersion: string, kind: string, name: string): ObjectRef => ({
@@ -99,7 +99,7 @@ export function backupObjects(): void {
       template: { metadata: { labels }, spec: specOf('/var/lib/mysql') },
     }
     await api.create(object(inDefault('apps/v1', 'Deployment', 'db'), { spec }))
-    expect(await volumesOutside(api, ['192.0.2.1:/mnt/nfs-share', '/srv/volumes'])).toEqual([
+    expect(await listVolumesOutside(api, ['192.0.2.1:/mnt/nfs-share', '/srv/volumes'])).toEqual([
       '/data of Pod default/notes',
       '/var/lib/mysql of Deployment default/db',
     ])
@@ -124,7 +124,7 @@ export function backupObjects(): void {
     await api.create(object(inDefault('v1', 'Secret', 'plain'), {}))
     await expect
       .poll(() => inspect('ca.crt'))
-      .toMatchObject({ keys: keysOf(encryption), time: new Date('2026-01-02T03:04:05Z') })
+      .toMatchObject({ keys: encryptionKeyNames(encryption), time: new Date('2026-01-02T03:04:05Z') })
     await expect(inspect('etcd/ca.crt')).rejects.toMatchObject({
       failure: { cause: 'it is of another cluster than the backup' },
     })
@@ -133,10 +133,10 @@ export function backupObjects(): void {
   step("nodes are released for their hosts, except the founder's", async () => {
     const status = { conditions: [{ type: 'Ready', status: 'True' }] }
     for (const name of ['cp', 'worker']) await api.create(object(node(name), { spec: { unschedulable: true }, status }))
-    await releaseNodes(api, 'cp')
+    await markNodesRestored(api, 'cp')
     const nodes = await api.list<Node>(node(''))
-    const found = nodes.map(one => [readiness(one).why, one.spec.unschedulable ?? false])
-    expect(found.flat(), 'why they are not ready, and cordons').toEqual(['', false, restored, false])
+    const found = nodes.map(one => [nodeReadiness(one).why, one.spec.unschedulable ?? false])
+    expect(found.flat(), 'why they are not ready, and cordons').toEqual(['', false, restoredNodeMessage, false])
   })
 
   step('a bound volume moves to another server, and its manifest still applies', async () => {

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
-import { controlPlaneTrouble } from '../../../kube/api/control-plane-trouble.ts'
+import { diagnoseControlPlane } from '../../../kube/api/control-plane-health.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
-import { joinTrouble } from '../../../kube/kubeadm/join.ts'
+import { diagnoseSlowJoin } from '../../../kube/kubeadm/join.ts'
 import { step } from '../step.ts'
 import { refusal, session, setStatus, waits } from './stage.ts'
 
@@ -54,15 +54,15 @@ export function controlPlaneOf(): void {
 
   step('a join reports the same, and that its token is not signed', async () => {
     await sign({ kubeconfig: '' })
-    expect(await joinTrouble(session.reader, 'abcdef'), 'reported causes').toBe(
+    expect(await diagnoseSlowJoin(session.reader, 'abcdef'), 'reported causes').toBe(
       'kube-controller-manager on cp is in CrashLoopBackOff (4 restarts); its token is not signed in kube-public/cluster-info yet',
     )
     await put('kube-controller-manager', true, {
       restartCount: 4,
       state: { running: { startedAt: '2020-01-01T00:00:00Z' } },
     })
-    expect(await controlPlaneTrouble(session.reader), 'the healthy control plane').toEqual(undefined)
+    expect(await diagnoseControlPlane(session.reader), 'the healthy control plane').toEqual(undefined)
     await sign({ kubeconfig: '', 'jws-kubeconfig-abcdef': 'signature' })
-    expect(await joinTrouble(session.reader, 'abcdef'), 'the join').toEqual(undefined)
+    expect(await diagnoseSlowJoin(session.reader, 'abcdef'), 'the join').toEqual(undefined)
   })
 }

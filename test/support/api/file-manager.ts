@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { ask } from '../../../engine/resource/ask.ts'
+import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
 import { type AnyObject, type KubeObject, showRef } from '../../../kube/api/objects.ts'
@@ -103,7 +103,7 @@ export function fileManager(): void {
   step('a changed token is shown as a hash, and written to the cluster', async () => {
     await play(resources('advanced2'))
     const changed = resources('advanced2', 'another token of clients')
-    const answers = await ask(changed, { session: async () => present(session) })
+    const answers = await probeResources(changed, { session: async () => present(session) })
     const nothing = { change: () => false }
     const shown = changed.map(one => {
       const current = answers.get(one)

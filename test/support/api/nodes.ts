@@ -4,7 +4,7 @@ import type { Secret } from '../../../engine/shell/secret.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { labLabel } from '../../../kube/kubeadm/config.ts'
 import { withJoinToken } from '../../../kube/kubeadm/join.ts'
-import { onlyNodes, removeNode, strayNodes } from '../../../kube/kubeadm/only-nodes.ts'
+import { listUndeclaredNodes, nodesPruned, removeNode } from '../../../kube/kubeadm/node-lifecycle.ts'
 import { step } from '../step.ts'
 import { play, refusal, session, setStatus } from './stage.ts'
 
@@ -26,7 +26,7 @@ export function nodes(): void {
     await session.writer.create(node('worker1', { [labLabel]: 'lab' }))
     await session.writer.create(node('worker2', { [labLabel]: 'lab' }))
     await session.writer.create(node('theirs', {}))
-    expect(await strayNodes(session.reader, 'lab', ['worker1']), 'strays').toEqual(['worker2'])
+    expect(await listUndeclaredNodes(session.reader, 'lab', ['worker1']), 'strays').toEqual(['worker2'])
   })
 
   step('a PodDisruptionBudget blocks a drain, and is named', async () => {
@@ -55,7 +55,7 @@ export function nodes(): void {
   step('a worker that left the inventory is removed: its pods are evicted, and the node is deleted', async () => {
     // There is no kubelet to end the pod; if a node is not ready, the cluster deletes it.
     await setStatus(worker2, { conditions: [{ type: 'Ready', status: 'False' }] })
-    expect(await play([onlyNodes('lab', ['worker1'], 10)]), 'what went').toEqual(['only-nodes lab: worker2'])
+    expect(await play([nodesPruned('lab', ['worker1'], 10)]), 'what went').toEqual(['only-nodes lab: worker2'])
     expect(await session.reader.get(worker2), 'the node').toEqual(undefined)
     const evicted = await session.reader.get(podRef('one'))
     assert(evicted === undefined || evicted.metadata.deletionTimestamp !== undefined, 'its pod was evicted')

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { readFolder } from '../../../kube/manifest/folders.ts'
-import { applied } from '../../../kube/manifest/pipeline.ts'
+import { manifestResources } from '../../../kube/manifest/pipeline.ts'
 import { podSubnet } from '../../../kube/nodes/pod-network.ts'
 import { images } from '../../../kube/versions.ts'
 import { step } from '../step.ts'
@@ -21,7 +21,7 @@ export function own(): void {
       image: (name: string) => name,
       storage,
     }
-    const resources = applied(new Catalog('lab', [readFolder('flannel', data), readFolder('probe', data)]))
+    const resources = manifestResources(new Catalog('lab', [readFolder('flannel', data), readFolder('probe', data)]))
     expect((await play(resources)).length, 'objects').toEqual(resources.length)
     expect(await play(resources), 'changes of the second run').toEqual([])
   })

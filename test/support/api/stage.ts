@@ -7,17 +7,17 @@ import { promisify } from 'node:util'
 import { AndamioError } from '../../../engine/errors.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { noOtherTargets } from '../../../engine/play/testing/reach.ts'
-import { ask } from '../../../engine/resource/ask.ts'
 import { convergeList } from '../../../engine/resource/converge.ts'
 import { Late } from '../../../engine/resource/late.ts'
 import type { Reach } from '../../../engine/resource/probe.ts'
+import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { ObjectRef } from '../../../kube/api/objects.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { readFolder } from '../../../kube/manifest/folders.ts'
-import { applied } from '../../../kube/manifest/pipeline.ts'
-import { pruned } from '../../../kube/manifest/prune.ts'
+import { manifestResources } from '../../../kube/manifest/pipeline.ts'
+import { manifestsPruned } from '../../../kube/manifest/prune.ts'
 import { kubernetesPrograms } from '../../../mirror/go-modules.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
 import { type ControlPlane, startControlPlane } from '../real-control-plane.ts'
@@ -60,7 +60,10 @@ export function write(name: string, ...objects: readonly object[]): void {
 const data = { address: new Late('address of nfs', () => address) }
 export const list = (keepData = true): readonly AnyResource[] => {
   const catalog = new Catalog('lab', [readFolder('app', data, join(root, 'app'))])
-  return [...applied(catalog, { readySeconds: 4 }), pruned(catalog, { includes: () => true, data: !keepData })]
+  return [
+    ...manifestResources(catalog, { readySeconds: 4 }),
+    manifestsPruned(catalog, { includes: () => true, data: !keepData }),
+  ]
 }
 
 /** Converges as a play does, and returns `kind id: attribute` of every change. */
@@ -70,13 +73,13 @@ export async function play(resources: readonly AnyResource[], check = false): Pr
     resources,
     {
       check,
-      ask: some => ask(some, { session: async () => present(session) }),
+      ask: some => probeResources(some, { session: async () => present(session) }),
       writerFor: async () => session.writer,
       changed: new Set(),
     },
     {
-      starts: () => undefined,
-      ends: ({ kind, id }, { changes }) => seen.push(...changes.map(change => `${kind} ${id}: ${change.attribute}`)),
+      onStart: () => undefined,
+      onEnd: ({ kind, id }, { changes }) => seen.push(...changes.map(change => `${kind} ${id}: ${change.attribute}`)),
     },
   )
   return seen

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { ask } from '../../../engine/resource/ask.ts'
+import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { startControlPlane } from '../real-control-plane.ts'
 import { step } from '../step.ts'
@@ -42,7 +42,7 @@ export function trouble(): void {
     await controlPlane.stopApi()
     const [resource] = list()
     assert(resource !== undefined, 'there is a resource')
-    const answers = await ask([resource], { session: async () => present(session) })
+    const answers = await probeResources([resource], { session: async () => present(session) })
     expect(answers.get(resource)?.is, 'the answer').toBe('unknown')
   })
 }

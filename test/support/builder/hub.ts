@@ -7,7 +7,7 @@ import { request as forward } from 'node:http'
 import { createServer } from 'node:https'
 import { join } from 'node:path'
 import pRetry from 'p-retry'
-import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { registryProgram } from '../../../mirror/image-programs.ts'
@@ -33,8 +33,8 @@ export async function startHub(store: string, address: string) {
   const registry = spawn('setpriv', ['--pdeathsig', 'KILL', program, 'serve', settings], { stdio: 'ignore' })
   await pRetry(() => assert(existsSync(socketPath), 'the registry listens'), { minTimeout: 50 })
 
-  const ca = await makeAuthority('stand-in for Docker Hub', 2)
-  const { certificate, key } = await makeServer(ca, [hubHost, privateRegistry.name], 2)
+  const ca = await createCaCertificate('stand-in for Docker Hub', 2)
+  const { certificate, key } = await createServerCertificate(ca, [hubHost, privateRegistry.name], 2)
   const server = createServer({ cert: certificate, key }, (request, response) => {
     const { method, headers, url: path = '' } = request
     const refuse = (status: number, error: object, more = {}) =>

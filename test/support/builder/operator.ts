@@ -6,8 +6,8 @@ import { expect } from 'vitest'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
-import { put } from '../../../kube/images/buildah.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { writeFileWithParents } from '../../../kube/images/buildah.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import type { NativeHost } from '../native-host.ts'
 import { type PlaybookResult, runPlaybook } from '../run-playbook.ts'
 
@@ -16,7 +16,7 @@ export async function makeOperator(folder: string, inventory: object) {
   const bin = join(folder, 'bin')
   await mkdir(bin)
   for (const name of ['node', 'npx', 'sh', 'bash'])
-    await symlink((await runHere(`finding ${name}`, sh`command -v ${name}`)).trim(), join(bin, name))
+    await symlink((await runLocalScript(`finding ${name}`, sh`command -v ${name}`)).trim(), join(bin, name))
   const env = { PATH: bin, XDG_STATE_HOME: join(folder, 'operator'), DOCKER_CONFIG: join(folder, 'docker') }
   const upstream = await serveKeys()
   const file = join(folder, 'images.yaml')
@@ -42,7 +42,7 @@ export async function makeOperator(folder: string, inventory: object) {
         : writeFile(path, content))
     }
     const builds = { app: { name: 'app', folder: app, dockerfile: join(app, Object.keys(files)[0] ?? ''), ...options } }
-    await put(
+    await writeFileWithParents(
       join(dirname(app), 'system.mjs'),
       `export default { name: 'app', use: () => (${JSON.stringify({ builds })}) }`,
     )

@@ -5,9 +5,9 @@
 import { chmod, cp, mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { openSuite } from '../../../mirror/debian-archive.ts'
-import { registryProgram, slimRoot } from '../../../mirror/image-programs.ts'
-import { pushImage, withRegistry } from '../../../mirror/images/filling-registry.ts'
+import { buildMinimalRoot, registryProgram } from '../../../mirror/image-programs.ts'
 import { type Layer, packLayer } from '../../../mirror/images/image.ts'
+import { pushImage, withRegistry } from '../../../mirror/images/temporary-registry.ts'
 import type { MirrorStep, StepWork } from '../../../mirror/step.ts'
 import { suite } from './suite.ts'
 
@@ -39,7 +39,7 @@ const debianRoots: MirrorStep = {
     for (const file of await debian.fetch(debianPackages, { withDependencies: true }))
       await work.run('dpkg-deb', ['-x', file, root])
     for (const [name, programs] of Object.entries(debianPrograms))
-      await slimRoot(work, root, join(work.out, name), programs)
+      await buildMinimalRoot(work, root, join(work.out, name), programs)
 
     const busybox = join(work.out, 'busybox')
     const applets = (await work.run('chroot', [busybox, '/bin/busybox', '--list'])).trim().split('\n')
@@ -131,7 +131,7 @@ export const images: MirrorStep = {
   coldSeconds: 20,
   inputs: async () => ['revision 1', JSON.stringify(testImages)],
   build: work =>
-    withRegistry(work, join(work.of(registryProgram), 'docker-registry'), work.out, async client => {
+    withRegistry(work, join(work.outputOf(registryProgram), 'docker-registry'), work.out, async client => {
       const packed = new Map<Content, Layer>()
       for (const [name, { layers: contents, entrypoint = [], ...rest }] of Object.entries(testImages)) {
         work.progress(`packing ${name}`)
@@ -149,7 +149,7 @@ export const images: MirrorStep = {
 
 /** Returns a folder with the content of a layer. */
 async function gather(content: Content, number: number, work: StepWork): Promise<string> {
-  if (typeof content === 'string') return join(work.of(debianRoots), content)
+  if (typeof content === 'string') return join(work.outputOf(debianRoots), content)
   const root = join(work.scratch, `layer-${number}`)
   await rm(root, { recursive: true, force: true })
   for (const [name, file] of Object.entries(content)) {
@@ -158,7 +158,7 @@ async function gather(content: Content, number: number, work: StepWork): Promise
     if ('text' in file) await writeFile(path, file.text)
     else if ('link' in file) await symlink(file.link, path)
     else {
-      await cp(join(work.of(suite), file.copy), path)
+      await cp(join(work.outputOf(suite), file.copy), path)
       await chmod(path, file.mode)
     }
   }

@@ -9,8 +9,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import { expect } from 'vitest'
 import { runProgram } from '../../../engine/process/run.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
-import { addressIn, operatorNumber, switchNumber } from '../../../engine/state/subnet.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { addressIn, operatorAddressIndex, switchAddressIndex } from '../../../engine/state/subnet.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
 
 export interface LabNetwork {
@@ -40,12 +40,12 @@ table ip ${firewallTable} {
   chain isolate {
     iifname != "${uplink}" accept
     ct direction reply accept
-    ip daddr ${addressIn(subnet, operatorNumber)} tcp dport ${mirrorPort} accept
+    ip daddr ${addressIn(subnet, operatorAddressIndex)} tcp dport ${mirrorPort} accept
     meta l4proto tcp reject with tcp reset
     reject
   }
 }`
-  await runHere(
+  await runLocalScript(
     `isolating the lab ${name}`,
     sh`
 sysctl -qw ${`net.ipv4.conf.${uplink}.forwarding=0`}
@@ -62,15 +62,17 @@ const outside = '192.0.2.1'
 /** Asserts the effect of `isolate` for the lab's namespace, where the suite runs, and for these hosts. */
 export async function assertIsolated(network: LabNetwork, hosts: ReadonlyMap<string, Shell>): Promise<void> {
   const { namespace, uplink } = labNames(network.name)
-  const operator = addressIn(network.subnet, operatorNumber)
-  const inNamespace: Shell = script => runHere('testing the isolation', sh`ip netns exec ${namespace} sh -c ${script}`)
+  const operator = addressIn(network.subnet, operatorAddressIndex)
+  const inNamespace: Shell = script =>
+    runLocalScript('testing the isolation', sh`ip netns exec ${namespace} sh -c ${script}`)
 
-  const fromLab = ['from', addressIn(network.subnet, switchNumber), 'iif', uplink]
+  const fromLab = ['from', addressIn(network.subnet, switchAddressIndex), 'iif', uplink]
   await assertNoRoute('this machine forwards nothing for the lab', ['route', 'get', outside, ...fromLab])
   await assertNoRoute("the lab's namespace has no route out", ['-n', namespace, 'route', 'get', outside])
-  expect(await runHere('reading the IPv6 addresses', sh`ip -6 address show dev ${uplink}`), `IPv6 of ${uplink}`).toBe(
-    '',
-  )
+  expect(
+    await runLocalScript('reading the IPv6 addresses', sh`ip -6 address show dev ${uplink}`),
+    `IPv6 of ${uplink}`,
+  ).toBe('')
 
   const server = createServer(socket => socket.destroy()).listen(0, operator)
   await once(server, 'listening')

@@ -7,7 +7,7 @@ import { httpStatus } from '../../../engine/process/daemon.ts'
 import { startProgram } from '../../../engine/process/run.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { labLayout } from '../../../engine/state/layout.ts'
-import { addressIn, readRecord, switchNumber } from '../../../engine/state/subnet.ts'
+import { addressIn, readRecord, switchAddressIndex } from '../../../engine/state/subnet.ts'
 import { findHost } from '../../../providers/local/host.ts'
 import { labNames } from '../../../providers/local/names.ts'
 import { runOn } from '../system-ssh.ts'
@@ -54,7 +54,7 @@ export async function serveImages(
   lab: Lab,
   { program, store, scratch }: { readonly program: string; readonly store: string; readonly scratch: string },
 ): Promise<() => Promise<void>> {
-  const address = `${addressIn(lab.subnet, switchNumber)}:${registryPort}`
+  const address = `${addressIn(lab.subnet, switchAddressIndex)}:${registryPort}`
   const configuration = join(scratch, 'registry.json')
   await writeFile(
     configuration,

@@ -7,8 +7,8 @@ import { labOf } from '../../../engine/play/testing/lab.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { resources as r } from '../../../engine/resources/catalogue.ts'
 import type { Download } from '../../../engine/resources/fetch.ts'
+import type { ContractCase } from '../../../engine/resources/testing/contract.ts'
 import { demoRepositories } from '../../../engine/resources/testing/debs.ts'
-import type { LawCase } from '../../../engine/resources/testing/laws.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
 import { staticProvider } from '../../../providers/static/static.ts'
 import { say } from '../log.ts'
@@ -55,7 +55,7 @@ interface Inputs {
 const channel = r.file({ path: '/etc/app/channel', content: 'stable\n', once: true })
 
 /** In the order of the role; each with the resource that undoes it, if there is one. */
-function casesOf({ server, tool, deb, key, site }: Inputs): readonly LawCase[] {
+function casesOf({ server, tool, deb, key, site }: Inputs): readonly ContractCase[] {
   const keys = { user: 'app', keys: [key] }
   const venv = { venv: '/opt/venv', user: 'app' }
   const edits = [
@@ -126,7 +126,7 @@ export const controlFlow: Readonly<Record<string, readonly AnyResource[]>> = {
 }
 
 export interface ApplicationBed extends NativeHosts {
-  cases(): readonly LawCase[]
+  cases(): readonly ContractCase[]
   on(script: string): Promise<string>
   account(how: 'check' | 'run'): Promise<Account>
 }

@@ -1,5 +1,5 @@
 import type { EC2 } from '@aws-sdk/client-ec2'
-import { hostTag, labTag, readTags } from '../../../providers/ec2/seen.ts'
+import { hostTag, labTag, readTags } from '../../../providers/ec2/resource-info.ts'
 
 /** Content of an account, read directly from moto, without the proxy's faults. */
 export interface AccountState {

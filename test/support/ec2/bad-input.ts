@@ -2,7 +2,7 @@ import assert from 'node:assert'
 import { readdir } from 'node:fs/promises'
 import { expect } from 'vitest'
 import type { ResourceEnd } from '../../../engine/report/events.ts'
-import { type Refusal, refusal } from '../../../providers/ec2/testing/answers.ts'
+import { type ErrorResponse, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import { figure, say } from '../log.ts'
 import { accountState, createUntagged } from './account-state.ts'
 import type { Faults } from './faults.ts'
@@ -14,7 +14,7 @@ interface Bad {
   readonly code: string
   /** Text that the message or the cause must contain. */
   readonly names: RegExp
-  readonly refuses?: readonly [action: string, Refusal]
+  readonly refuses?: readonly [action: string, ErrorResponse]
   readonly inventory?: string
   /** The error is found before anything is created. */
   readonly early?: true
@@ -27,35 +27,35 @@ const cases: readonly Bad[] = [
     what: 'an expired token',
     code: 'ec2-credentials-expired',
     names: /expired/,
-    refuses: ['DescribeInstances', refusal('RequestExpired')],
+    refuses: ['DescribeInstances', errorResponse('RequestExpired')],
     early: true,
   },
   {
     what: 'unknown credentials',
     code: 'ec2-credentials-refused',
     names: /validate/,
-    refuses: ['DescribeInstances', refusal('AuthFailure')],
+    refuses: ['DescribeInstances', errorResponse('AuthFailure')],
     early: true,
   },
   {
     what: 'a missing permission to read',
     code: 'ec2-not-permitted',
     names: /ec2:DescribeInstances/,
-    refuses: ['DescribeInstances', refusal('UnauthorizedOperation')],
+    refuses: ['DescribeInstances', errorResponse('UnauthorizedOperation')],
     early: true,
   },
   {
     what: 'a missing permission to create hosts',
     code: 'ec2-not-permitted',
     names: /ec2:RunInstances/,
-    refuses: ['RunInstances', refusal('UnauthorizedOperation', 'RunInstances', 'instance/*')],
+    refuses: ['RunInstances', errorResponse('UnauthorizedOperation', 'RunInstances', 'instance/*')],
     early: true,
   },
   {
     what: 'a missing permission to create a network',
     code: 'ec2-not-permitted',
     names: /ec2:CreateVpc/,
-    refuses: ['CreateVpc', refusal('UnauthorizedOperation', 'CreateVpc', 'vpc/*')],
+    refuses: ['CreateVpc', errorResponse('UnauthorizedOperation', 'CreateVpc', 'vpc/*')],
     inventory: withSetting('network: 10.60.0.0/24'),
     early: true,
   },
@@ -63,27 +63,27 @@ const cases: readonly Bad[] = [
     what: 'a region that the account has not enabled',
     code: 'ec2-credentials-refused',
     names: /subscribed/,
-    refuses: ['DescribeInstances', refusal('OptInRequired')],
+    refuses: ['DescribeInstances', errorResponse('OptInRequired')],
     early: true,
   },
   {
     what: 'the quota of networks',
     code: 'ec2-quota',
     names: /VPCs/,
-    refuses: ['CreateVpc', refusal('VpcLimitExceeded')],
+    refuses: ['CreateVpc', errorResponse('VpcLimitExceeded')],
     inventory: withSetting('network: 10.60.0.0/24'),
   },
   {
     what: 'the quota of vCPUs',
     code: 'ec2-quota',
     names: /vCPU/,
-    refuses: ['RunInstances', refusal('VcpuLimitExceeded')],
+    refuses: ['RunInstances', errorResponse('VcpuLimitExceeded')],
   },
   {
     what: 'the quota of security groups, after the first one',
     code: 'ec2-quota',
     names: /maximum/,
-    refuses: ['AuthorizeSecurityGroupIngress', refusal('RulesPerSecurityGroupLimitExceeded')],
+    refuses: ['AuthorizeSecurityGroupIngress', errorResponse('RulesPerSecurityGroupLimitExceeded')],
   },
   {
     what: 'a missing image',
@@ -103,7 +103,7 @@ const cases: readonly Bad[] = [
     what: 'an unknown instance type',
     code: 'ec2-type-unknown',
     names: /t9/,
-    refuses: ['RunInstances', refusal('InvalidParameterValue', 't9.medium')],
+    refuses: ['RunInstances', errorResponse('InvalidParameterValue', 't9.medium')],
     early: true,
   },
   {

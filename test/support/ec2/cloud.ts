@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { EC2 } from '@aws-sdk/client-ec2'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sh } from '../../../engine/shell/sh.ts'
-import { addressIn, operatorNumber, switchNumber } from '../../../engine/state/subnet.ts'
+import { addressIn, operatorAddressIndex, switchAddressIndex } from '../../../engine/state/subnet.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { realClock } from '../../../providers/ec2/retry.ts'
 import { type SecondUpstream, startSecondUpstream } from '../second-upstream/second-upstream.ts'
@@ -69,7 +69,9 @@ async function parts(spec: CloudOptions, then: (end: () => Promise<unknown>) => 
   then(() => machines.remove())
 
   const { subnet } = machines.network
-  const [gateway, ...served] = [operatorNumber, switchNumber, switchNumber + 1].map(at => addressIn(subnet, at))
+  const [gateway, ...served] = [operatorAddressIndex, switchAddressIndex, switchAddressIndex + 1].map(at =>
+    addressIn(subnet, at),
+  )
   const [first = '', second = ''] = served
   const upstreamFolder = join(folder, 'upstream')
   await mkdir(upstreamFolder, { recursive: true })

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { refusal } from '../../../providers/ec2/testing/answers.ts'
+import { errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { type Ran, type Rig, smallLab } from './rig.ts'
@@ -39,7 +39,7 @@ export async function endedEarly(rig: Rig): Promise<void> {
   let launched = 0
   const refuses = (action: string, request: URLSearchParams) =>
     action === 'RunInstances' && request.get('DryRun') !== 'true' && ++launched > 1
-      ? refusal('VcpuLimitExceeded')
+      ? errorResponse('VcpuLimitExceeded')
       : undefined
   await rig.reset({ refuses })
   const { text, instances } = reported(await rig.up())

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { bindPort } from '../../../engine/connection/testing/port.ts'
-import { type Refusal, refusal } from '../../../providers/ec2/testing/answers.ts'
+import { type ErrorResponse, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import type { Faults } from './faults.ts'
 import { dates } from './images.ts'
 import { haveMachinesDo, showMachines } from './machines-behind.ts'
@@ -114,16 +114,16 @@ export class FaultProxy {
 
   async #answer(action: string, form: URLSearchParams, request: IncomingMessage): Promise<Answer> {
     const faults = this.#faults
-    if (faults.throttled?.(action)) return refused(refusal('RequestLimitExceeded'))
+    if (faults.throttled?.(action)) return refused(errorResponse('RequestLimitExceeded'))
     const other = faults.refuses?.(action, form) ?? this.#problem(action, form)
     if (other) return refused(other)
     // moto would create one despite DryRun.
-    if (dryRunOf(form) && action === 'CreateVpc') return refused(refusal('DryRunOperation'))
+    if (dryRunOf(form) && action === 'CreateVpc') return refused(errorResponse('DryRunOperation'))
     const token = form.get('ClientToken')
     const earlier = action === 'RunInstances' && token ? this.#tokens.get(token) : undefined
-    if (earlier && earlier.request !== sameRequest(form)) return refused(refusal('IdempotentParameterMismatch'))
+    if (earlier && earlier.request !== sameRequest(form)) return refused(errorResponse('IdempotentParameterMismatch'))
     if (earlier?.instances.some(id => this.#memory.hasEnded(id)))
-      return refused(refusal('IdempotentInstanceTerminated'))
+      return refused(errorResponse('IdempotentInstanceTerminated'))
     const answer = earlier ? { status: 200, body: earlier.body } : await this.#ask(form, request)
     if (answer.status !== 200) return answer
     const document = readXml(answer.body)
@@ -154,20 +154,20 @@ export class FaultProxy {
   }
 
   /** Returns the error for a request that AWS would refuse and moto accepts. */
-  #problem(action: string, form: URLSearchParams): Refusal | undefined {
+  #problem(action: string, form: URLSearchParams): ErrorResponse | undefined {
     const memory = this.#memory
     const named = [...form].flatMap(([key, value]) => (/Id(\.\d+)?$/.test(key) ? value : []))
     const unknown = action.startsWith('Describe') ? undefined : named.find(id => memory.isUnknown(id))
     if (unknown !== undefined) return unknownThing(unknown)
     if (action === 'RunInstances') {
       const key = form.get('KeyName')
-      if (key && memory.isUnknown(key)) return refusal('InvalidKeyPair.NotFound', key)
+      if (key && memory.isUnknown(key)) return errorResponse('InvalidKeyPair.NotFound', key)
       const [type, zone] = [form.get('InstanceType') ?? '', form.get('Placement.AvailabilityZone') ?? '']
       if (!dryRunOf(form) && !this.#tokens.has(form.get('ClientToken') ?? '') && this.#faults.noRoom?.(type, zone))
-        return refusal('InsufficientInstanceCapacity', type, zone)
+        return errorResponse('InsufficientInstanceCapacity', type, zone)
     }
     const used = usedThings[action]?.map(field => form.get(field) ?? '').find(id => memory.userOf(id))
-    return used === undefined ? undefined : refusal('DependencyViolation', used, action)
+    return used === undefined ? undefined : errorResponse('DependencyViolation', used, action)
   }
 
   #remember(action: string, form: URLSearchParams, answer: Element, again: boolean): void {
@@ -205,7 +205,7 @@ export class FaultProxy {
 const dryRunOf = (form: URLSearchParams): boolean => form.get('DryRun') === 'true'
 
 /** In the format of "Example error response" in the API reference. */
-const refused = ({ status, code, message }: Refusal): Answer => ({
+const refused = ({ status, code, message }: ErrorResponse): Answer => ({
   status,
   body: `<?xml version="1.0" encoding="utf-8"?>
 <Response><Errors><Error><Code>${code}</Code><Message>${message}</Message></Error></Errors><RequestID>0</RequestID></Response>`,

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../providers/ec2/retry.ts'
-import { type Refusal, refusal } from '../../../providers/ec2/testing/answers.ts'
+import { type ErrorResponse, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import type { Machines } from './machines.ts'
 
 /** Faults of AWS that moto does not have; queried for each call. */
@@ -20,16 +20,16 @@ export interface Faults {
   /** Seconds that an instance takes to start, to stop, to terminate. */
   readonly moveSeconds?: number
   /** Refuses a call with another error of EC2. */
-  refuses?(action: string, request: URLSearchParams): Refusal | undefined
+  refuses?(action: string, request: URLSearchParams): ErrorResponse | undefined
 }
 
 /** "Track your Free Tier usage for Amazon EC2" in the user guide, for accounts created since 15 July 2025. */
 const freeTypes = ['t3.micro', 't3.small', 't4g.micro', 't4g.small', 'c7i-flex.large', 'm7i-flex.large']
 
 /** Refusals of an account on AWS's free plan. */
-export const freePlan = (action: string, request: URLSearchParams): Refusal | undefined =>
+export const freePlan = (action: string, request: URLSearchParams): ErrorResponse | undefined =>
   action === 'RunInstances' && !freeTypes.includes(request.get('InstanceType') ?? '')
-    ? refusal('InvalidParameterCombination')
+    ? errorResponse('InvalidParameterCombination')
     : undefined
 
 /** A clock on which five minutes pass at once: a sleep advances it. */

@@ -1,7 +1,7 @@
 import type { EC2, IpPermission } from '@aws-sdk/client-ec2'
 import { sh } from '../../../engine/shell/sh.ts'
-import { hostTag, readTags } from '../../../providers/ec2/seen.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { hostTag, readTags } from '../../../providers/ec2/resource-info.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
 
 export interface FirewallSpec {
@@ -66,7 +66,7 @@ export class Firewall {
   }
 
   #inside(what: string, script: string): Promise<string> {
-    return runHere(what, sh`ip netns exec ${this.#namespace} sh -euc ${script}`)
+    return runLocalScript(what, sh`ip netns exec ${this.#namespace} sh -euc ${script}`)
   }
 
   /** Returns the rules by address, one nft rule per line. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { idTag, labTag, tagged } from '../../../providers/ec2/seen.ts'
+import { idTag, labTag, toTagSpecifications } from '../../../providers/ec2/resource-info.ts'
 import { figure } from '../log.ts'
 import { accountState } from './account-state.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
@@ -10,15 +10,22 @@ const withNetwork = smallLab.replace('ec2: { ', 'ec2: { network: 10.60.0.0/24, '
 /** Creates one thing of each kind that a lab has, as a user or a tool that copies tags would do it. */
 async function createForeignThings({ account }: Rig, id?: string): Promise<void> {
   const tags = { [labTag]: 'rig', ...(id === undefined ? {} : { [idTag]: id }) }
-  const { Vpc } = await account.createVpc({ CidrBlock: '10.99.0.0/24', TagSpecifications: tagged(tags, 'vpc') })
-  const subnet = { CidrBlock: '10.99.0.0/24', VpcId: Vpc?.VpcId, TagSpecifications: tagged(tags, 'subnet') }
+  const { Vpc } = await account.createVpc({
+    CidrBlock: '10.99.0.0/24',
+    TagSpecifications: toTagSpecifications(tags, 'vpc'),
+  })
+  const subnet = {
+    CidrBlock: '10.99.0.0/24',
+    VpcId: Vpc?.VpcId,
+    TagSpecifications: toTagSpecifications(tags, 'subnet'),
+  }
   const { Subnet } = await account.createSubnet(subnet)
-  await account.createInternetGateway({ TagSpecifications: tagged(tags, 'internet-gateway') })
-  await account.createKeyPair({ KeyName: `theirs-${id}`, TagSpecifications: tagged(tags, 'key-pair') })
+  await account.createInternetGateway({ TagSpecifications: toTagSpecifications(tags, 'internet-gateway') })
+  await account.createKeyPair({ KeyName: `theirs-${id}`, TagSpecifications: toTagSpecifications(tags, 'key-pair') })
   const group = { GroupName: 'theirs', Description: 'theirs', VpcId: Vpc?.VpcId }
-  await account.createSecurityGroup({ ...group, TagSpecifications: tagged(tags, 'security-group') })
+  await account.createSecurityGroup({ ...group, TagSpecifications: toTagSpecifications(tags, 'security-group') })
   const instance = { ImageId: 'ami-00000000000000001', MinCount: 1, MaxCount: 1, SubnetId: Subnet?.SubnetId }
-  await account.runInstances({ ...instance, TagSpecifications: tagged(tags, 'instance', 'volume') })
+  await account.runInstances({ ...instance, TagSpecifications: toTagSpecifications(tags, 'instance', 'volume') })
 }
 
 /**

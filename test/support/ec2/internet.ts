@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { sh } from '../../../engine/shell/sh.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { linkName } from '../../../providers/local/names.ts'
 
 /**
@@ -53,7 +53,7 @@ export class Internet {
   }
 
   static async open(spec: InternetSpec): Promise<Internet> {
-    await runHere('creating the simulated internet', makeScript(spec))
+    await runLocalScript('creating the simulated internet', makeScript(spec))
     return new Internet(spec.lab)
   }
 
@@ -74,7 +74,7 @@ export class Internet {
 ip -n ${namespace} -4 addr flush dev card
 ip -n ${namespace} addr add ${`${this.operator}/24`} dev card
 ip -n ${namespace} route replace default via ${this.gateway}`
-    await runHere('moving the operator', script)
+    await runLocalScript('moving the operator', script)
   }
 
   async withdraw(inside: string): Promise<void> {
@@ -84,19 +84,19 @@ ip -n ${namespace} route replace default via ${this.gateway}`
   /** Returns whether the operator reaches a port: an open port without a listener refuses at once. */
   async reaches(address: string, port: number): Promise<boolean> {
     const knock = `${this.asOperator.join(' ')} timeout 4 bash -c 'exec 3<>/dev/tcp/${address}/${port}'`
-    return (await runHere('knocking', `${knock} 2>/dev/null && echo yes || echo no`)).trim() === 'yes'
+    return (await runLocalScript('knocking', `${knock} 2>/dev/null && echo yes || echo no`)).trim() === 'yes'
   }
 
   async close(): Promise<void> {
     await this.#turn.catch(() => undefined)
-    await runHere('removing the simulated internet', removeScript(this.#names))
+    await runLocalScript('removing the simulated internet', removeScript(this.#names))
   }
 
   #show(): Promise<unknown> {
     const pairs = [...this.#published].map(([inside, outside]) => `${outside} : ${inside}`)
     const add = pairs.length > 0 ? `\nadd element ip ${this.#names.table} public { ${pairs.join(', ')} }` : ''
     const script = sh`nft ${`flush map ip ${this.#names.table} public${add}`}`
-    this.#turn = this.#turn.then(() => runHere('changing public addresses', script))
+    this.#turn = this.#turn.then(() => runLocalScript('changing public addresses', script))
     return this.#turn
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
 import type { Failure } from '../../../engine/report/events.ts'
-import { academyDenial, refusal } from '../../../providers/ec2/testing/answers.ts'
+import { academyDenial, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import { accountState } from './account-state.ts'
 import { freePlan } from './faults.ts'
 import { newest, ofArm } from './images.ts'
@@ -62,7 +62,7 @@ export async function expiringCredentials(rig: Rig): Promise<void> {
   const { calls } = await rig.up()
   for (let valid = 0; valid < calls.length - 2; valid += 3) {
     const expired = (action: string) =>
-      valid % 2 ? academyDenial(action, 'voc-cancel-cred') : refusal('RequestExpired')
+      valid % 2 ? academyDenial(action, 'voc-cancel-cred') : errorResponse('RequestExpired')
     await rig.reset({ refuses: action => (rig.proxy.calls.length > valid ? expired(action) : undefined) })
     const cut = await rig.up()
     expectFailure(cut, 'ec2-credentials-expired', /Start Lab/)

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { refusal } from '../../../providers/ec2/testing/answers.ts'
+import { errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import { figure } from '../log.ts'
 import { noError, type Rig, smallLab } from './rig.ts'
 
@@ -67,7 +67,7 @@ export async function timeToLive(rig: Rig): Promise<void> {
 /** A stopped lab outlasts its expiry, and its old timers cannot terminate a host that is being started. */
 export async function stopAndStart(rig: Rig): Promise<void> {
   // The policy that earlier releases published.
-  const refuses = (action: string) => (action === 'StopInstances' ? refusal('UnauthorizedOperation') : undefined)
+  const refuses = (action: string) => (action === 'StopInstances' ? errorResponse('UnauthorizedOperation') : undefined)
   await rig.reset({ moveSeconds: 10, refuses })
   expect((await rig.stopLab(withHours)).changed, 'changes of stop without a lab').toEqual([])
   noError(await rig.up(withHours), 'up')

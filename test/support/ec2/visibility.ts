@@ -1,4 +1,4 @@
-import { type Refusal, type RefusalCode, refusal } from '../../../providers/ec2/testing/answers.ts'
+import { type Ec2ErrorCode, type ErrorResponse, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import type { Faults } from './faults.ts'
 import type { Memory } from './memory.ts'
 import { child, type Element, keep, textOf } from './xml.ts'
@@ -22,7 +22,7 @@ const listed: Readonly<Record<string, readonly [list: string, id: string]>> = {
 }
 
 /** Error code of AWS for a thing that it does not know yet. */
-const notFound: Readonly<Record<string, RefusalCode>> = {
+const notFound: Readonly<Record<string, Ec2ErrorCode>> = {
   i: 'InvalidInstanceID.NotFound',
   igw: 'InvalidInternetGatewayID.NotFound',
   sg: 'InvalidGroup.NotFound',
@@ -45,8 +45,8 @@ export function leaveOutHidden(memory: Memory, action: string, answer: Element):
   if (list && id) keep(child(answer, list), item => !memory.isHidden(textOf(item, id)))
 }
 
-export function unknownThing(id: string): Refusal {
+export function unknownThing(id: string): ErrorResponse {
   const code = notFound[id.split('-')[0] ?? '']
   if (code === undefined) throw new Error(`no error code for a missing ${id}`)
-  return refusal(code, id)
+  return errorResponse(code, id)
 }

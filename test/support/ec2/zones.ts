@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { hostTag, ofLab, readTags } from '../../../providers/ec2/seen.ts'
-import { refusal } from '../../../providers/ec2/testing/answers.ts'
+import { hostTag, labFilters, readTags } from '../../../providers/ec2/resource-info.ts'
+import { errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
 import { accountOf } from '../dry-run/score.ts'
 import { project } from '../run-playbook.ts'
 import { accountState } from './account-state.ts'
@@ -24,7 +24,7 @@ const labWith = (settings: string, ...names: readonly string[]): string =>
 const three = ['cp', 'cp2', 'cp3']
 
 async function listInstances(rig: Rig) {
-  const Filters = [...ofLab('rig'), { Name: 'instance-state-name', Values: ['pending', 'running'] }]
+  const Filters = [...labFilters('rig'), { Name: 'instance-state-name', Values: ['pending', 'running'] }]
   const { Reservations = [] } = await rig.account.describeInstances({ Filters })
   return Reservations.flatMap(({ Instances = [] }) =>
     Instances.map(instance => ({ ...instance, host: readTags(instance.Tags)[hostTag] ?? '' })),
@@ -123,7 +123,8 @@ export async function withFewerZones(rig: Rig): Promise<void> {
 
   // The policy for a lab without a network of its own lacks this permission.
   await rig.reset({
-    refuses: action => (action === 'DescribeInstanceTypeOfferings' ? refusal('UnauthorizedOperation') : undefined),
+    refuses: action =>
+      action === 'DescribeInstanceTypeOfferings' ? errorResponse('UnauthorizedOperation') : undefined,
   })
   await upAsPlanned(rig, labWith('', ...three))
   expect(await readZones(rig), 'zones if the types that they offer are not known').toBe('abc')

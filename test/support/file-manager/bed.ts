@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { peakMemoryOf } from '../../../engine/process/startup.ts'
 import type { Hello } from '../../../images/file-manager/protocol/messages.ts'
 import { connect, type Session } from '../../../images/file-manager/protocol/session.ts'
-import { type MadeCredentials, makeCredentials } from '../../../images/file-manager/testing/credentials.ts'
+import { makeCredentials, type TestCredentials } from '../../../images/file-manager/testing/credentials.ts'
 import { Program } from '../../../images/file-manager/testing/program.ts'
 import { bundle } from '../../../kube/images/bundle.ts'
 
@@ -14,7 +14,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url))
 /** Starts servers as in their image, each in its own process with a folder of files, on loopback. */
 export class Bed {
   readonly folder: string
-  readonly made: MadeCredentials
+  readonly made: TestCredentials
   readonly #program: string
   readonly #running = new Set<Program>()
 

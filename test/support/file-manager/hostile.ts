@@ -10,7 +10,7 @@ import { whyNotName } from '../../../images/file-manager/protocol/messages.ts'
 import { sendMutated } from '../../../images/file-manager/testing/fuzz.ts'
 import { attacks, oddName } from '../../../images/file-manager/testing/odd-names.ts'
 import type { Random } from '../../../images/file-manager/testing/random.ts'
-import { answersTo, sessionBytes } from '../../../images/file-manager/testing/split.ts'
+import { collectResponses, sessionBytes } from '../../../images/file-manager/testing/split.ts'
 import { get, put } from '../../../images/file-manager/testing/transfer.ts'
 import { figure, say } from '../log.ts'
 import { step } from '../step.ts'
@@ -49,7 +49,8 @@ export function frameSteps(bed: Bed, random: Random, frames: number): void {
   step('a session gets the same answers wherever its bytes are split', async () => {
     const { program, port } = await bed.server(bed.data('splits'))
     const bytes = sessionBytes(hello)
-    const answers = async (parts: readonly Buffer[]) => answersTo(await dial({ host, port }, bed.made.authority), parts)
+    const answers = async (parts: readonly Buffer[]) =>
+      collectResponses(await dial({ host, port }, bed.made.authority), parts)
     const whole = await answers([bytes])
     for (let at = 1; at < bytes.length; at++)
       expect(await answers([bytes.subarray(0, at), bytes.subarray(at)]), `answers when split at ${at}`).toEqual(whole)

@@ -15,8 +15,8 @@ export const libvirtBox: MirrorStep = {
   debianPackages: ['qemu-utils', 'vagrant'],
   coldSeconds: 45,
   inputs: async () => [await readFile(script, 'utf8')],
-  async build({ run, of, scratch, out }) {
-    const diskImage = join(of(hostImages.bookworm.lab), 'image.ext4')
+  async build({ run, outputOf, scratch, out }) {
+    const diskImage = join(outputOf(hostImages.bookworm.lab), 'image.ext4')
     const stdin = sourcesFor(await machineArchives(), 'bookworm')
     await run('unshare', ['--mount', 'sh', script, diskImage, scratch, join(out, 'debian.box')], { stdin })
   },

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sh } from '../../../engine/shell/sh.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
 import { type SecondUpstream, startSecondUpstream } from '../second-upstream/second-upstream.ts'
 
@@ -34,20 +34,20 @@ stdio_handler = "file"
 cgroup_controllers = []
 namespaces = []
 end`
-  await runHere('configuring libvirt', script)
+  await runLocalScript('configuring libvirt', script)
 }
 
 export const virsh = async (...words: readonly string[]): Promise<string> =>
-  (await runHere(`virsh ${words[0]}`, sh`virsh --quiet --connect qemu:///system ${words}`)).trim()
+  (await runLocalScript(`virsh ${words[0]}`, sh`virsh --quiet --connect qemu:///system ${words}`)).trim()
 
 export async function startLibvirtd(): Promise<void> {
-  await runHere('starting libvirtd', 'libvirtd --daemon')
+  await runLocalScript('starting libvirtd', 'libvirtd --daemon')
   await virsh('list')
 }
 
 /** Its machines keep running. */
 export async function stopLibvirtd(): Promise<void> {
-  await runHere('stopping libvirtd', 'start-stop-daemon --stop --retry 60 --pidfile /run/libvirtd.pid')
+  await runLocalScript('stopping libvirtd', 'start-stop-daemon --stop --retry 60 --pidfile /run/libvirtd.pid')
 }
 
 /** Makes the stand-in for upstream the name server, and the only network beyond libvirt's NAT. */
@@ -63,7 +63,7 @@ ip -n ${namespace} address add ${addresses[0]}/24 dev switch
 ip -n ${namespace} link set switch up
 rm -f /etc/resolv.conf
 echo nameserver ${addresses[0]} >/etc/resolv.conf`
-  await runHere('connecting the stand-in for upstream', script)
+  await runLocalScript('connecting the stand-in for upstream', script)
   const upstream = await startSecondUpstream({
     lab,
     addresses,

@@ -2,7 +2,7 @@ import assert from 'node:assert'
 import { expect } from 'vitest'
 import { refOf } from '../../../kube/api/objects.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
-import { pruned } from '../../../kube/manifest/prune.ts'
+import { manifestsPruned } from '../../../kube/manifest/prune.ts'
 import {
   autoscaler,
   claim,
@@ -38,7 +38,7 @@ export const installing: Cases = {
       'the probe is installed',
     )
     expect(await network(), "changes of Flannel's second run").toEqual([])
-    await cluster.play([pruned(new Catalog('demo', []), { includes: () => true, data: true })])
+    await cluster.play([manifestsPruned(new Catalog('demo', []), { includes: () => true, data: true })])
   },
 
   async 'a cluster-scoped object with a namespace stays'(cluster) {

@@ -11,7 +11,7 @@ import { cacheFolder } from '../../../engine/play/folders.ts'
 import { writeFiles } from '../../../engine/testing/files.ts'
 import { withField } from '../../../kube/manifest/normalize.ts'
 import { ownerLabel } from '../../../kube/manifest/ownership.ts'
-import { refuseMistakes } from '../../../kube/manifest/read/reading.ts'
+import { assertNoMistakes } from '../../../kube/manifest/read/parsed.ts'
 import {
   autoscaler,
   claim,
@@ -44,7 +44,7 @@ const chart = {
 /** Renders the app again, as each run does. */
 async function labWith({ controlPlane: { folder } }: Cluster, shop: AppEntry): Promise<Lab> {
   const read = await readApps({ apps: { shop }, file: join(folder, 'lab.yaml'), groups: new Map() })
-  refuseMistakes(read.flatMap(({ mistakes }) => mistakes))
+  assertNoMistakes(read.flatMap(({ mistakes }) => mistakes))
   return { systems: read.map(({ system }) => system) }
 }
 

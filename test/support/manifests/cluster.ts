@@ -9,16 +9,16 @@ import { expect } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
 import type { RoleView } from '../../../engine/play/role.ts'
 import type { Json } from '../../../engine/report/events.ts'
-import { ask } from '../../../engine/resource/ask.ts'
 import { convergeList } from '../../../engine/resource/converge.ts'
+import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { type AnyResource, present } from '../../../engine/resource/resource.ts'
 import { ApiClient } from '../../../kube/api/client.ts'
-import { readAdminConf, serverName } from '../../../kube/api/cluster.ts'
-import { builtIn, rareCoreKinds } from '../../../kube/api/kinds.ts'
+import { parseAdminConf, serverName } from '../../../kube/api/cluster.ts'
+import { builtInKinds, rareCoreKinds } from '../../../kube/api/kinds.ts'
 import { type KubeObject, refOf, showRef } from '../../../kube/api/objects.ts'
 import { Transport } from '../../../kube/api/transport.ts'
 import { ClusterWriter } from '../../../kube/api/writer.ts'
-import type { ReadObject } from '../../../kube/manifest/read/reading.ts'
+import type { ParsedObject } from '../../../kube/manifest/read/parsed.ts'
 import { credentialsFact } from '../../../kube/systems/credentials.ts'
 import { type AnySystem, selectedAppFact, systemsFact } from '../../../kube/systems/system.ts'
 import { systems as shipped } from '../../../lab/inventory/lab-systems.ts'
@@ -43,7 +43,7 @@ export interface Lab {
 
 export const appOf = (
   name: string,
-  documents: readonly ReadObject[],
+  documents: readonly ParsedObject[],
   { requires = [], ...use }: { readonly namespace?: string; readonly requires?: readonly string[] } = {},
 ): AnySystem => ({ name, summary: name, vars: {}, requires, use: () => ({ documents, ...use }) })
 
@@ -99,7 +99,7 @@ export class Cluster {
 
   private constructor(controlPlane: ControlPlane) {
     this.controlPlane = controlPlane
-    this.wire = new Transport({ ...readAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName })
+    this.wire = new Transport({ ...parseAdminConf(controlPlane.adminConf), host: '127.0.0.1', serverName })
     this.client = new ApiClient(this.wire)
     const notify = (_: string, text: string) => this.notices.push(text)
     this.api = new ClusterWriter(this.client, () => undefined, this.#stopped.signal, undefined, notify)
@@ -137,13 +137,13 @@ export class Cluster {
       resources,
       {
         check,
-        ask: some => ask(some, { session: async () => session }),
+        ask: some => probeResources(some, { session: async () => session }),
         writerFor: async () => api,
         changed: new Set(),
       },
       {
-        starts: () => undefined,
-        ends({ kind, id }, { changes, why }) {
+        onStart: () => undefined,
+        onEnd({ kind, id }, { changes, why }) {
           if (why) throw new Error(`${kind} ${id} is unknown: ${why}`)
           for (const { attribute, before, after } of changes)
             lines.push(`${kind} ${id}: ${attribute} ${JSON.stringify(before)} -> ${JSON.stringify(after)}`)
@@ -186,7 +186,7 @@ export class Cluster {
 
   /** The metadata of all objects but events. */
   async listObjects(): Promise<readonly KubeObject[]> {
-    const kinds = [...builtIn, ...rareCoreKinds, ...(await this.api.otherKinds())]
+    const kinds = [...builtInKinds, ...rareCoreKinds, ...(await this.api.otherKinds())]
     const objects = await Promise.all(kinds.map(kind => this.api.listMetadata(kind, {})))
     return objects.flat()
   }

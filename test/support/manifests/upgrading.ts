@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { refOf, showRef } from '../../../kube/api/objects.ts'
-import { holdsData, labelOf } from '../../../kube/manifest/ownership.ts'
+import { holdsData, ownerLabelOf } from '../../../kube/manifest/ownership.ts'
 import {
   claim,
   configMap,
@@ -104,7 +104,7 @@ async function takeOverShipped(cluster: Cluster, commit: string, names: readonly
   }
   const vars = Object.assign({}, ...systems.filter(({ name }) => names.includes(name)).map(switchOn))
   await play(resourcesOf(manifests, { host: 'cluster', facts, others: vars }))
-  const before = (await cluster.listObjects()).filter(object => labelOf(object) || holdsData(object))
+  const before = (await cluster.listObjects()).filter(object => ownerLabelOf(object) || holdsData(object))
   const changes = await cluster.converge({ vars, pruneData: true })
   const after = new Set((await cluster.listObjects()).map(({ metadata }) => metadata.uid))
   say([`${before.length} objects, ${changes.length} changes`, ...changes].join('\n        '))

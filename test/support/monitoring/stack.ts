@@ -14,7 +14,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { createServer as createTlsServer } from 'node:tls'
 import { parse, stringify } from 'yaml'
-import { openAuthority } from '../../../engine/pki/authority.ts'
+import { openCa } from '../../../engine/pki/authority.ts'
 import type { ConfigMap } from '../../../kube/api/objects.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import type { Cluster } from '../manifests/cluster.ts'
@@ -110,7 +110,7 @@ export class Stack {
     const args = (await this.#argsOf('Deployment', 'page')).map(arg => arg.replace(/http:\/\/\w+/, 'http://127.0.0.1'))
     const env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: '6443' }
     this.#start('page', join(this.#programs, 'monitoring-page'), args, env)
-    const { certificate, key } = await (await openAuthority(this.stateFolder, 'demo')).server('ingress', ['*.lab.test'])
+    const { certificate, key } = await (await openCa(this.stateFolder, 'demo')).server('ingress', ['*.lab.test'])
     await this.#listen(createTlsServer({ cert: certificate, key: key.reveal() }, relayTo(ports.page)), ports.ingress)
   }
 

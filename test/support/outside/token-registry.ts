@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
 import { bindPort, findFreePort } from '../../../engine/connection/testing/port.ts'
-import { openAuthority } from '../../../engine/pki/authority.ts'
+import { openCa } from '../../../engine/pki/authority.ts'
 import { until } from '../until.ts'
 
 const host = '127.0.0.1'
@@ -34,7 +34,7 @@ export async function startTokenRegistry(
   account: string,
   password: string,
 ): Promise<TokenRegistry> {
-  const authority = await openAuthority(folder, 'outside')
+  const authority = await openCa(folder, 'outside')
   const pair = await authority.server('registry', [host])
   const own = (name: string): string => join(folder, 'pki', name)
   const given: string[] = []

@@ -1,5 +1,5 @@
 import type { Connection, SshEndpoint } from '../../../engine/connection/connection.ts'
-import { ReadOnlyConnection, reconnecting } from '../../../engine/connection/reconnect.ts'
+import { connectWithReconnect, ReadOnlyConnection } from '../../../engine/connection/reconnect.ts'
 import { connectSsh } from '../../../engine/connection/ssh.ts'
 import { KeyRing } from '../../../engine/connection/ssh-keys.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
@@ -55,7 +55,7 @@ export async function runRoles({ lab, provider, stateFolder, check, facts, plays
       events.push(whole)
     },
     connect: async (host, { endpoint }) => {
-      const connection = await reconnecting(() => connectTo(host, endpoint))
+      const connection = await connectWithReconnect(() => connectTo(host, endpoint))
       // The same write protection in check mode as in playbooks.
       return check ? new ReadOnlyConnection(connection) : connection
     },

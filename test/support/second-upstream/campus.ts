@@ -3,7 +3,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hash } from 'bcryptjs'
 import { sh } from '../../../engine/shell/sh.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
 import { campusHosts } from './names.ts'
 import { type Place, type SecondUpstream, startSecondUpstream, until } from './second-upstream.ts'
@@ -28,7 +28,10 @@ export interface Campus extends Pick<SecondUpstream, 'requests' | 'end'> {
 export async function startCampus(place: Place): Promise<Campus> {
   await rm(place.folder, { recursive: true, force: true })
   const firewall = (script: string) =>
-    runHere('setting the firewall of the campus', sh`ip netns exec ${labNames(place.lab).namespace} nft ${script}`)
+    runLocalScript(
+      'setting the firewall of the campus',
+      sh`ip netns exec ${labNames(place.lab).namespace} nft ${script}`,
+    )
   async function write(name: string, text: string): Promise<string> {
     await writeFile(join(place.folder, name), `${text}\n`, { mode: 0o600 })
     return join(place.folder, name)

@@ -10,11 +10,11 @@ import { blobFile, type Image, readImage } from '../../../kube/registry/oci-layo
 import { stepsForBase } from '../../../mirror/base-images.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { registryProgram } from '../../../mirror/image-programs.ts'
-import { withRegistry } from '../../../mirror/images/filling-registry.ts'
-import { type Layer, manifestOf, mediaType, packLayer, partsOf } from '../../../mirror/images/image.ts'
+import { type Layer, manifestOf, mediaType, packLayer, parseImageReference } from '../../../mirror/images/image.ts'
+import { withRegistry } from '../../../mirror/images/temporary-registry.ts'
 import type { MirrorStep, StepWork } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { say } from '../log.ts'
 
 /** The name of an image that the mirror makes, or another name for one. */
@@ -40,7 +40,7 @@ export async function addStores(store: string, cacheFolder: string, steps: reado
   )
   await mkdir(store, { recursive: true })
   for (const step of steps)
-    await runHere(
+    await runLocalScript(
       `linking ${step.name}`,
       sh`cp -Rs --remove-destination ${await folderOf(cacheFolder, step)}/docker ${store}`,
     )
@@ -66,15 +66,15 @@ function stepFor(standIn: StandIn): MirrorStep {
       await cp(machineCas, join(root, 'etc/stand-in-ca.crt'))
       if (name === goImage) await copyGo(work, root)
       const layer = await packLayer(work, { root })
-      const below = await readImage(work.of(base), 'linux/amd64')
+      const below = await readImage(work.outputOf(base), 'linux/amd64')
       const manifest = JSON.parse(below.manifest.content.toString())
-      const config = JSON.parse(await readFile(blobFile(work.of(base), manifest.config.digest), 'utf8'))
+      const config = JSON.parse(await readFile(blobFile(work.outputOf(base), manifest.config.digest), 'utf8'))
       config.config.Env.push(...caVariables.map(variable => `${variable}=/etc/stand-in-ca.crt`))
       config.rootfs.diff_ids.push(layer.diffId)
       config.history.push({ created_by: 'stand-in' })
       // Official images have dates. Without them, buildah finds no cached layer of an image in Docker's format.
       for (const entry of config.history) entry.created ??= '2026-01-01T00:00:00Z'
-      const layers = manifest.layers.map((one: Layer) => ({ ...one, file: blobFile(work.of(base), one.digest) }))
+      const layers = manifest.layers.map((one: Layer) => ({ ...one, file: blobFile(work.outputOf(base), one.digest) }))
       await storeImage(work, name, config, [...layers, layer])
     },
   }
@@ -107,7 +107,7 @@ export async function storeImage(
       ...layers.map(({ digest, size, file }) => ({ digest, bytes: size, file })),
     ],
   }
-  const { name: repository, tag } = partsOf(onHub(name))
-  const program = join(work.of(registryProgram), 'docker-registry')
+  const { name: repository, tag } = parseImageReference(onHub(name))
+  const program = join(work.outputOf(registryProgram), 'docker-registry')
   await withRegistry(work, program, work.out, client => client.push(repository, tag, image))
 }

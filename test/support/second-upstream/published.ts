@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { sh } from '../../../engine/shell/sh.ts'
 import { upstreamFlannel, versions } from '../../../kube/versions.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 
 /** A package of the mirror, and the versions that its publisher has. */
 export interface Published {
@@ -55,7 +55,7 @@ for version in ${versions}; do
   tar -C control --owner=0 --group=0 -czf control.tar.gz .
   ar rc ${folder}/${name}_"$version"_amd64.deb debian-binary control.tar.gz data.tar.*
 done`
-  await runHere(`publishing ${name} as upstream does`, script, { timeoutSeconds: 300 })
+  await runLocalScript(`publishing ${name} as upstream does`, script, { timeoutSeconds: 300 })
 }
 
 /**
@@ -70,5 +70,5 @@ cp -Rs --remove-destination ${join(store, below, 'blobs')} ${join(folder, below)
 for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done
 cd ${join(folder, below, 'repositories')}/flannel-io/flannel/_manifests/tags
 cp -aT v${versions.flannel.version} v${upstreamFlannel}`
-  await runHere(`tagging images as ${to}`, script, { timeoutSeconds: 60 })
+  await runLocalScript(`tagging images as ${to}`, script, { timeoutSeconds: 60 })
 }

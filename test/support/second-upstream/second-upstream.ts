@@ -5,13 +5,13 @@ import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { makeAuthority, makeServer } from '../../../engine/pki/x509.ts'
+import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import { httpStatus } from '../../../engine/process/daemon.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
 import { versions } from '../../../kube/versions.ts'
 import { aptPaths } from '../../../mirror/apt.ts'
 import { mirrorArtifacts } from '../../../mirror/artifacts.ts'
-import { runHere } from '../../../providers/local/command.ts'
+import { runLocalScript } from '../../../providers/local/command.ts'
 import { labNames } from '../../../providers/local/names.ts'
 import { hostResolver } from '../../../providers/local/resolver.ts'
 import { project } from '../run-playbook.ts'
@@ -72,8 +72,8 @@ export async function startSecondUpstream({
   const [address, registryAddress] = addresses
   const { namespace } = labNames(lab)
   await mkdir(folder, { recursive: true })
-  const authority = await makeAuthority('second upstream', 2)
-  const pair = await makeServer(authority, [...packageHosts, ...registryHosts, ...addresses], 2)
+  const authority = await createCaCertificate('second upstream', 2)
+  const pair = await createServerCertificate(authority, [...packageHosts, ...registryHosts, ...addresses], 2)
   await writeFile(join(folder, 'server.crt'), pair.certificate)
   await writeFile(join(folder, 'server.key'), pair.key, { mode: 0o600 })
   const artifacts = await mirrorArtifacts(cacheFolder)
@@ -89,7 +89,7 @@ export async function startSecondUpstream({
   await retag(artifacts.registryRoot, images, versions.kubernetes.version, newestKubernetes)
   await addBaseImages(images, cacheFolder, bases)
 
-  await runHere(
+  await runLocalScript(
     'adding an address for the registry',
     sh`ip -n ${namespace} addr replace ${`${registryAddress}/24`} dev switch`,
   )
@@ -168,7 +168,7 @@ sed -i '/^SHA256:/,$d' Release
   for list in ${join(lists, 'Packages')} ${join(lists, 'Packages.gz')}; do
     printf ' %s %s %s\n' "$(sha256sum "$list" | cut -d' ' -f1)" "$(stat -c %s "$list")" "$list"
   done; } >>Release`
-  await runHere(`listing the packages of ${root}`, script, { timeoutSeconds: 120 })
+  await runLocalScript(`listing the packages of ${root}`, script, { timeoutSeconds: 120 })
 }
 
 /**
@@ -205,7 +205,9 @@ gpg --armor --output Release.gpg --detach-sign Release
 gpg --armor --output ${join(folder, keyName)} --export
 ${raw(hasExpired ? extend : '')}
 echo "$fingerprint"`
-  const fingerprint = (await runHere(`signing ${repository} with a new key`, script, { timeoutSeconds: 60 })).trim()
+  const fingerprint = (
+    await runLocalScript(`signing ${repository} with a new key`, script, { timeoutSeconds: 60 })
+  ).trim()
   if (!/^[0-9A-F]{40}$/.test(fingerprint)) throw new Error(`no fingerprint of ${repository}: ${fingerprint}`)
   return fingerprint
 }

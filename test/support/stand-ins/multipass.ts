@@ -4,8 +4,8 @@
  */
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Guest, MultipassStandIn } from '../../../providers/multipass/testing/stand-in.ts'
-import { UnexpectedCall } from '../../../providers/testing/stand-in.ts'
+import { FakeMultipass, type Guest } from '../../../providers/multipass/testing/fake-multipass.ts'
+import { UnexpectedCall } from '../../../providers/testing/fake-cli.ts'
 
 const folder = process.env.STAND_IN_FOLDER
 if (!folder) throw new Error('STAND_IN_FOLDER is not set')
@@ -19,7 +19,7 @@ const instances = Object.fromEntries(
 )
 const before = new Map(Object.entries(instances).map(([name, guest]) => [name, JSON.stringify(guest)]))
 
-const multipass = new MultipassStandIn(
+const multipass = new FakeMultipass(
   { version: '1.17.0', instances },
   {
     async boot(name, userData) {

@@ -18,7 +18,7 @@ import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { labLabel } from '../../../kube/kubeadm/config.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import * as words from '../../../lab/program/vocabulary.ts'
-import { stepOf, TestMachine, withoutBoot } from '../../../lab/testing/machine.ts'
+import { localProviderWithoutBoot, stepOf, TestMachine } from '../../../lab/testing/machine.ts'
 import { labEndpoint } from '../../../providers/shared/keys.ts'
 import { writesFact } from '../../../roles/manifests/role.ts'
 import { appOf } from '../manifests/cluster.ts'
@@ -164,7 +164,7 @@ export class Doubles implements World {
   }
 
   #provider(context: ProviderContext): Provider {
-    const local = withoutBoot(context, join(this.#machine.folder, 'image'))
+    const local = localProviderWithoutBoot(context, join(this.#machine.folder, 'image'))
     const names = context.lab.hosts.map(({ name }) => name)
     const power = (host: string, after: boolean): AnyResource => ({
       kind: 'power',

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { mkdtemp, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { writesToMemory } from '../../../engine/resources/testing/overlay.ts'
+import { tmpfsOverlayScript } from '../../../engine/resources/testing/overlay.ts'
 import { project } from '../run-playbook.ts'
 
 /**
@@ -24,7 +24,7 @@ export async function runApart(commands: string, test: string): Promise<number> 
 }
 
 const setup = `set -eu; scratch=$1; commands=$2; shift 2
-${writesToMemory}
+${tmpfsOverlayScript}
 for name in $("$commands" --list); do ln -sf "$commands" "/usr/local/bin/$name"; done
 # Roles look no further at a host without systemd or with control groups of version 1.
 mount -t cgroup2 none /sys/fs/cgroup

@@ -1,14 +1,14 @@
 import type { Reporter } from '../events.ts'
 import type { Link } from '../link.ts'
 import { type Problem, usageProblem } from '../problem.ts'
-import type { CutOff } from '../upload.ts'
+import type { InterruptedUploads } from '../upload.ts'
 import type { Word } from '../words.ts'
 
 /** Context of a command. */
 export interface Context {
   readonly link: Link
   readonly report: Reporter
-  readonly cutOff: CutOff
+  readonly cutOff: InterruptedUploads
   /** See `Identity`. */
   readonly nonce: string
   /** Folder for relative local names and for downloads. */
@@ -20,9 +20,9 @@ export interface Context {
 export interface Command {
   readonly name: string
   /** Arguments after the name, as in `help`. */
-  readonly takes: string
+  readonly usage: string
   readonly summary: string
-  readonly more: readonly string[]
+  readonly examples: readonly string[]
   /** Kind of names for completion. */
   readonly completes: 'local' | 'remote' | 'commands' | 'nothing'
   /** Returns the exit status that it would have as a program. Errors are converted to a `Problem`. */
@@ -30,7 +30,7 @@ export interface Command {
 }
 
 /** Separates options, which may be anywhere before `--`, from other words. Throws on unknown options. */
-export function parted(
+export function splitOptions(
   words: readonly Word[],
   known: readonly string[],
 ): { readonly options: ReadonlySet<string>; readonly rest: readonly Word[] } {
@@ -47,6 +47,6 @@ export function parted(
 }
 
 function unknownOption(option: string, known: readonly string[]): Problem {
-  const there = known.length === 0 ? 'It takes none.' : `It takes ${known.join(', ')}.`
-  return usageProblem(`this command has no option ${option}`, `${there} A name that begins with a dash: ./${option}`)
+  const hint = known.length === 0 ? 'It takes none.' : `It takes ${known.join(', ')}.`
+  return usageProblem(`this command has no option ${option}`, `${hint} A name that begins with a dash: ./${option}`)
 }

@@ -7,14 +7,14 @@ import { upload } from './upload.ts'
 
 const help: Command = {
   name: 'help',
-  takes: '[COMMAND]',
+  usage: '[COMMAND]',
   summary: 'shows the commands, or how one of them is used',
-  more: ['help', 'help upload'],
+  examples: ['help', 'help upload'],
   completes: 'commands',
   async run([word], { report }) {
-    const of = word === undefined ? undefined : commandOf(word.text)
-    for (const text of of === undefined ? overview() : [titleOf(of), ...of.more.map(line => `  ${line}`)])
-      report.tell({ type: 'note', text })
+    const of = word === undefined ? undefined : requireCommand(word.text)
+    for (const text of of === undefined ? overview() : [titleOf(of), ...of.examples.map(line => `  ${line}`)])
+      report.emit({ type: 'note', text })
     return exits.done
   },
 }
@@ -22,9 +22,9 @@ const help: Command = {
 /** Ends the program: the caller of commands checks for it. */
 const exit: Command = {
   name: 'exit',
-  takes: '',
+  usage: '',
   summary: 'closes the connection and ends the program, as Ctrl-D does',
-  more: ['exit'],
+  examples: ['exit'],
   completes: 'nothing',
   run: async () => exits.done,
 }
@@ -32,7 +32,7 @@ const exit: Command = {
 export const commands: readonly Command[] = [ls, lls, upload, download, help, exit]
 
 /** Names of the same commands in other programs. */
-const elsewhere: Readonly<Record<string, string>> = {
+const suggestions: Readonly<Record<string, string>> = {
   put: 'upload',
   send: 'upload',
   push: 'upload',
@@ -51,10 +51,10 @@ const elsewhere: Readonly<Record<string, string>> = {
 }
 
 /** Throws a `Problem` with the names of the commands. */
-export function commandOf(name: string): Command {
+export function requireCommand(name: string): Command {
   const found = commands.find(command => command.name === name)
   if (found !== undefined) return found
-  const [similar] = commands.filter(command => command.name === (elsewhere[name.toLowerCase()] ?? name.toLowerCase()))
+  const [similar] = commands.filter(command => command.name === (suggestions[name.toLowerCase()] ?? name.toLowerCase()))
   const next =
     similar === undefined
       ? `There are ${commands.map(command => command.name).join(', ')}.`
@@ -63,22 +63,22 @@ export function commandOf(name: string): Command {
 }
 
 /** Runs a command and returns the exit status that it would have as a program. Reports problems instead of throwing. */
-export async function perform(words: readonly Word[], context: Context, signal: AbortSignal): Promise<number> {
+export async function runCommand(words: readonly Word[], context: Context, signal: AbortSignal): Promise<number> {
   const [first, ...rest] = words
   if (first === undefined) return exits.done
   try {
-    return await commandOf(first.text).run(rest, context, signal)
+    return await requireCommand(first.text).run(rest, context, signal)
   } catch (thrown) {
     const problem = problemOf(thrown)
-    if (problem.exit !== exits.interrupted) context.report.tell({ type: 'problem', problem })
+    if (problem.exit !== exits.interrupted) context.report.emit({ type: 'problem', problem })
     return problem.exit
   }
 }
 
-const titleOf = ({ name, takes, summary }: Command): string => `${`${name} ${takes}`.trim()}: ${summary}. For example:`
+const titleOf = ({ name, usage, summary }: Command): string => `${`${name} ${usage}`.trim()}: ${summary}. For example:`
 
 function* overview(): Generator<string> {
-  const calls = commands.map(({ name, takes }) => `${name} ${takes}`.trim())
+  const calls = commands.map(({ name, usage }) => `${name} ${usage}`.trim())
   const widest = Math.max(...calls.map(call => call.length))
   for (const [index, { summary }] of commands.entries()) yield `  ${(calls[index] ?? '').padEnd(widest)}  ${summary}`
   yield 'Patterns and quotes are as in a shell: upload "two words.txt". Tab completes.'

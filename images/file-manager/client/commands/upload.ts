@@ -5,19 +5,19 @@ import { openSource } from '../source.ts'
 import { type Transfer, transferAll } from '../transfers.ts'
 import { type Packable, uploadFile, uploadPack } from '../upload.ts'
 import type { Word } from '../words.ts'
-import { type Command, type Context, parted } from './command.ts'
+import { type Command, type Context, splitOptions } from './command.ts'
 
 export const upload: Command = {
   name: 'upload',
-  takes: 'FILE...',
+  usage: 'FILE...',
   summary: 'copies files to the server, over what has the same name',
-  more: ['upload notes.txt', 'upload *.txt', 'upload "two words.txt" other\\ file.txt', 'upload ../pictures/*.png'],
+  examples: ['upload notes.txt', 'upload *.txt', 'upload "two words.txt" other\\ file.txt', 'upload ../pictures/*.png'],
   completes: 'local',
   async run(words, context, signal) {
-    const { rest } = parted(words, [])
+    const { rest } = splitOptions(words, [])
     if (rest.length === 0) throw usageProblem('upload which file?', 'For example: upload notes.txt, or upload *.txt')
-    const [paths, missing] = pathsOf(rest, context)
-    refuseTwins(paths)
+    const [paths, missing] = resolveLocalFiles(rest, context)
+    assertUniqueNames(paths)
     if (paths.length === 0) return missing
     const ended = await transferAll('upload', paths.length, transfersOf(paths, context), {
       ...context,
@@ -27,23 +27,26 @@ export const upload: Command = {
         return uploadPack(session, files, context.cutOff, signal)
       },
     })
-    return firstOf(missing, ended)
+    return combineExitCodes(missing, ended)
   },
 }
 
 /** Returns the first non-zero exit status; an interrupt takes precedence. */
-export const firstOf = (first: Exit, second: Exit): Exit =>
+export const combineExitCodes = (first: Exit, second: Exit): Exit =>
   second === exits.interrupted || first === exits.done ? second : first
 
 /** Returns the unique paths, and the exit status for missing files. */
-function pathsOf(words: readonly Word[], { folder, report }: Context): [paths: readonly string[], missing: Exit] {
+function resolveLocalFiles(
+  words: readonly Word[],
+  { folder, report }: Context,
+): [paths: readonly string[], missing: Exit] {
   let missing: Exit = exits.done
   const paths = words.flatMap(word => {
     const found = findLocal(word, folder).filter(
       ({ path, byPattern }) => !byPattern || statLocal(folder, path)?.isFile(),
     )
     if (found.length > 0) return found.map(({ path }) => path)
-    report.tell({
+    report.emit({
       type: 'problem',
       problem: new Problem(`${word.text}: no file here matches`, 'ls lists what there is.'),
     })
@@ -54,17 +57,17 @@ function pathsOf(words: readonly Word[], { folder, report }: Context): [paths: r
 }
 
 /** Refuses two files with the same name on the server, because one of them would be lost. */
-function refuseTwins(paths: readonly string[]): void {
+function assertUniqueNames(paths: readonly string[]): void {
   const named = new Map<string, string>()
   for (const path of paths) {
     const name = path.slice(path.lastIndexOf('/') + 1).normalize('NFC')
-    const twin = named.get(name)
-    if (twin !== undefined) throw twins(twin, path, name)
+    const duplicate = named.get(name)
+    if (duplicate !== undefined) throw duplicateNameError(duplicate, path, name)
     named.set(name, path)
   }
 }
 
-const twins = (one: string, other: string, name: string): Problem =>
+const duplicateNameError = (one: string, other: string, name: string): Problem =>
   usageProblem(`${one} and ${other} would both be ${name} on the server`, 'Rename one of them.')
 
 interface Upload extends Transfer {
@@ -78,17 +81,17 @@ function* transfersOf(paths: readonly string[], context: Context): Generator<Upl
 }
 
 function transferOf(path: string, stats: Stats | undefined, { folder, nonce, cutOff }: Context): Upload {
-  const whole = pathFrom(folder, path)
+  const absolutePath = pathFrom(folder, path)
   const packable = stats?.isFile() === true
   return {
     name: path,
     size: stats?.size,
     packable,
-    file: packable ? { path: whole, shown: path, seen: stats } : undefined,
-    async run(session, moving) {
-      const source = await openSource(whole, nonce, path)
+    file: packable ? { path: absolutePath, shown: path, seen: stats } : undefined,
+    async run(session, progress) {
+      const source = await openSource(absolutePath, nonce, path)
       try {
-        return await uploadFile(session, source, cutOff, moving)
+        return await uploadFile(session, source, cutOff, progress)
       } finally {
         await source.file.close()
       }

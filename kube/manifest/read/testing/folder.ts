@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { vi } from 'vitest'
 import { listen } from '../../../../engine/connection/testing/http.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
-import type { ParsedManifests } from '../reading.ts'
+import type { ParsedManifests } from '../parsed.ts'
 
 export function useEmptyCache(): string {
   const cache = writeFolder()

@@ -53,11 +53,11 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   // Commands run in the parent of `root`, so paths may be relative to that.
   const isOwn = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
   if (code === 'manifest-invalid' && isOwn) return 'rejected'
-  const isExcused = outage.test(details) || graderLimitation.test(`${message}\n${details}`)
+  const hasExternalCause = outage.test(details) || graderLimitation.test(`${message}\n${details}`)
   if (findFailedStep(failure))
-    return apps.some(app => place.includes(`/andamio-build/${app}`)) && !isExcused ? 'rejected' : 'unknown'
+    return apps.some(app => place.includes(`/andamio-build/${app}`)) && !hasExternalCause ? 'rejected' : 'unknown'
   if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
-    return isOwn && !isExcused ? 'rejected' : 'unknown'
+    return isOwn && !hasExternalCause ? 'rejected' : 'unknown'
   if (podOutage.test(details)) return 'unknown'
   if (code === 'workload-failed') return isOwn ? 'partial' : 'unknown'
   // An image that does not exist ends the wait early, as `workload-failed`.
@@ -66,7 +66,7 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
 }
 
 /** Finds a fault of the lab itself in the events of `status`, whose exit code also counts the submission's pods. */
-export function findLabTrouble(events: readonly Event[]): string | undefined {
+export function findLabFault(events: readonly Event[]): string | undefined {
   const lines = events.filter(event => event.type === 'notice')
   if (!lines.some(({ data }) => data?.cluster === 'present')) return 'its cluster does not answer'
   return lines.find(({ data = {} }) => {

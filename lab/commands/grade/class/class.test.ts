@@ -14,7 +14,7 @@ import { listKeys, writeLabRecord } from '../../../identity/record.ts'
 import { loadRoster } from '../roster.ts'
 import { parseRubric } from '../rubric.ts'
 import { type ClassOptions, gradeClass } from './class.ts'
-import { type Call, type CommandOutcome, type RunCommand, runCommand } from './commands.ts'
+import { type CommandOptions, type CommandOutcome, type RunCommand, runCommand } from './commands.ts'
 import { markAll } from './grader.ts'
 
 const rubric = parseRubric('shop.yaml', 'name: shop\nchecks: [{ id: web, points: 2, get: configmap/web }]')
@@ -30,7 +30,9 @@ const showing = (data: Notice['data']) => () => ({
   events: [{ cluster: 'present' }, data].map(data => ({ type: 'notice', text: 'a line', data }) as Event),
 })
 
-type Answers = Readonly<Record<string, (call: Call, inventory: object) => CommandOutcome | Promise<CommandOutcome>>>
+type Answers = Readonly<
+  Record<string, (call: CommandOptions, inventory: object) => CommandOutcome | Promise<CommandOutcome>>
+>
 
 let folder: string
 let commands: string[]
@@ -131,7 +133,7 @@ test.runIf(needs('docker-compose'))("a Compose file gets no file or variable of 
     'eva/compose.yaml': compose(`working_dir: "/\${SHELL_MARKER:-unset}/\${HTTPS_PROXY:-unset}"`),
     'eva/.env': `COMPOSE_ENV_FILES=${at('marker.env')}`,
   }
-  function up({ cwd }: Call): CommandOutcome {
+  function up({ cwd }: CommandOptions): CommandOutcome {
     expect(readFileSync(join(cwd, 'shop/k8s/web.yaml'), 'utf8')).toContain('workingDir: /unset/unset')
     return done
   }
@@ -181,7 +183,7 @@ test.each<[string, string, Answers]>([
 test('a submission past its time limit is not graded, and its lab is removed', async () => {
   const deadline = new AbortController()
   vi.spyOn(AbortSignal, 'timeout').mockReturnValue(deadline.signal)
-  async function up({ signal }: Call): Promise<CommandOutcome> {
+  async function up({ signal }: CommandOptions): Promise<CommandOutcome> {
     await Promise.all([once(signal as AbortSignal, 'abort'), deadline.abort()])
     return done
   }

@@ -4,20 +4,20 @@ import { basename, join, resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../../engine/errors.ts'
 import { lockLab } from '../../../../engine/play/lab-lock.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
-import { counted, duration, shortened } from '../../../../engine/report/text.ts'
+import { counted, duration, truncateList } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
-import { showPath } from '../../../../kube/manifest/read/reading.ts'
+import { showPath } from '../../../../kube/manifest/read/parsed.ts'
 import { type Collection, type CollectOptions, tabulateResults } from '../collect.ts'
 import { type Mark, needsDisturb } from '../marks.ts'
 import { createResult, type Result, showTotal, writeResultFiles } from '../result.ts'
 import { cleanText, type Submission } from '../submissions.ts'
 import { openMarksFolder, tableName, writeTable } from './folder.ts'
-import { Grader, markAll, type Setup } from './grader.ts'
+import { Grader, type GraderOptions, markAll } from './grader.ts'
 import { openLabInventory } from './inventory.ts'
 import { listProjects, type Project, readProject } from './projects.ts'
 
-export interface ClassOptions extends CollectOptions, Omit<Setup, 'inventory' | 'scratch'> {
+export interface ClassOptions extends CollectOptions, Omit<GraderOptions, 'inventory' | 'scratch'> {
   /** A folder or a ZIP. */
   readonly submissions: string
   readonly inventory: string
@@ -51,7 +51,7 @@ export async function gradeClass(options: ClassOptions): Promise<ClassMarks> {
   }
 }
 
-type ClassSetup = Setup & CollectOptions & { readonly out: string; readonly task: string }
+type ClassSetup = GraderOptions & CollectOptions & { readonly out: string; readonly task: string }
 type Results = Map<Project, Result | undefined>
 
 const listUngradedReasons = (result: Result): readonly string[] =>
@@ -69,7 +69,7 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
   const results: Results = new Map(projects.map(project => [project, readEarlierResult(project, setup)]))
   const pending = listPending(results)
   const kept = projects.length - pending.length
-  const names = shortened(projects.map(labelOf), 8).join(', ')
+  const names = truncateList(projects.map(labelOf), 8).join(', ')
   progress(`${counted(projects.length, 'submission')}${kept > 0 ? `, ${kept} graded before` : ''}: ${names}`)
   const first = new Grader(setup, join(out, 'class.log'))
   await first.removeLab()
@@ -100,7 +100,7 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
 
 function summarizeClass(results: Results, table: Collection, { out, signal }: ClassSetup): ClassMarks {
   const graded = [...results].filter(([, result]) => result && listUngradedReasons(result).length === 0)
-  const doubtful = graded
+  const needReview = graded
     .filter(([, result]) => result?.submission?.note && result.total.earned < result.total.possible)
     .map(([project]) => labelOf(project))
   const unmatched = signal.aborted ? [] : [...table.leftOut, ...table.unmarked]
@@ -108,7 +108,7 @@ function summarizeClass(results: Results, table: Collection, { out, signal }: Cl
     ...[...results].map(([project, result]) => `${labelOf(project)}: ${summarize(result)}`),
     ...[...unmatched, ...table.warnings].map(line => `  ${line}`),
     `${graded.length} of ${counted(results.size, 'submission')} graded: ${showPath(join(out, tableName))}`,
-    doubtful.length > 0 && `Before you publish, read the note and log.txt of: ${doubtful.join(', ')}`,
+    needReview.length > 0 && `Before you publish, read the note and log.txt of: ${needReview.join(', ')}`,
     graded.length < results.size && 'For the rest, remove the cause and run the same command, or mark them by hand.',
   ]
   return {
@@ -158,7 +158,7 @@ async function replaceResult(folder: string, result: Result): Promise<void> {
   await writeResultFiles(files, result)
 }
 
-const hashInputs = (files: string, { rubric, inventory, gradeArgs: [, ...flags] }: Setup): string =>
+const hashInputs = (files: string, { rubric, inventory, gradeArgs: [, ...flags] }: GraderOptions): string =>
   hashOf([files, rubric.scoring, inventory.hash, ...flags])
 
 /** Undefined if the files, the checks or the inventory have changed since. */

@@ -8,7 +8,7 @@ import { runProgram } from '../../../../engine/process/run.ts'
 import type { Event, Failure } from '../../../../engine/report/events.ts'
 import { printable } from '../../../../engine/report/text.ts'
 
-export interface Call {
+export interface CommandOptions {
   readonly cwd: string
   readonly env: NodeJS.ProcessEnv
   /** The file to which its output is appended. */
@@ -26,7 +26,7 @@ export interface CommandOutcome {
   readonly failures: readonly Failure[]
 }
 
-export type RunCommand = (args: readonly string[], call: Call) => Promise<CommandOutcome>
+export type RunCommand = (args: readonly string[], call: CommandOptions) => Promise<CommandOutcome>
 
 const cli = fileURLToPath(new URL('../../../../playbooks/lib/cli.mjs', import.meta.url))
 

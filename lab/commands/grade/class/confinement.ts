@@ -5,7 +5,7 @@ import { parseAllDocuments, visit } from 'yaml'
 import * as z from 'zod'
 import { isFolder } from '../../../../kube/images/context.ts'
 import { kustomizationNames, readText } from '../../../../kube/manifest/read/files.ts'
-import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
+import { visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { isInside } from '../../../apps/project.ts'
 import { NotGraded } from '../marks.ts'
 

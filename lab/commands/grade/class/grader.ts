@@ -13,14 +13,14 @@ import { projectInventory } from '../../../inventory/default-inventory.ts'
 import { type Mark, NotGraded } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
-import { blameFailure, describeFailure, findLabTrouble, hasStartingPod, isLabFailure } from './blame.ts'
+import { blameFailure, describeFailure, findLabFault, hasStartingPod, isLabFailure } from './blame.ts'
 import { type CommandOutcome, createEnvironments, type RunCommand } from './commands.ts'
 import { confineApps, confineSources } from './confinement.ts'
 import type { FileTree } from './files.ts'
 import type { LabInventory } from './inventory.ts'
 import { findWrapper } from './projects.ts'
 
-export interface Setup {
+export interface GraderOptions {
   readonly rubric: Rubric
   /** The rubric's file, and flags. */
   readonly gradeArgs: readonly string[]
@@ -47,13 +47,13 @@ export class Grader {
   readonly notes: string[] = []
   /** Set if `up` failed for a reason that is independent of the submission. */
   labFailure: Failure | undefined
-  readonly #setup: Setup
+  readonly #setup: GraderOptions
   readonly #log: string
   readonly #cwd: string
   readonly #env: ReturnType<typeof createEnvironments>
   readonly #deadline: AbortSignal
 
-  constructor(setup: Setup, log: string) {
+  constructor(setup: GraderOptions, log: string) {
     this.#setup = setup
     this.#log = log
     this.#cwd = join(setup.scratch, 'files')
@@ -124,7 +124,7 @@ export class Grader {
   async #mark(): Promise<readonly Mark[]> {
     const { gradeArgs, inventory, scratch } = this.#setup
     const out = join(scratch, 'result.json')
-    const ending = await this.#runWithTimeout([
+    const commandResult = await this.#runWithTimeout([
       'grade',
       ...gradeArgs,
       '--yes',
@@ -134,7 +134,7 @@ export class Grader {
       out,
     ])
     const result = readJson<Result>(out)
-    if (result === undefined) throw new NotGraded(ending.failures[0]?.message)
+    if (result === undefined) throw new NotGraded(commandResult.failures[0]?.message)
     return result.checks
   }
 
@@ -143,7 +143,7 @@ export class Grader {
       const { events } = await this.#runWithTimeout(['status', ...this.#labFlags])
       return hasStartingPod(events) ? notYet(events) : events
     })
-    const trouble = findLabTrouble(events)
+    const trouble = findLabFault(events)
     if (trouble) throw new NotGraded(`the lab has failed: ${trouble}`)
   }
 
@@ -164,10 +164,10 @@ export class Grader {
 
   async #runWithTimeout(args: readonly string[]): Promise<CommandOutcome> {
     const { signal, limitSeconds } = this.#setup
-    const ending = await this.#run(args, AbortSignal.any([signal, this.#deadline]))
+    const commandResult = await this.#run(args, AbortSignal.any([signal, this.#deadline]))
     if (signal.aborted) throw new NotGraded('interrupted')
     if (this.#deadline.aborted) throw new NotGraded(`${args[0]} ran past the --time-limit of ${duration(limitSeconds)}`)
-    return ending
+    return commandResult
   }
 
   async #run(args: readonly string[], signal?: AbortSignal): Promise<CommandOutcome> {
@@ -176,7 +176,7 @@ export class Grader {
     const began = performance.now()
     const isPlan = args.includes('--check')
     if (!isPlan) progress(command)
-    const ending = await run(args, {
+    const commandResult = await run(args, {
       cwd: this.#cwd,
       env: command === 'init' ? this.#env.init : this.#env.lab,
       log: this.#log,
@@ -184,6 +184,6 @@ export class Grader {
       onEvent: event => command === 'up' && !isPlan && event.type === 'play.start' && progress(`up: ${event.play}`),
     })
     this.seconds[command] = Math.round(performance.now() - began) / 1000
-    return ending
+    return commandResult
   }
 }

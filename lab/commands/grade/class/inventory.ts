@@ -7,7 +7,7 @@ import { parseDocument } from 'yaml'
 import { usageError } from '../../../../engine/errors.ts'
 import { openInventory } from '../../../../engine/inventory/load.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
-import { visitLeaves } from '../../../../kube/manifest/read/reading.ts'
+import { visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 
 export interface LabInventory {
   /** The lab's name. It is derived from the marks folder, so the next run finds a lab left by a killed run. */

@@ -2,10 +2,10 @@
 import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { usageError } from '../../../../engine/errors.ts'
-import { shortened } from '../../../../engine/report/text.ts'
+import { truncateList } from '../../../../engine/report/text.ts'
 import { indexBy } from '../../../../kube/manifest/catalog.ts'
 import { NotGraded } from '../marks.ts'
-import { clutter, maxZipDepth, nameOf, ownerOf, type Submission, senderOf, zipName } from '../submissions.ts'
+import { ignoredNames, maxZipDepth, nameOf, ownerOf, type Submission, senderOf, zipName } from '../submissions.ts'
 import { FileTree, type Limits } from './files.ts'
 import { hasMarks } from './folder.ts'
 
@@ -74,7 +74,7 @@ function listEntries(root: string, parent: string, ownFiles: readonly string[]):
     .sort()
     .flatMap(name => {
       const [path, source] = [join(parent, name), join(root, parent, name)]
-      if (clutter.test(name) || ownFiles.includes(source) || hasMarks(source)) return []
+      if (ignoredNames.test(name) || ownFiles.includes(source) || hasMarks(source)) return []
       const isSent = senderOf({ path }) !== undefined
       if (!lstatSync(source).isDirectory()) return isSent || !teachersFile.test(name) ? { path } : []
       return !isSent && isExportFolder(source) ? listEntries(root, path, ownFiles) : { path, children: [] }
@@ -83,7 +83,7 @@ function listEntries(root: string, parent: string, ownFiles: readonly string[]):
 
 /** Canvas needs several senders as proof: a student's own file, such as lab_1_2_web.yaml, may match its pattern. */
 function isExportFolder(folder: string): boolean {
-  const names = readdirSync(folder).filter(name => !clutter.test(name) && !teachersFile.test(name))
+  const names = readdirSync(folder).filter(name => !ignoredNames.test(name) && !teachersFile.test(name))
   const senders = names.flatMap(path => senderOf({ path }) ?? [])
   return senders.some(({ platform, name }) => platform === 'moodle' || name !== senders[0]?.name)
 }
@@ -114,7 +114,7 @@ export function readProject({ sources, sender }: Project): { tree: FileTree; not
   const links = tree.replaceLinks()
   const archives = find(archiveName).filter(path => !/(^|\/)charts\//.test(path))
   const list = (title: string, paths: readonly string[]) =>
-    paths.length > 0 ? [`${title}: ${shortened(paths, 3).join(', ')}`] : []
+    paths.length > 0 ? [`${title}: ${truncateList(paths, 3).join(', ')}`] : []
   const notes = [...list('links left out', links), ...list('not unpacked', archives)]
   if (notes.length > 0 && !hasYaml()) throw new NotGraded(notes.join('; '))
   return { tree, notes }

@@ -1,17 +1,17 @@
-import { counted, duration, foldNames } from '../../../../engine/report/text.ts'
+import { counted, duration, formatNameRanges } from '../../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import type { AnyObject, Node, Pod } from '../../../../kube/api/objects.ts'
 import { countReady, isReady } from '../../../../kube/api/readiness.ts'
 import { etcdGroup, nameOf } from '../../../../kube/control-plane/etcd.ts'
-import { controlPlaneRole } from '../../../../kube/kubeadm/cluster-parts.ts'
+import { controlPlaneRole } from '../../../../kube/kubeadm/init-status.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import {
   evaluateEach,
   type Inventory,
   type InventoryValues,
   type Requirement,
-  seeStatus,
   staticPodsOf,
+  statusHint,
   type Verdict,
 } from './requirement.ts'
 import type { ClusterState } from './state.ts'
@@ -40,8 +40,8 @@ const readyHosts = (members: readonly (Node | Pod)[]): readonly string[] =>
   members.filter(isReady).map(member => stringsAt(member, 'spec.nodeName', 'metadata.name')[0] ?? '')
 
 function evaluateRedundancy(ready: readonly string[], hosts: number): Verdict {
-  const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${foldNames(ready)}` : ''}`
-  return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { next: seeStatus }) }
+  const saw = `${ready.length} of ${hosts} ready${ready.length > 0 ? `: ${formatNameRanges(ready)}` : ''}`
+  return { isMet: ready.length >= replicas, saw, ...(hosts >= replicas && { next: statusHint }) }
 }
 
 const countControlPlanes = ({ nodes }: ClusterState): number => nodes.filter(isControlPlane).length
@@ -55,7 +55,7 @@ function evaluateWorkload(state: ClusterState, namespace: string, name: string):
   if (!workload) return { isMet: false, saw: `${namespace}/${name} is not installed` }
   const [ready, desired = 1] = [countReady(workload), ...valuesAt(workload, 'status.desiredNumberScheduled')]
   const saw = `${namespace}/${name} has ${counted(ready, 'ready pod')}`
-  return { isMet: ready >= Math.max(1, Number(desired)), saw, next: seeStatus }
+  return { isMet: ready >= Math.max(1, Number(desired)), saw, next: statusHint }
 }
 
 /** systemd starts the timers of several hosts up to a minute apart. */
@@ -68,7 +68,7 @@ function evaluateSnapshots({ timers, newestSnapshot: newest }: ClusterState): Ve
     saw: `etcd-snapshot.timer is ${isActive ? 'active' : 'not active'}`,
   }))
   if (!active.isMet) return active
-  if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, next: seeStatus }
+  if (newest instanceof Error) return { isMet: false, saw: `no answer (${newest.message})`, next: statusHint }
   const age = (time: number): string => duration(Math.max(0, Date.now() - time) / 1000)
   const saved = newest ? `the newest snapshot is ${age(newest.getTime())} old` : 'there is no snapshot'
   const lastRun = Math.min(
@@ -78,7 +78,7 @@ function evaluateSnapshots({ timers, newestSnapshot: newest }: ClusterState): Ve
   return {
     isMet: newest !== undefined && newest.getTime() > lastRun - timerSlackMs,
     saw: `the timer ran ${age(lastRun)} ago; ${saved}`,
-    next: `See journalctl -u etcd-snapshot on ${foldNames([...timers.keys()])}.`,
+    next: `See journalctl -u etcd-snapshot on ${formatNameRanges([...timers.keys()])}.`,
   }
 }
 
@@ -101,7 +101,7 @@ export const availability: readonly Requirement[] = [
     id: 'S4-30-etcd',
     title: 'Three etcd members',
     evaluate({ etcd }) {
-      if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', next: seeStatus }
+      if (etcd.is !== 'present') return { isMet: false, saw: 'etcd does not answer', next: statusHint }
       const voters = etcd.state.filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
       return evaluateRedundancy(voters.map(nameOf).sort(), etcd.state.length)
     },

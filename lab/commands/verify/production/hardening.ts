@@ -1,6 +1,6 @@
 import type { Json } from '../../../../engine/report/events.ts'
 import { type Component, encryptionFlag, type Flags, nodePaths } from '../../../../kube/kubeadm/config.ts'
-import { identity } from '../../../../kube/kubeadm/encryption-config.ts'
+import { identityProvider } from '../../../../kube/kubeadm/encryption-config.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import {
   evaluateEach,
@@ -13,12 +13,12 @@ import {
 import type { ClusterState } from './state.ts'
 
 /** A predicate per flag or field. It receives undefined if that is not set. */
-type Accepts<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
+type Predicates<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
 
 /** Checks named values, and reports the failing ones, or all if none fails. */
-function evaluateValues<T>(accepts: Accepts<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
-  const names = Object.keys(accepts)
-  const refused = names.filter(name => !accepts[name]?.(read(name)))
+function evaluateValues<T>(predicates: Predicates<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
+  const names = Object.keys(predicates)
+  const refused = names.filter(name => !predicates[name]?.(read(name)))
   const show = (name: string) => (read(name) === undefined ? `no ${prefix}${name}` : `${prefix}${name}=${read(name)}`)
   return { isMet: refused.length === 0, saw: (refused.length > 0 ? refused : names).map(show).join(', ') }
 }
@@ -37,12 +37,12 @@ function flagsOf(state: ClusterState, component: Component): ReadonlyMap<string,
   )
 }
 
-const evaluateFlags = (component: Component, accepts: Accepts<string>) => (state: ClusterState) =>
-  evaluateEach(flagsOf(state, component), flags => evaluateValues(accepts, name => flags.get(name), '--'))
+const evaluateFlags = (component: Component, predicates: Predicates<string>) => (state: ClusterState) =>
+  evaluateEach(flagsOf(state, component), flags => evaluateValues(predicates, name => flags.get(name), '--'))
 
 /** `/configz` leaves out fields that are false or 0. */
-const evaluateKubelets = (accepts: Accepts<Json>) => (state: ClusterState) =>
-  evaluateEach(state.kubelets, config => evaluateValues(accepts, path => valuesAt(config, path)[0]))
+const evaluateKubelets = (predicates: Predicates<Json>) => (state: ClusterState) =>
+  evaluateEach(state.kubelets, config => evaluateValues(predicates, path => valuesAt(config, path)[0]))
 
 const isSet = (value: string | undefined): boolean => Boolean(value)
 const isTrue = (value: Json | undefined): boolean => value === true
@@ -82,12 +82,12 @@ const noProfiling = (id: string, component: Component, variable: string): Requir
 const kubeletRequirement = (
   id: string,
   title: string,
-  accepts: Accepts<Json>,
+  predicates: Predicates<Json>,
   config: InventoryValues,
 ): Requirement => ({
   id: `CIS-${id}`,
   title,
-  evaluate: evaluateKubelets(accepts),
+  evaluate: evaluateKubelets(predicates),
   fix: () => kubeletConfig(config),
 })
 
@@ -106,8 +106,8 @@ export const hardening: readonly Requirement[] = [
       if (!flags.isMet) return flags
       if (apiServerFlag(state, encryptionFlag) !== nodePaths().encryption)
         return { isMet: true, saw: `${flags.saw}; the providers in your own file were not read` }
-      return evaluateEach(state.controlPlanes, ({ encryptionKey = identity }) =>
-        encryptionKey === identity
+      return evaluateEach(state.controlPlanes, ({ encryptionKey = identityProvider }) =>
+        encryptionKey === identityProvider
           ? { isMet: false, saw: 'the first provider is identity' }
           : { isMet: true, saw: `secretbox with ${encryptionKey}` },
       )

@@ -20,7 +20,7 @@ import { etcdHostsOf } from '../../../../kube/control-plane/etcd.ts'
 import { summarize, surveyFact } from '../../../../kube/control-plane/survey.ts'
 import { type NodeSettings, nodePaths } from '../../../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../../../kube/kubeadm/encryption-config.ts'
-import { Rendering } from '../../../../kube/kubeadm/render.ts'
+import { KubeadmDryRun } from '../../../../kube/kubeadm/render.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import type { NodesReader } from '../../../../kube/nodes/target.ts'
 import { credentialsFact } from '../../../../kube/systems/credentials.ts'
@@ -28,12 +28,12 @@ import { systemsFact } from '../../../../kube/systems/system.ts'
 import hardeningRole from '../../../../playbooks/hardening/role.mjs'
 import { settingsOf } from '../../../../roles/control-plane/vars.ts'
 import { manifestObjects } from '../../../../roles/manifests/role.ts'
-import { inventoryNeeds } from '../../../inventory/lab-needs.ts'
 import { systems } from '../../../inventory/lab-systems.ts'
+import { inventoryValidator } from '../../../inventory/lab-validation.ts'
 import * as roles from '../../../inventory/roles.ts'
 import { surveyControlPlane } from '../../../steps/survey.ts'
 import { eventsOf } from '../../../testing/events-of.ts'
-import { inProcess } from '../../../testing/in-process.ts'
+import { runInProcess } from '../../../testing/in-process.ts'
 import { lineOf, pathOfRole, requirements } from './report.ts'
 import { type InventoryValues, mergeValues } from './requirement.ts'
 import { type Cluster, type ClusterState, readState } from './state.ts'
@@ -83,7 +83,7 @@ const weak: InventoryValues = {
 function parseLab(inventory: InventoryValues) {
   const own = inventory.roles ? [hardening] : []
   const roleVars = Object.fromEntries([...Object.values(roles), ...systems, ...own].map(each => [each.name, each.vars]))
-  const needs = inventoryNeeds([surveyControlPlane(), play('Build', { on: 'all', roles: Object.values(roles) })])
+  const needs = inventoryValidator([surveyControlPlane(), play('Build', { on: 'all', roles: Object.values(roles) })])
   const knownGroups = ['control-plane', 'workers', 'storage', 'registry', 'etcd']
   return parseInventory(file, stringify(inventory), { roleVars, needs, knownGroups })
 }
@@ -115,9 +115,9 @@ async function render(view: RoleView) {
   const settings: NodeSettings = { ...wanted, address: '10.0.0.10', kubernetesVersion, etcdServers: undefined }
   const plain = { ...settings, flags: {}, apiServerMounts: [], encryption: undefined }
   const renderings = [
-    new Rendering('static-pods', { ...settings, kubelet: {} }),
-    new Rendering('kubelet', plain),
-    new Rendering('objects', { ...plain, kubelet: {} }),
+    new KubeadmDryRun('static-pods', { ...settings, kubelet: {} }),
+    new KubeadmDryRun('kubelet', plain),
+    new KubeadmDryRun('objects', { ...plain, kubelet: {} }),
   ]
   const files = await Promise.all(renderings.map(rendering => rendering.files(isolated)))
   return { key: settings.encryption, files: new Map(files.flatMap(each => [...each])) }
@@ -238,7 +238,7 @@ test('all values together meet every line but that of the volumes, and `up --che
 
   await writeFile(file, stringify(inventory))
   const env = { HOME: folder, XDG_STATE_HOME: folder, XDG_CACHE_HOME: folder, XDG_CONFIG_HOME: folder }
-  const { exit, stdout, stderr } = await inProcess('up', ['--check', '--json', '--inventory', file], env)
+  const { exit, stdout, stderr } = await runInProcess('up', ['--check', '--json', '--inventory', file], env)
   // 3, not 2: the role's resources are unknown until their hosts exist.
   expect(exit, stderr).toBe(3)
   const planned = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? `${event.host} ${event.id}` : []))

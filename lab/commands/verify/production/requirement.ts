@@ -1,6 +1,6 @@
 import type { InventoryHost } from '../../../../engine/inventory/lab.ts'
 import type { Json } from '../../../../engine/report/events.ts'
-import { foldNames } from '../../../../engine/report/text.ts'
+import { formatNameRanges } from '../../../../engine/report/text.ts'
 import type { Pod } from '../../../../kube/api/objects.ts'
 import type { Component } from '../../../../kube/kubeadm/config.ts'
 import type { ClusterState } from './state.ts'
@@ -36,21 +36,21 @@ export interface Requirement {
   readonly caution?: string
 }
 
-export const seeStatus = 'Find the cause with status.'
+export const statusHint = 'Find the cause with status.'
 
 /** Met if every host meets it. Reports those that do not, or else all, grouped by what was seen. */
 export function evaluateEach<T>(hosts: ReadonlyMap<string, T | Error>, evaluate: (found: T) => Verdict): Verdict {
   const verdicts = [...hosts].map(([host, found]) => ({
     host,
     ...(found instanceof Error
-      ? { isMet: false, saw: `no answer (${found.message})`, next: seeStatus }
+      ? { isMet: false, saw: `no answer (${found.message})`, next: statusHint }
       : evaluate(found)),
   }))
-  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', next: seeStatus }
+  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', next: statusHint }
   const unmet = verdicts.filter(({ isMet }) => !isMet)
   const shown = unmet.length > 0 ? unmet : verdicts
   const groups = [...new Set(shown.map(({ saw }) => saw))].map(
-    seen => `${seen} on ${foldNames(shown.filter(({ saw }) => saw === seen).map(({ host }) => host))}`,
+    seen => `${seen} on ${formatNameRanges(shown.filter(({ saw }) => saw === seen).map(({ host }) => host))}`,
   )
   const next = unmet.every(({ next }) => next) ? unmet[0]?.next : undefined
   return { isMet: unmet.length === 0, saw: groups.join('; '), ...(next && { next }) }

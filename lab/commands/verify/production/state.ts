@@ -4,7 +4,7 @@ import { controlPlaneGroup } from '../../../../kube/api/cluster.ts'
 import { ApiRefusal } from '../../../../kube/api/errors.ts'
 import type { AnyObject, ConfigMap, Node, Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
-import { timerFolder } from '../../../../kube/backup/snapshot.ts'
+import { scheduledSnapshotFolder } from '../../../../kube/backup/snapshot.ts'
 import { listSnapshots } from '../../../../kube/backup/stored-snapshots.ts'
 import { type EtcdMember, findEtcdHosts, readMembers } from '../../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../../kube/kubeadm/config.ts'
@@ -103,7 +103,7 @@ async function findNewestSnapshot(lab: Reach): Promise<ClusterState['newestSnaps
   const { snapshots, unread } = await listSnapshots(lab, lab.hostsOf('storage'))
   return unread.length > 0
     ? new Error(unread.join('; '))
-    : snapshots.findLast(({ path }) => path.startsWith(timerFolder))?.time
+    : snapshots.findLast(({ path }) => path.startsWith(scheduledSnapshotFolder))?.time
 }
 
 /** Tests the default Pod Security level with a dry run in kube-node-lease, which always exists and has no label. */

@@ -1,0 +1,217 @@
+import { AndamioError, usageError } from '../errors.ts'
+import type { Json } from '../report/events.ts'
+import { Late } from '../resource/late.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { type AnyResource, absent, flatResources, type Ref, unknown } from '../resource/resource.ts'
+import { PlaybookError } from './playbook-error.ts'
+import { type AnyRole, type RoleView, resolveVars } from './role.ts'
+import type { Run } from './run.ts'
+import { exitOf, failureOf } from './stop.ts'
+import { withDefinedVars } from './undefined-vars.ts'
+
+/** A resource and the name of the role that declares it. */
+export interface RoleResource {
+  readonly resource: AnyResource
+  readonly role: string
+}
+
+/**
+ * Returns the resources that the roles of a play declare for a target. Most of them use late values, so that the first
+ * request to a host also returns its facts. If a role needs a fact that is not known yet, the host is asked for its
+ * facts first.
+ */
+export async function evaluateRoles(
+  run: Run,
+  target: string,
+  roles: readonly AnyRole[],
+): Promise<readonly RoleResource[]> {
+  const first = evaluateOnce(run, target, roles)
+  if (first.missed.length === 0) return first.wanted
+  for (const host of new Set(first.missed.map(({ host }) => host)))
+    if (run.found.get(host)?.is === 'running') await awaitFacts(run, host, target)
+  const second = evaluateOnce(run, target, roles)
+  const unresolved = new Map(second.missed.map(({ host, role }) => [role, host]))
+  return [
+    ...second.wanted,
+    ...[...unresolved].map(([role, host]) =>
+      placeholderFor(role, `it depends on facts of ${host}, which are known once it runs`),
+    ),
+  ]
+}
+
+function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
+  /** Hosts whose facts a role read before they were known. */
+  const missed: { readonly host: string; readonly role: string }[] = []
+  let currentRole: string | undefined
+  const view = run.view(target, host => {
+    if (currentRole !== undefined) missed.push({ host, role: currentRole })
+  })
+  const declaredBy = (role: AnyRole, part: 'sources' | 'resources'): readonly AnyResource[] => {
+    if (part === 'sources' && role.sources === undefined) return []
+    const before = missed.length
+    currentRole = role.name
+    try {
+      const resolved = resolveVars(role, run.varsOf(target, role.name), view)
+      return listOf(
+        withDefinedVars(resolved, vars => role[part]?.(vars, view)),
+        role.name,
+      )
+    } catch (error) {
+      // The role ran with a missing fact, so ignore its error.
+      if (missed.length > before) return []
+      if (run.skippedLocal && (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') return []
+      throw error
+    } finally {
+      currentRole = undefined
+    }
+  }
+  const listed = (part: 'sources' | 'resources') =>
+    roles.flatMap(role => {
+      const list = declaredBy(role, part)
+      // We cannot know whether a user's role reads files that a skipped local step would write.
+      const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
+      const rest = isUnsure
+        ? [placeholderFor(role.name, `it may use files that local ${run.skippedLocal} changes`)]
+        : []
+      return [...list.map(resource => ({ resource, role: role.name })), ...rest]
+    })
+  return { wanted: [...listed('sources'), ...listed('resources')], missed }
+}
+
+/**
+ * Evaluates a role before any host is created, and throws (exit 64) for a mistake in it. An error after the role has
+ * read a late value proves nothing, and is left to the play.
+ */
+export function validateRole(run: Run, host: string, role: AnyRole): void {
+  let hasReadLate = false
+  const late = (what: string) =>
+    new Late<never>(what, () => {
+      hasReadLate = true
+      return undefined
+    })
+  const real = run.view(host)
+  const view: RoleView = {
+    ...real,
+    facts: late(real.facts.what),
+    lab: {
+      ...real.lab,
+      fact: late,
+      addressOf: name => late(real.lab.addressOf(name).what),
+      varsOf: (name, other) => resolveVars(other, run.varsOf(name, other.name), view),
+    },
+    varsOf: other => view.lab.varsOf(host, other),
+  }
+  try {
+    listOf(
+      withDefinedVars(view.varsOf(role), vars => role.resources(vars, view)),
+      role.name,
+    )
+  } catch (error) {
+    if (!hasReadLate) throw usageError(failureOf(error))
+  }
+}
+
+function listOf(given: unknown, role: string): readonly AnyResource[] {
+  try {
+    return flatResources(given, `the role ${role}`)
+  } catch (error) {
+    throw new PlaybookError((error as Error).message)
+  }
+}
+
+async function awaitFacts(run: Run, host: string, target: string): Promise<void> {
+  try {
+    await (await run.session(host)).facts
+  } catch (error) {
+    if (host === target) throw error
+    const { message } = failureOf(error)
+    throw new AndamioError(
+      {
+        code: 'no-facts',
+        message: `A role needs facts of ${host}, and they could not be read`,
+        cause: message,
+        next: `Make ${host} reachable, then run the same command again.`,
+      },
+      exitOf(error),
+    )
+  }
+}
+
+/** A placeholder for the resources of a role that cannot be known yet. */
+function placeholderFor(role: string, why: string): RoleResource {
+  const probe: HostProbe<Json> = { of: 'host', keys: [], script: () => 'true', parse: () => unknown(why) }
+  const noop = async () => undefined
+  return { role, resource: { kind: 'role', id: role, probe, diff: () => [], apply: noop } }
+}
+
+/**
+ * Merges identical declarations of a resource by several roles, e.g. a package or a folder. Throws if they differ: the
+ * last one would win, and the next run would find the first one unmet.
+ */
+export function mergeDuplicates(wanted: readonly RoleResource[]): readonly RoleResource[] {
+  const joined = new Map<string | RoleResource, RoleResource>()
+  for (const one of wanted) {
+    const { kind, id, attempt, around, expand } = one.resource
+    const name = `${kind} ${id}`
+    // Never merge these: a step of an `attempt` may be skipped, one of an `around` must stay within it, and two
+    // `read`s may expand differently.
+    const key = attempt || around || expand ? one : name
+    const other = joined.get(key)
+    if (other === undefined) joined.set(key, one)
+    else {
+      const combined = other.resource.join?.(one.resource)
+      if (!combined) throwIfConflicting(name, other, one)
+      joined.set(key, { ...other, resource: withRefs({ ...other.resource, ...combined }, one.resource) })
+    }
+  }
+  return [...joined.values()]
+}
+
+/** Throws if a `freshAfter` names a resource whose changes would not be recorded before it. */
+export function validateFreshAfter(list: readonly AnyResource[], before: readonly AnyResource[] = []): void {
+  const nameOf = ({ kind, id }: Ref) => `${kind} ${id}`
+  const seen = new Set(before.map(nameOf))
+  for (const resource of list) {
+    // A file's checksum shows its changes, wherever it is declared.
+    const unseen = resource.watches?.find(ref => ref.kind !== 'file' && !seen.has(nameOf(ref)))
+    if (unseen)
+      throw new PlaybookError(
+        `the freshAfter of ${nameOf(resource)} names ${nameOf(unseen)}, which does not change this host before it`,
+        'List that resource earlier in the same role. In place of a read, name the resources within it.',
+        resource,
+      )
+    if (!resource.expand && resource.probe.of !== 'api') seen.add(nameOf(resource))
+  }
+}
+
+function throwIfConflicting(key: string, one: RoleResource, other: RoleResource): void {
+  const [mine, theirs] = [desiredStateOf(one.resource), desiredStateOf(other.resource)]
+  if (JSON.stringify(mine) === JSON.stringify(theirs)) return
+  const who = one.role === other.role ? `The role ${one.role} wants` : `The roles ${one.role} and ${other.role} want`
+  const changesDiffer = JSON.stringify(mine.changes) !== JSON.stringify(theirs.changes)
+  const describe = (role: string, { changes, wish }: ReturnType<typeof desiredStateOf>) => {
+    const seen = changes.map(({ attribute, after }) => `${attribute} ${JSON.stringify(after)}`).join(', ')
+    return `${role}: ${changesDiffer || wish === undefined ? seen || 'not there' : JSON.stringify(wish)}`
+  }
+  throw new PlaybookError(
+    `${who} ${key} in two ways (${describe(one.role, mine)}; ${describe(other.role, theirs)})`,
+    'Give both the same options, or leave it to one of them.',
+    other.resource,
+  )
+}
+
+/** Returns what two resources are compared by: their probe, and their changes on an empty host. */
+function desiredStateOf({ probe, diff, refuse, wish }: AnyResource) {
+  const noEarlierChanges = { change: () => false }
+  const fragments = probe.of === 'host' ? [probe.script(probe.keys)] : []
+  return { changes: diff(absent, noEarlierChanges), refused: refuse?.(absent, noEarlierChanges), fragments, wish }
+}
+
+/** Adds the references of the other resource. */
+function withRefs(one: AnyResource, other: AnyResource): AnyResource {
+  const all = (name: 'after' | 'alters'): { readonly [name: string]: readonly Ref[] } => {
+    const refs = [...(one[name] ?? []), ...(other[name] ?? [])]
+    return refs.length === 0 ? {} : { [name]: refs }
+  }
+  return { ...one, ...all('after'), ...all('alters') }
+}

@@ -1,0 +1,243 @@
+import type { Failure, HostCount, RunEnd, UnsentNotice } from './events.ts'
+import { heading, styleOf } from './layout.ts'
+import { type LineOptions, wrapParts } from './lines.ts'
+import { lossSummary, lossText, lossVerb } from './losses.ts'
+import { resolveDocPaths } from './manuals.mjs'
+import { addToCount, emptyCount, formatCounts, type LocatedFailure, type Tally } from './tally.ts'
+import { counted, duration, formatNameRanges, maskHostName, megabytes, sanitize, wrap } from './text.ts'
+
+type Display = Pick<LineOptions, 'style' | 'columns'>
+
+const LABEL_WIDTH = 8
+/** The end of stderr is the most useful part. */
+const STDERR_LINES = 12
+
+/**
+ * Returns the last lines of a run: the recap, warnings, data losses, addresses, the section WILL NOT WORK, and the
+ * result. Failures are printed below that section, because the user must fix them first.
+ */
+export function formatRunSummary(event: RunEnd, tally: Tally, display: Display): readonly string[] {
+  const { style } = display
+  const warnings = warningsToRepeat(event, tally)
+  const lines = [...recap(event, tally, display), ...adviceLines(warnings, display)]
+  const hasFailed = tally.failures.length > 0
+  if (hasFailed) {
+    lines.push(...fatalLines(warnings, display), '', heading('FAILED', display))
+    for (const [i, failed] of groupFailures(tally.failures, Object.keys(event.hosts)).entries())
+      lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, display))
+  }
+  lines.push(...lossLines(event, tally, display), ...hintLines(tally, display))
+  lines.push(...(hasFailed ? [] : fatalLines(warnings, display)), '')
+  const total = emptyCount()
+  for (const count of Object.values({ ...event.hosts, ...event.others })) {
+    for (const [column, number] of Object.entries(count)) addToCount(total, column as keyof HostCount, number)
+  }
+  const fatal = textsOf(tally.notices.filter(isFatal)).length
+  const verdict = describeVerdict(event, total, tally) + (fatal > 0 ? `; ${counted(fatal, 'thing')} will not work` : '')
+  // Omit the statistics after fatal warnings, so that their count stays in the last line of a narrow terminal.
+  const stats =
+    fatal > 0 ? [] : [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
+  const exitColour = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
+  const paint = fatal > 0 ? style.bad : exitColour
+  const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...stats], display.columns(), style)
+  lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
+  if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
+  return lines
+}
+
+/** Returns the warnings that have scrolled out of view during plays, unless the user has interrupted the run. */
+const warningsToRepeat = ({ exit }: RunEnd, { notices, hasStartedPlay }: Tally): readonly UnsentNotice[] =>
+  notices
+    .filter(
+      ({ level, closing: formatRunSummary }) =>
+        level === 'warning' && (formatRunSummary || (hasStartedPlay && exit !== 130)),
+    )
+    .filter(({ transient }) => !transient || exit !== 0)
+
+const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
+const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]
+
+function section(title: string, mark: string, warnings: readonly UnsentNotice[], display: Display): readonly string[] {
+  const rows = textsOf(warnings).flatMap(text =>
+    wrap(resolveDocPaths(text), display.columns() - 4).map((line, i) => `  ${i === 0 ? mark : ' '} ${line}`),
+  )
+  return rows.length === 0 ? [] : ['', heading(title, display), ...rows]
+}
+
+function adviceLines(warnings: readonly UnsentNotice[], display: Display): readonly string[] {
+  const advice = warnings.filter(warning => !isFatal(warning))
+  return section('WARNINGS', display.style.warn('!'), advice, display)
+}
+
+const fatalLines = (warnings: readonly UnsentNotice[], display: Display): readonly string[] =>
+  section('WILL NOT WORK', display.style.bad('x'), warnings.filter(isFatal), display)
+
+/** Formats the warnings of a run that never began. Its error follows them. */
+export function warningsText(
+  warnings: readonly UnsentNotice[],
+  stream: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number },
+): string {
+  if (warnings.length === 0) return ''
+  const display = { style: styleOf(stream, Boolean(stream.isTTY)), columns: () => stream.columns || 120 }
+  const shown = sanitize(warnings)
+  return [...adviceLines(shown, display), ...fatalLines(shown, display), '', heading('FAILED', display), '']
+    .slice(1)
+    .join('\n')
+}
+
+/** Formats the closing notices, such as suggested commands and addresses, with a hanging indent. */
+function hintLines({ notices }: Tally, { columns }: Display): readonly string[] {
+  const hints = notices.filter(({ level }) => level === 'info')
+  const rows = hints.flatMap(({ text }) => wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`)))
+  return rows.length === 0 ? [] : ['', ...rows]
+}
+
+/** Lists all data losses in full. They follow the recap, so that they stay in view. */
+function lossLines(event: RunEnd, tally: Tally, display: Display): readonly string[] {
+  if (tally.losses.length === 0) return []
+  const verbWidth = Math.max(...tally.losses.map(loss => lossVerb(loss, tally, event).length))
+  const width = Math.max(...tally.losses.map(({ host }) => host.length))
+  const indent = verbWidth + width + 6
+  const rows = tally.losses.flatMap(loss =>
+    wrap(lossText(loss), Math.max(20, display.columns() - indent)).map((line, i) =>
+      i === 0
+        ? `  ${display.style.bad(lossVerb(loss, tally, event).padEnd(verbWidth))}  ${loss.host.padEnd(width)}  ${line}`
+        : ' '.repeat(indent) + line,
+    ),
+  )
+  return ['', heading('DATA LOSS', display), ...rows]
+}
+
+function describeVerdict({ exit }: RunEnd, total: HostCount, { check, checks }: Tally): string {
+  // A run that only reads or downloads has no counts.
+  const none = Object.values(total).every(number => number === 0)
+  const counts = none ? '' : `: ${formatCounts(total, check)}`
+  if (exit === 130) return `Interrupted${counts}`
+  if (exit !== 0 && exit !== 2 && exit !== 3) {
+    return checks.failed > 0
+      ? `${checks.failed} of ${counted(checks.passed + checks.failed, 'check')} failed`
+      : `Failed (exit ${exit})${counts}`
+  }
+  if (checks.skipped > 0) return `${counted(checks.passed, 'check')} passed, ${checks.skipped} skipped`
+  if (checks.passed === 1) return '1 check passed'
+  if (checks.passed > 0) return `All ${counted(checks.passed, 'check')} passed`
+  if (none) return check ? 'Nothing to do' : 'Done'
+  const notOk = total.changed + total.unknown + (total.assumed ?? 0) + (total.ignored ?? 0)
+  return notOk === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
+}
+
+/** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
+export function failureBlock({ where, failure }: LocatedFailure, { style, columns }: Display): readonly string[] {
+  const width = Math.max(40, Math.min(columns(), 120) - LABEL_WIDTH - 2)
+  const labelled = (label: string, text: string | undefined, paint: (line: string) => string = line => line) =>
+    text === undefined || text === ''
+      ? []
+      : wrap(text, width).map((line, i) =>
+          `  ${style.dim((i === 0 ? label : '').padEnd(LABEL_WIDTH))}${paint(line)}`.trimEnd(),
+        )
+  const stderr = lastLines(failure)
+  return [
+    ...(where === '' ? [] : [style.bad(where)]),
+    ...labelled('error', failure.message, style.bold),
+    ...labelled('place', failure.place === where ? undefined : failure.place),
+    ...labelled('cause', failure.cause),
+    ...labelled('output', stderr, style.dim),
+    ...labelled('next', failure.next && resolveDocPaths(failure.next)),
+    ...labelled('code', resolveDocPaths(`${failure.code} (docs/errors.md)`), style.dim),
+  ]
+}
+
+function lastLines({ stderr = [] }: Failure): string {
+  const tail = stderr.slice(-STDERR_LINES)
+  return [
+    ...(tail.length < stderr.length ? [`(${stderr.length - tail.length} earlier lines left out)`] : []),
+    ...tail,
+  ].join('\n')
+}
+
+type Column = keyof HostCount
+
+/** Ansible's columns, which are shown even if they are 0. */
+const ansibleColumns: readonly Column[] = ['ok', 'changed', 'unreachable', 'failed', 'unknown']
+const requiredColumns: readonly Column[] = ['ok', 'changed']
+
+/** Ansible's recap, for people and scripts that know it; if space is short, without empty columns. */
+function recap(
+  { hosts, others = {} }: RunEnd,
+  { check }: Tally,
+  display: Pick<LineOptions, 'style' | 'columns'>,
+): readonly string[] {
+  const counts = Object.entries({ ...hosts, ...others })
+  if (counts.length === 0) return []
+  const { style } = display
+  const used = (column: Column) => counts.some(([, count]) => count[column])
+  const labelOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
+  const widthOf = (column: Column) => labelOf(column).length + 4
+  const width = Math.max(...counts.map(([name]) => name.length), 8)
+  const full = [...ansibleColumns, ...(['assumed', 'ignored'] as const).filter(used)]
+  const fits = full.reduce((sum, column) => sum + 1 + widthOf(column), width + 2) <= display.columns()
+  const shown = fits ? full : full.filter(column => requiredColumns.includes(column) || used(column))
+
+  const rows = counts.flatMap(([name, count]) => {
+    const lines = [`${name.padEnd(width)} :`]
+    let remaining = display.columns() - width - 2
+    for (const column of shown) {
+      const number = count[column] ?? 0
+      const text = `${labelOf(column)}=${number}`
+      if (text.length >= remaining) {
+        lines.push(' '.repeat(width + 2))
+        remaining = display.columns() - width - 2
+      }
+      const paint = (part: string) =>
+        number === 0
+          ? style.dim(part)
+          : column === 'unreachable' || column === 'ignored'
+            ? style.bad(part)
+            : style.outcome(column, part)
+      lines.push(`${lines.pop()} ${paint(text.padEnd(widthOf(column)))}`)
+      remaining -= widthOf(column) + 1
+    }
+    return lines.map(line => line.trimEnd())
+  })
+  return ['', heading('PLAY RECAP', display), ...rows]
+}
+
+/**
+ * Joins failures of hosts that differ only in the host's name: `cp, worker1-3, role: kind <host>`. Others stay
+ * unchanged, and the order is that of the first failures; `order` is that of the lab's hosts.
+ */
+export function groupFailures(
+  failures: readonly LocatedFailure[],
+  order: readonly string[],
+): readonly LocatedFailure[] {
+  const groups = new Map<string, { readonly all: LocatedFailure[]; readonly generic: LocatedFailure }>()
+  for (const failed of failures) {
+    const generic = withoutHostName(failed)
+    const key = JSON.stringify(generic)
+    const group = groups.get(key)
+    if (group) group.all.push(failed)
+    else groups.set(key, { all: [failed], generic })
+  }
+  return [...groups.values()].flatMap(({ all, generic }) => {
+    const hosts = all.flatMap(({ host }) => host ?? [])
+    if (all.length === 1 || hosts.length < all.length) return all
+    const names = formatNameRanges([...hosts].sort((one, other) => order.indexOf(one) - order.indexOf(other)))
+    return [{ ...generic, where: generic.where.replace('<host>', names) }]
+  })
+}
+
+/** Returns the failure with its host's name replaced. */
+function withoutHostName({ where, failure, host }: LocatedFailure): LocatedFailure {
+  if (host === undefined) return { where, failure }
+  const text = <T extends string | undefined>(value: T): T => (value && maskHostName(value, host)) as T
+  const { code, message, place, cause, next, stderr } = failure
+  const generic: Failure = {
+    code,
+    message: text(message),
+    ...(place === undefined || place === host ? {} : { place: text(place) }),
+    ...(cause === undefined ? {} : { cause: text(cause) }),
+    ...(next === undefined ? {} : { next: text(next) }),
+    ...(stderr === undefined ? {} : { stderr: stderr.map(text) }),
+  }
+  return { where: text(where), failure: generic }
+}

@@ -1,0 +1,83 @@
+/** Wraps every call from a user's role into the catalogue. */
+import { type AnyResource, absent, type Ref } from '../resource/resource.ts'
+import { inStrictMode, refusePlaceholders } from '../shell/placeholder.ts'
+import { mayProvide } from './prerequisites.ts'
+
+type Factory = (...args: readonly unknown[]) => unknown
+
+/** Wraps a function of the catalogue: refuses placeholder text, and records the call site in what it returns. */
+export function withCallSite(make: Factory): Factory {
+  return function declare(...args) {
+    for (const text of textsIn(args)) {
+      refusePlaceholders(text)
+      if (text.includes('undefined')) undefinedTexts?.push(text)
+    }
+    const site = {}
+    Error.captureStackTrace(site, declare)
+    try {
+      const result = inStrictMode(() => make(...args))
+      for (const resource of [result].flat().filter(isResource))
+        if (!resource.site) Object.assign(resource, { site, unsure: resource.unsure ?? whyMayBeRecreated })
+      return result
+    } catch (error) {
+      // A stack holds ten frames, and the catalogue may fill them all.
+      if (error instanceof Error) Error.captureStackTrace(error, declare)
+      throw error
+    }
+  }
+}
+
+/** A likely mistake in a role. It is only a warning, because existing roles with such mistakes must keep working. */
+export interface RoleWarning {
+  readonly text: string
+  readonly stack: string
+}
+
+const pendingWarnings: RoleWarning[] = []
+
+export function addRoleWarning(text: string): void {
+  pendingWarnings.push({ text, stack: new Error().stack ?? '' })
+}
+
+/** Returns the mistakes recorded since the last call. */
+export const takeRoleWarnings = (): readonly RoleWarning[] => pendingWarnings.splice(0)
+
+let undefinedTexts: string[] | undefined
+
+/** Runs `declare`, and also returns the texts with the word `undefined` that it gave to the catalogue. */
+export function textsWithUndefined<T>(declare: () => T): { readonly result: T; readonly texts: readonly string[] } {
+  const outer = undefinedTexts
+  const texts: string[] = []
+  undefinedTexts = texts
+  try {
+    return { result: declare(), texts }
+  } finally {
+    undefinedTexts = outer
+  }
+}
+
+const isResource = (value: unknown): value is AnyResource => typeof (value as AnyResource | null)?.diff === 'function'
+
+/** Options that appear only in messages, and never reach a host. */
+const labels = new Set(['id', 'next', 'reason'])
+
+function textsIn(value: unknown): readonly string[] {
+  if (typeof value === 'string') return [value]
+  if (Array.isArray(value)) return value.flatMap(textsIn)
+  if (value?.constructor !== Object || isResource(value)) return []
+  return Object.entries(value).flatMap(([name, part]) => (labels.has(name) ? [] : textsIn(part)))
+}
+
+/** These kinds can provide a prerequisite, but seldom recreate what a role removes. */
+const ignoredKinds = new Set(['systemd-unit', 'user', 'reboot'])
+
+/**
+ * A resource that has no diff on an empty host removes something. Even if that is absent now, an earlier package or
+ * command may still create it, as nginx's package creates its default site.
+ */
+const whyMayBeRecreated: NonNullable<AnyResource['unsure']> = function (this: AnyResource, current, will) {
+  if (this.probe.of === 'api' || this.diff(current, will).length > 0 || this.diff(absent, will).length > 0)
+    return undefined
+  const cause = will.earlier?.().findLast((other: Ref) => !ignoredKinds.has(other.kind) && mayProvide(other, this))
+  return cause && `${cause.kind} ${cause.id} may change it`
+}

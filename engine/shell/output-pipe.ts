@@ -1,0 +1,31 @@
+import { raw, sh } from './sh.ts'
+
+/** The brackets keep the pattern from matching itself in the output of `ps`. */
+const [endLine, endPattern] = ['andamio: end of output $$', String.raw`andamio:[ ]end of output $$\$`]
+
+/**
+ * Shell text that runs `script` in a subshell and exits with its status. It prints the script's output and errors in
+ * their order, followed by one more newline.
+ *
+ * It returns when the script exits, even if a background process remains. That would keep the SSH session open, or
+ * write into the output of later commands, and be killed by SIGPIPE in the end. So the script writes to a pipe of its
+ * own, which `cat` empties from then on, for as long as anything has it open.
+ */
+export const withOutputPipe = (script: string): string => `(
+andamio_options=$-; set +e; exec 4>&1
+andamio_script() {
+case $andamio_options in (*e*) set -e ;; esac
+${script}
+}
+${relay}
+)`
+
+const relay = sh`andamio_status=$(
+  exec 3>&1 >&4 4>&-
+  { (exec 2>&1 3>&-; andamio_script); echo $? >&3; echo "${raw(endLine)}"; } | {
+    exec 3<&0
+    LC_ALL=C sed "/${raw(endPattern)}/{s///;q;}"
+    exec >/dev/null 2>&1; cd /; cat <&3 &
+  }
+)
+exit "\${andamio_status:-1}"`

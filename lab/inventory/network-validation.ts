@@ -1,0 +1,74 @@
+// Refuses ranges of hosts, pods and Services that overlap, as far as the inventory shows them.
+import { isIPv4 } from 'node:net'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
+import { inventoryVarsOf, inventoryView } from '../../engine/play/role.ts'
+import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
+import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { chooseServiceSubnet, pinnedServiceSubnet, serviceNetworkVars } from '../../kube/nodes/service-subnet.ts'
+
+export function validateNetworks(lab: LabHosts, refuse: ReportInventoryProblem): void {
+  refuseHostsIn(lab, refuse, 'pods', podSubnet)
+  const [first] = lab.groups.get(controlPlaneGroup) ?? []
+  if (first === undefined) return
+  const role = serviceNetworkVars.name
+  const reject = (host: string, problem: string, next: string) =>
+    refuse(host, problem, next, { role, variable: 'subnet' })
+  const pinned = pinnedServiceSubnet(inventoryView(lab, ''))
+  for (const host of lab.groups.get('cluster') ?? [])
+    if (String(inventoryVarsOf(lab, host, role).subnet ?? '') !== (pinned ?? ''))
+      reject(host, `has another Service range than ${first}`, 'nodes share their range: set it under vars')
+  if (pinned === undefined) return
+  const problem = findSubnetProblem(pinned)
+  if (problem) reject(first, `${pinned} ${problem}`, 'such as 10.245.0.0/16; leave it out to get a free range')
+  else refuseHostsIn(lab, refuse, 'services', pinned)
+}
+
+/** Private ranges: they bypass proxies, and no server on the internet has such an address. */
+const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16']
+
+function findSubnetProblem(subnet: string): string | undefined {
+  const [, address = '', bits] = /^(.*)\/([1-9]\d?)$/.exec(subnet) ?? []
+  if (!isIPv4(address)) return 'is not an IPv4 network'
+  // kubeadm accepts no larger one.
+  if (Number(bits) < 12 || Number(bits) > 24) return 'is not of a size from /12 to /24'
+  if (addressIn(subnet, 0) !== address) return `is an address in ${addressIn(subnet, 0)}/${bits}, not a network`
+  if (!privateNetworks.some(network => overlaps(address, network))) return `is outside ${privateNetworks.join(', ')}`
+  return overlaps(subnet, podSubnet) ? `overlaps with the network of the pods, ${podSubnet}` : undefined
+}
+
+/** The networks in which the provider creates hosts, by the name of their setting. */
+export function providerNetworks({ provider, settings }: LabHosts): ReadonlyMap<'network' | 'subnet', Cidr> {
+  // With these providers, the network only selects one of a host's addresses.
+  if (provider === 'multipass' || 'folder' in settings) return new Map()
+  return new Map(
+    (['network', 'subnet'] as const).flatMap(field => {
+      const network = settings[field]
+      return typeof network === 'string' && /^[\d.]+\/\d+$/.test(network) ? [[field, network] as const] : []
+    }),
+  )
+}
+
+/** The range that a new lab would get, as far as its inventory shows. */
+export function expectedServiceSubnet(lab: LabHosts): Cidr {
+  const addresses = lab.hosts.flatMap(({ size }) =>
+    [size.address, size.internal].map(String).filter(one => isIPv4(one)),
+  )
+  return (
+    pinnedServiceSubnet(inventoryView(lab, '')) ??
+    chooseServiceSubnet([...providerNetworks(lab).values(), ...addresses])
+  )
+}
+
+function refuseHostsIn(lab: LabHosts, refuse: ReportInventoryProblem, purpose: string, range: Cidr): void {
+  const taken = `the network of the ${purpose}, ${range}`
+  for (const [field, network] of providerNetworks(lab))
+    if (overlaps(network, range)) refuse(undefined, `${network} overlaps with ${taken}`, 'such as 10.60.0.0/24', field)
+  for (const { name, size } of lab.hosts)
+    for (const field of ['address', 'internal'] as const) {
+      const address = size[field]
+      if (typeof address === 'string' && isIPv4(address) && overlaps(address, range))
+        refuse(name, `${address} is in ${taken}`, 'give the host an address outside it', field)
+    }
+}

@@ -1,0 +1,94 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
+import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
+import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
+import { addressIn, overlaps } from '../../engine/state/subnet.ts'
+import { resolveInventoryPath } from '../static/static.ts'
+
+/** Refuses settings that belong in the operator's own Vagrantfile, and settings that need one. */
+export function validateVagrantInventory(
+  { provider, settings, hosts, file }: LabHosts,
+  refuse: ReportInventoryProblem,
+): void {
+  if (provider !== 'vagrant') return
+  const { folder, ...ours } = settings as SettingsOf<'vagrant'>
+  if (folder !== undefined) {
+    if (!existsSync(join(resolveInventoryPath(folder, file), 'Vagrantfile')))
+      refuse(
+        undefined,
+        'has no Vagrantfile',
+        'give the folder of your Vagrantfile, relative to this file or in ~/',
+        'folder',
+      )
+    if (ours.box !== undefined)
+      refuse(undefined, 'your own Vagrantfile names the box', 'leave it out, or leave out the folder', 'box')
+  } else validateNetwork(ours.network, refuse)
+  if (ours.box === undefined && ours.boxSha256 !== undefined)
+    refuse(undefined, 'is the checksum of a URL or a file', 'name that in `box`', 'boxSha256')
+  if (/^[.~/]|\/.*\/|\.box$/.test(ours.box ?? '') && ours.boxSha256 === undefined)
+    refuse(
+      undefined,
+      'a box from a URL or a file needs its checksum',
+      'add boxSha256, from `shasum -a 256 FILE`',
+      'box',
+    )
+  const owner = new Map<string, string>()
+  for (const { name, size } of hosts) {
+    const { machine = name, memory, cpus, address } = size as HostFieldsOf<'vagrant'>
+    const other = owner.get(machine.toLowerCase())
+    owner.set(machine.toLowerCase(), name)
+    if (other !== undefined)
+      refuse(
+        name,
+        `is also the machine of ${other}, apart from upper and lower case`,
+        'give each host its own',
+        'machine',
+      )
+    if (folder === undefined) {
+      if (memory === undefined || cpus === undefined)
+        refuse(
+          name,
+          'lacks memory or cpus',
+          'such as { memory: 2G, cpus: 1 }; or name the `folder` of your own Vagrantfile',
+        )
+      if (address !== undefined) validateAddress(name, address, ours.network, refuse)
+      if ('machine' in size)
+        refuse(name, 'is for a Vagrantfile of your own', 'name its `folder`, or leave this out', 'machine')
+      continue
+    }
+    for (const [field, value] of Object.entries({ memory, cpus, address }))
+      if (value !== undefined)
+        refuse(name, 'your own Vagrantfile says this', 'leave it out, or leave out the folder', field)
+  }
+}
+
+/** Host addresses run from .10 to .254. */
+const maxPrefixLength = 24
+
+function validateNetwork(network: string | undefined, refuse: ReportInventoryProblem): void {
+  if (network === undefined) return
+  const [, prefix] = network.split('/')
+  const canonical = `${addressIn(network, 0)}/${prefix}`
+  if (canonical !== network) refuse(undefined, 'is an address, not a network', `write ${canonical}`, 'network')
+  if (Number(prefix) > maxPrefixLength)
+    refuse(undefined, 'is too small a network', `use a /${maxPrefixLength} or wider`, 'network')
+}
+
+function validateAddress(
+  host: string,
+  address: string,
+  network: string | undefined,
+  refuse: ReportInventoryProblem,
+): void {
+  if (network === undefined || !overlaps(network, address)) {
+    const next = 'set vagrant: { network: ... } to one that contains it'
+    refuse(host, 'is not in the network of the hosts', next, 'address')
+    return
+  }
+  const last = 2 ** (32 - Number(network.split('/')[1])) - 1
+  const reserved = { 0: 'the network address', 1: 'reserved for this machine', [last]: 'the broadcast address' }
+  for (const [number, purpose] of Object.entries(reserved))
+    if (addressIn(network, Number(number)) === address)
+      refuse(host, `is ${purpose}`, `such as ${addressIn(network, 10)}`, 'address')
+}
