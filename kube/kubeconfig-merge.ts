@@ -36,7 +36,7 @@ export class MergedContext {
   readonly #name: string
   readonly #source: string
   readonly #record: string
-  /** Name of its cluster and user. The context is known by them, so the user may rename it. */
+  /** Name of its cluster and user. They identify the context, so the user may rename it. */
   readonly #id: string
   #files: readonly string[]
 
@@ -92,7 +92,7 @@ export class MergedContext {
     return edit(file, (document, config) => this.#copyCredentials(document, config))
   }
 
-  /** Leaves its name as the current context, so that kubectl fails. Without one, it would take that of the next file. */
+  /** Keeps `current-context`, so that kubectl fails. If it were unset, kubectl would use the next kubeconfig's. */
   remove(file: string): Promise<void> {
     return edit(file, (document, config) => {
       const names = this.#contextsIn(config)

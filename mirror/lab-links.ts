@@ -28,7 +28,7 @@ async function copyStep(from: string, to: string, step: MirrorStep, ...options: 
   await rm(partial, { recursive: true, force: true })
 }
 
-/** The kernel's key depends on this file. */
+/** The kernel build's cache key depends on this file. */
 async function copyKernelChoice(from: string, to: string): Promise<void> {
   if (existsSync(kernelChoiceFile(from))) await cp(kernelChoiceFile(from), kernelChoiceFile(to))
 }

@@ -33,8 +33,8 @@ const keyNames = ['id_rsa', 'id_ecdsa', 'id_ed25519']
 const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2']
 
 /**
- * Returns how `ssh HOST` would log in: from the given settings, then from its files, then from ssh's defaults; without
- * a config only from the first and the last. `user` is the default login user of the host; on jump hosts it is the
+ * Returns how `ssh HOST` would log in. Explicit settings take precedence over ssh_config, if there is one, and that
+ * over ssh's defaults. `user` is the default login user of the host; on jump hosts it is the
  * local user. StrictHostKeyChecking is ignored: host keys are always verified. Throws `ssh-config-invalid` (exit 64).
  */
 export const endpointOf = (explicit: LoginOverrides, config: SshConfig | undefined, user: string): SshEndpoint =>
@@ -198,7 +198,7 @@ function jumpOf(settings: Settings, tokens: Tokens): readonly { hop: JumpHost; p
   if (value === undefined || text === undefined || text.toLowerCase() === 'none') return []
   const proxy = value === command ? readProxyCommand(value.words) : { jump: text, keys: [] }
   if (proxy === undefined || String(proxy.port ?? tokens.p) !== tokens.p) {
-    const next = 'Name the hosts on the way as `jump` in the inventory, or as ProxyJump in this file.'
+    const next = 'List the jump hosts as `jump` in the inventory, or as ProxyJump in this file.'
     throw sshConfigError(value.place, `ProxyCommand is not supported here: ${text}`, next)
   }
   const identityFiles = proxy.keys.map(key => expandPath(key, tokens, value.place))

@@ -43,7 +43,7 @@ export async function readRoles(
   isHost: boolean,
   roles: readonly AnyRole[],
 ): Promise<PrefetchedState> {
-  // Hosts are slowest, so their scripts go first: `askHost` sends them after one turn of the event loop.
+  // Hosts are slowest, so their scripts go first: `queryHost` sends them after one turn of the event loop.
   if (!isHost) await setImmediate().then(() => setImmediate())
   const wanted = mergeDuplicates(await evaluateRoles(run, target, roles))
   const resources = wanted.map(({ resource }) => resource)

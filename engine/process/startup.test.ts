@@ -13,8 +13,8 @@ const project = fileURLToPath(new URL('../..', import.meta.url))
 const program = `
 performance.mark('andamio called')
 performance.mark('andamio loaded')
-const { startup } = await import(${JSON.stringify(source)})
-process.stdout.write(JSON.stringify([await startup(), await startup(), performance.now() / 1000]))
+const { measureStartup } = await import(${JSON.stringify(source)})
+process.stdout.write(JSON.stringify([await measureStartup(), await measureStartup(), performance.now() / 1000]))
 `
 
 /** Starts it as npx does: under its own name, through a shell. */

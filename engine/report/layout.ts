@@ -53,10 +53,10 @@ export function styleOf(stream: NodeJS.WritableStream, tty: boolean): Style {
   }
 }
 
-/** Width of the longest word at the beginning of a line: `would change`. */
+/** Width of the longest status at the beginning of a line: `would change`. */
 export const STATUS_WIDTH = 12
 export const INDENT = '  '
-/** Column of the text after the word, and of its continuation lines. */
+/** Column of the text after the status, and of its continuation lines. */
 export const HANGING_INDENT = INDENT.length + STATUS_WIDTH + 2
 export const NARROW_INDENT = 4
 /** Lists are unreadable in less width than this. */
@@ -121,11 +121,15 @@ export function indentFor(texts: readonly string[], columns: number): number {
 }
 
 /** `PLAY [Join the workers] ────────── 9 of 14`, up to the width of the terminal, within a limit. */
-export function heading(text: string, { style, columns }: { style: Style; columns: () => number }, place = ''): string {
+export function heading(
+  text: string,
+  { style, columns }: { style: Style; columns: () => number },
+  counter = '',
+): string {
   const [last = '', ...before] = wrap(text, columns()).reverse()
   const freeWidth = Math.min(columns(), 100) - last.length - 1
   // If space is short, drop the rule.
-  const suffix = place !== '' && place.length <= freeWidth ? place : ''
+  const suffix = counter !== '' && counter.length <= freeWidth ? counter : ''
   const rule = style.rule.repeat(Math.max(0, suffix === '' ? freeWidth : freeWidth - suffix.length - 1))
   const rest = [rule, suffix].filter(part => part !== '').join(' ')
   const line = rest === '' ? style.bold(last) : `${style.bold(last)} ${style.dim(rest)}`

@@ -58,16 +58,16 @@ export function credentialsOf({ isEtcdHost, etcdServers }: NodeSettings): readon
 }
 
 /**
- * Issues a credential again. kubeadm keeps one that exists, even with other names or another server, and uses etcd's CA
+ * Issues a credential again. kubeadm keeps one that exists, even if its SANs or server URL differ, and uses etcd's CA
  * only if its configuration names no external etcd.
  */
 export function issueScript(credential: Credential, settings: NodeSettings, paths: NodePaths): string {
-  const isSkipped = credential === etcdClient && settings.etcdServers !== undefined
-  const config = isSkipped ? `${paths.stateDir}/kubeadm-etcd-client.yaml` : paths.initConfig
+  const needsLocalEtcdConfig = credential === etcdClient && settings.etcdServers !== undefined
+  const config = needsLocalEtcdConfig ? `${paths.stateDir}/kubeadm-etcd-client.yaml` : paths.initConfig
   return sh`rm -f ${filesOf(credential).map(file => `${paths.kubernetes}/${file}`)}
-${raw(isSkipped ? sh`printf %s ${initConfig({ ...settings, etcdServers: undefined }, paths)} >${config}` : '')}
+${raw(needsLocalEtcdConfig ? sh`printf %s ${initConfig({ ...settings, etcdServers: undefined }, paths)} >${config}` : '')}
 kubeadm init phase ${credential.phase.split(' ')} --config ${config} >/dev/null
-${raw(isSkipped ? sh`rm ${config}` : '')}`
+${raw(needsLocalEtcdConfig ? sh`rm ${config}` : '')}`
 }
 
 const isKubeconfig = ({ file }: Credential): boolean => file.endsWith('.conf')

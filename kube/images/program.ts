@@ -37,6 +37,6 @@ export interface ImageProgram {
   build(source: ImageSource, into: string, go?: GoToolchainSource, emit?: Emit): Promise<void>
   /** Replaces `build` on a host: the files that its stage `build` writes to /out are added to the build context. */
   hostBuild?(source: ImageSource): ImageBuild
-  /** What the program runs on: a build like `hostBuild`, whose last stage holds the same files. */
+  /** Builds the language runtime, such as Node. Its last stage holds the output files, as that of `hostBuild` does. */
   readonly runtime?: ImageBuild
 }

@@ -1,6 +1,6 @@
 /**
  * Builds whose inputs have changed without effect on the result: a go.mod that shares compiled packages with Kubernetes,
- * or the context of a patch. They keep the key that release 0.4.0 gave them, so its caches, archives and labs have
+ * or a patch's context lines. They keep the cache key that 0.4.0 gave them, so its caches, archives and labs have
  * nothing to build. Any further change gives a new key.
  */
 const releasedKeys: Readonly<Record<string, string>> = {
@@ -11,7 +11,7 @@ const releasedKeys: Readonly<Record<string, string>> = {
   '010b6462b44fd427': '4024289da92ff136', // volumes linux/arm64
   '80b32b51aef3bca4': '34b043bb697d0fbf', // metrics linux/amd64
   b33fdae9d0a71713: '85ba9bf393eb93e2', // metrics linux/arm64
-  // The earlier build lacks the reserve of disk space (docs/security.md), but a lab must start without a compiler.
+  // The earlier build can fill the disk (docs/security.md). It is reused, because a rebuild needs a compiler.
   '8cb86875c532fb1b': '85177da6b7b08ca1', // probe linux/amd64
   e5abc69121071043: '73280b9229f554da', // probe linux/arm64
 }

@@ -19,7 +19,7 @@ export interface Use {
   readonly images?: readonly string[]
   /** Folders in manifests/, applied in this order. */
   readonly manifests?: readonly string[]
-  /** Of an app: its images, by the names that its objects have for them. */
+  /** Apps only: the images to build, keyed by their names in the manifests. */
   readonly builds?: Readonly<Record<string, AppImage>>
   /** Of an app: its objects, which are not templates. */
   readonly documents?: readonly ParsedObject[]
@@ -42,9 +42,9 @@ export interface Use {
     /** A host in the group `storage`; a folder of its export needs one, too. */
     readonly storage?: boolean
   }
-  /** Effect of `verify --disturb` on users, printed before the question. Without it there are no disruptive checks. */
+  /** Effect of `verify --disturb` on users, printed before the prompt. Without it there are no disruptive checks. */
   readonly disturbs?: string
-  /** Effect of `demo` on users, printed before the question. Without it the system has no demo. */
+  /** Effect of `demo` on users, printed before the prompt. Without it the system has no demo. */
   readonly shows?: string
   /** A risk of these variables: printed at the end of every `up`. */
   readonly warning?: string
@@ -53,9 +53,9 @@ export interface Use {
 }
 
 export interface CredentialsSpec {
-  /** DNS names of one certificate, signed by the lab's authority; none for a system that needs tokens only. */
+  /** DNS names of one certificate, signed by the lab's CA; none for a system that needs tokens only. */
   readonly certificate: readonly string[]
-  /** Names of random tokens. Clients on this machine get the one called `client`, with the authority's certificate. */
+  /** Names of random tokens. Clients on this machine get the one called `client`, with the CA certificate. */
   readonly tokens: readonly string[]
 }
 
@@ -82,7 +82,7 @@ export interface CheckedLab<V extends Vars = Vars> {
 export interface Access {
   /** For a lab that has the system. */
   grant(view: RoleView): readonly AnyResource[]
-  /** For a lab of this name that has it no more. */
+  /** Revokes the access after the system or its lab is removed. */
   revoke(lab: string): readonly AnyResource[]
 }
 
@@ -159,7 +159,7 @@ const useFields: Record<keyof Use, true> = {
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 
-/** Throws `system-invalid` for a field that does not exist: a typing error would leave out what it was meant for. */
+/** Throws `system-invalid` for a field that does not exist: a misspelled one would be ignored silently. */
 export const assertKnownFields = (system: AnySystem): void => validateFields(system.name, '', system, systemFields)
 
 function validateFields(name: string, where: string, given: object, fields: object): void {

@@ -204,9 +204,9 @@ test("refuses a network of the lab's own together with the id of an existing one
   expect(refusals(both)).toEqual(
     expect.arrayContaining([
       'a subnet lies in one zone',
-      'vpc names one that is there already',
-      'subnet names one that is there already',
-      'a network of the lab gets no further subnet in eu-west-1-waw-1a',
+      'vpc selects an existing VPC',
+      'subnet selects an existing VPC',
+      "cannot add a subnet in eu-west-1-waw-1a to the lab's VPC",
     ]),
   )
 })

@@ -66,7 +66,7 @@ interface BlankControlPlane {
   readonly protect?: boolean
 }
 
-/** The answers are those of `evidenceScript` and `detectForeignNodeScript`. */
+/** The answers are those of `hostStateScript` and `detectForeignNodeScript`. */
 async function surveyBlank({ worker, takeOver = [], protect = false }: BlankControlPlane): Promise<string> {
   const groups = { 'control-plane': ['cp'], workers: ['worker1'], cluster: ['cp', 'worker1'] }
   const run: Run = createRun({

@@ -54,8 +54,8 @@ export class Journal {
 
   /** Requested resources that may still appear. */
   get pendingResources(): readonly string[] {
-    const { pending: findRequest } = this.#read() ?? { pending: {} }
-    return Object.keys(findRequest).filter(resource => this.isPending(resource))
+    const { pending } = this.#read() ?? { pending: {} }
+    return Object.keys(pending).filter(resource => this.isPending(resource))
   }
 
   /** Whether a requested resource may still appear. */
@@ -64,8 +64,8 @@ export class Journal {
   }
 
   secondsLeft(resource: string): number {
-    const findRequest = this.findRequest(resource)
-    return findRequest ? Math.max(0, visibilitySeconds - (this.#clock.now() - findRequest.at) / 1000) : 0
+    const request = this.findRequest(resource)
+    return request ? Math.max(0, visibilitySeconds - (this.#clock.now() - request.at) / 1000) : 0
   }
 
   /** Repeats an earlier request whose result was not seen, or starts a new one. */
@@ -91,8 +91,8 @@ export class Journal {
   clearRequest(resource: string): void {
     const contents = this.#read()
     if (!contents?.pending[resource]) return
-    const { [resource]: _, ...findRequest } = contents.pending
-    this.#write({ ...contents, pending: findRequest })
+    const { [resource]: _, ...pending } = contents.pending
+    this.#write({ ...contents, pending })
   }
 
   #newRequest(): PendingRequest {
@@ -100,11 +100,11 @@ export class Journal {
     return { at: now, since: now, nonce: randomBytes(8).toString('hex'), attempt: 0 }
   }
 
-  #save(resource: string, findRequest: PendingRequest): PendingRequest {
+  #save(resource: string, request: PendingRequest): PendingRequest {
     const contents = this.#read()
     if (!contents) throw new Error(`${resource} is asked for before the lab has an id`)
-    this.#write({ ...contents, pending: { ...contents.pending, [resource]: findRequest } })
-    return findRequest
+    this.#write({ ...contents, pending: { ...contents.pending, [resource]: request } })
+    return request
   }
 
   #read(): JournalFile | undefined {

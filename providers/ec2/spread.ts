@@ -7,7 +7,7 @@ import { isAlive } from './resource-info.ts'
 import { isStandardZone, readTypeOfferings, type TypeOfferings } from './vpc.ts'
 
 /**
- * Chooses the zones of the missing hosts that are to be spread, and keeps them in `lab.zonesOf`. Existing hosts never
+ * Chooses the zones of the missing hosts that are to be spread, and keeps them in `lab.zonesByHost`. Existing hosts never
  * move. Sends no request if none of these hosts is missing, or if the inventory allows only one zone.
  */
 export async function planZones(lab: Ec2Lab, missing: readonly HostSpec[]): Promise<void> {

@@ -59,7 +59,7 @@ const formats = {
   // Check only the format: AWS adds regions and partitions (eusc-de-east-1) over time.
   region: { pattern: /^[a-z]{2,}(-[a-z]+)+-\d+$/, what: 'a region of AWS such as eu-west-1' },
   image: { pattern: /^ami-[0-9a-f]{8,17}$/, what: 'the id of an image such as ami-0123456789abcdef0' },
-  vpc: { pattern: /^vpc-[0-9a-f]{8,17}$/, what: 'the id of a network such as vpc-0123456789abcdef0' },
+  vpc: { pattern: /^vpc-[0-9a-f]{8,17}$/, what: 'a VPC ID such as vpc-0123456789abcdef0' },
   subnet: { pattern: /^subnet-[0-9a-f]{8,17}$/, what: 'the id of a subnet such as subnet-0123456789abcdef0' },
 } as const satisfies Record<string, Format>
 
@@ -83,7 +83,7 @@ export function validateEc2Inventory(lab: LabHosts, refuse: ReportInventoryProbl
   for (const [field, { pattern, what }] of Object.entries(formats)) {
     const value = settings[field as keyof typeof formats]
     if (typeof value === 'string' && !pattern.test(value))
-      refuseSetting(field, `expected ${what}, got "${value}"`, 'see the console')
+      refuseSetting(field, `expected ${what}, got "${value}"`, 'look it up in the AWS console')
   }
   for (const zone of Array.isArray(settings.zones) ? settings.zones : [])
     if (typeof zone === 'string' && (!zone.startsWith(region) || !zoneFormat.test(zone.slice(region.length))))
@@ -133,10 +133,10 @@ function validateOwnNetwork(
     )
   for (const [field, other] of Object.entries({ vpc, subnet }))
     if (other !== undefined)
-      refuse('network', `${field} names one that is there already`, `leave out \`network\`, or \`${field}\``)
+      refuse('network', `${field} selects an existing VPC`, `leave out \`network\`, or \`${field}\``)
   for (const zone of Array.isArray(zones) ? zones.slice(1) : [])
     if (typeof zone === 'string' && !isStandardZone(region, zone))
-      refuse('zones', `a network of the lab gets no further subnet in ${zone}`, `name it first, or take ${region}a ...`)
+      refuse('zones', `cannot add a subnet in ${zone} to the lab's VPC`, `list it first, or use ${region}a ...`)
 }
 
 const countUsableAddresses = (prefix: number): number => 2 ** (32 - prefix) - reservedAddresses

@@ -98,8 +98,8 @@ it('allows a mapping for each page of the largest host', () => {
 it.runIf(needs('root'))('refuses a machine that does not permit raising it, and names the required value', async () => {
   // /proc/sys is read-only, as in a container.
   const file = new URL('./shared-sysctl.ts', import.meta.url).href
-  const look = `const { findSettingBlocker, mappings } = await import('${file}')
-    console.log(JSON.stringify([await findSettingBlocker(2 ** 30, mappings), await findSettingBlocker(1, mappings)]))`
+  const look = `const { findSysctlBlocker, maxMapCount } = await import('${file}')
+    console.log(JSON.stringify([await findSysctlBlocker(2 ** 30, maxMapCount), await findSysctlBlocker(1, maxMapCount)]))`
   const readOnly = ['--mount', 'sh', '-c', 'mount -o bind,ro /proc/sys /proc/sys && exec "$0" "$@"', process.execPath]
   const node = ['--import=tsx', '--input-type=module', '--eval', look]
   const { stdout } = await promisify(execFile)('unshare', [...readOnly, ...node])

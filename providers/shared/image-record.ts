@@ -38,8 +38,8 @@ export class ImageRecord {
 
   /** Undefined if no answer was recorded. */
   lookUp(image: string, host: string, kind: string, id: string): Answer<Json> | undefined {
-    const lookUp = this.#read(image)[insertHostPlaceholder(keyOf(kind, id), host)]
-    return lookUp ? fillHostPlaceholder(lookUp, host) : undefined
+    const answer = this.#read(image)[insertHostPlaceholder(keyOf(kind, id), host)]
+    return answer ? fillHostPlaceholder(answer, host) : undefined
   }
 
   /** Records the first probe result of each resource, for a host created in this run. */

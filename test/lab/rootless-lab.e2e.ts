@@ -60,7 +60,10 @@ async function paste(...sections: readonly number[]): Promise<void> {
         ? `setsid ${example.command} >~/forward.log 2>&1 </dev/null & echo $! >~/forward.pid
 timeout 60 sh -c 'until grep -qs server-service ~/forward.log; do sleep 0.2; done'; cat ~/forward.log`
         : `{ ${example.command}; } 2>&1 || echo "exit $?"`
-      expectShown(example, await laptop.sh(script))
+      const output = await laptop.sh(script)
+      expectShown(example, output)
+      const exit = { 'npx andamio up --check': '2', 'npx andamio status': '70' }[example.command]
+      expect.soft(/^exit (\d+)$/m.exec(output)?.[1], `exit status of ${example.command}`).toBe(exit)
     }
   } finally {
     await laptop.sh('[ ! -e ~/forward.pid ] || kill -TERM -$(cat ~/forward.pid); rm -f ~/forward.*')

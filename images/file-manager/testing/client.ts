@@ -16,7 +16,7 @@ import { InterruptedUploads } from '../client/upload.ts'
 import { parseWords } from '../client/words.ts'
 import type { TestCredentials } from './credentials.ts'
 
-/** The program as users start it; a bundle made by `oneFile` starts faster. */
+/** The program as users start it; a bundle made by `bundleProgram` starts faster. */
 export const clientSources = fileURLToPath(new URL('../client/clienteFileManager.mjs', import.meta.url))
 
 /** The CA to trust, undefined for plain text, and the client's token. */

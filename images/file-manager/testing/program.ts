@@ -9,7 +9,7 @@ export class Program {
   readonly child: ChildProcess
   output = ''
 
-  /** `file` is a bundle made by `oneFile`; without it, the sources run. */
+  /** `file` is a bundle made by `bundleProgram`; without it, the sources run. */
   constructor(name: 'broker' | 'server', args: readonly string[], file?: string) {
     const program = file === undefined ? ['--import', 'tsx', main(name)] : [file]
     // As in the image.

@@ -47,7 +47,7 @@ export interface HostEvidence {
   readonly hasIpForwarding: boolean
   /** Undefined if etcd does not belong on it, and during its init or join. */
   readonly etcd: EtcdData | undefined
-  /** Its API server has `--anonymous-auth=false`, and probes by HTTP. */
+  /** Its API server has `--anonymous-auth=false`, and so rejects the kubelet's HTTP probes. */
   readonly refusesProbes: boolean
   readonly files: Files
 }
