@@ -87,6 +87,12 @@ const correctImage = "Correct the image's name, build it under the app's `images
 /** The first matching pattern wins. */
 const faults: readonly Fault[] = [
   { pattern: /^(InvalidImageName|ErrImageNeverPull):/, seconds: 0, next: correctImage },
+  // A tag of andamio's. Restored pods ask for it before it is pushed, and the kubelet backs off for up to 300 s.
+  {
+    pattern: /^(ErrImagePull|ImagePullBackOff):.*:[0-9a-f]{16}\b.*(not found|manifest unknown)/,
+    seconds: 360,
+    next: 'If the image was just pushed, the kubelet pulls it within 5 minutes. Otherwise correct its tag.',
+  },
   {
     pattern: /^(ErrImagePull|ImagePullBackOff):.*(not found|manifest unknown|access denied|no match for platform)/,
     seconds: 20,
