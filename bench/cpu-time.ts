@@ -11,7 +11,7 @@ function statOf(pid: number | string): readonly number[] | undefined {
 }
 
 /**
- * Returns the CPU seconds of these processes, in user and system mode, with all their ended children. Unlike
+ * Returns the CPU seconds of these processes, in user and system mode, including exited children. Unlike
  * elapsed time, they hardly depend on other load. For this process, only its children count.
  */
 export function processCpuSeconds(pids: ReadonlySet<number>): number {
@@ -33,7 +33,7 @@ export function systemCpuSeconds(): number {
   return (user + nice + system + irq + softirq) / ticksPerSecond
 }
 
-/** Resolves when a process has no children left, because their time counts only then. */
+/** Resolves when a process has no children left, because a child's CPU time is counted only after it exits. */
 export async function waitForChildren(pid: number): Promise<void> {
   const limit = performance.now() + 10_000
   const isChild = (name: string): boolean => /^\d+$/.test(name) && statOf(name)?.[1] === pid

@@ -17,7 +17,7 @@ import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
-const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
+const [release = assert.fail('Missing argument: RELEASE_FOLDER')] = process.argv.slice(2)
 const { KEEP_LAB } = process.env
 const idleSeconds = 300
 
@@ -63,7 +63,7 @@ async function measureStart(version: Version): Promise<void> {
 
 async function measureRunning(version: Version): Promise<void> {
   const readCpuSeconds = () => guestCpuSeconds(version.lab.stateFolder, [...nodes, 'nfs'])
-  // Waits for what is still starting, and bundles the sources of status.
+  // Warm-up: `up` waits for workloads that are still starting, and `status` bundles its sources.
   for (const command of ['up', 'status']) await run(version, command)
   for (let round = 0; round < minRounds; round++) {
     record('status', version, (await run(version, 'status')).seconds)

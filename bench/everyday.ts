@@ -17,7 +17,7 @@ const { values, positionals } = parseArgs({
   options: { rounds: { type: 'string', default: '5' }, restarts: { type: 'string', default: '3' } },
 })
 const [release] = positionals
-assert(release, 'Give the folder of a release.')
+assert(release, 'Missing argument: RELEASE_FOLDER')
 const checkouts = { release: resolve(release), andamio: project }
 type Version = keyof typeof checkouts
 
@@ -52,7 +52,7 @@ function record(row: keyof typeof rows, version: Version, { seconds }: PlaybookR
 
 async function measureConverged(version: Version): Promise<void> {
   let converged = await up(version, '--yes')
-  // A version may change a few resources of the other's lab.
+  // The first run after switching versions may change a few resources.
   if (changedIds(converged).length > 0) converged = await up(version, '--yes')
   assert.deepEqual(changedIds(converged), [])
   record('up', version, converged)
@@ -62,7 +62,7 @@ async function measureConverged(version: Version): Promise<void> {
 let eventMinutes = 60
 
 async function measureFlag(version: Version): Promise<void> {
-  // After an outage of the API, the kubelet's watches back off for up to a minute, which the next run would pay for.
+  // After an outage of the API, the kubelet's watches back off for up to a minute, which would delay the next run.
   await lab.on('cp', 'systemctl restart kubelet')
   for (const settling of ['andamio', version] as const) await up(settling, '--yes')
   await lab.extend({ vars: { 'control-plane': { apiServerFlags: { 'event-ttl': `${++eventMinutes}m` } } } })

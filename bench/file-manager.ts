@@ -65,10 +65,10 @@ async function largeFile(fileManager: FileManager, scp: Scp): Promise<void> {
     ['bare TLS stream', () => timeBareStream(folder, big, join(bare, 'big'))],
     ['upload', () => fileManager.client(folder, 'upload', 'big')],
     ['download', () => fileManager.client(down, 'download', 'big')],
-    ['scp, there', () => scp.copy(big, scp.remote(join(remoteFolder, 'big')))],
-    ['scp, back', () => scp.copy(scp.remote(big), join(copied, 'big'))],
+    ['scp upload', () => scp.copy(big, scp.remote(join(remoteFolder, 'big')))],
+    ['scp download', () => scp.copy(scp.remote(big), join(copied, 'big'))],
   ] as const) {
-    // Writes cached data of this run to the disk, so that the next one does not have to wait for it.
+    // Flushes the previous run's writes, so that they do not slow down this run.
     await timeSync(folder)
     await measure(name, act)
   }
@@ -97,10 +97,10 @@ async function smallFilesOn(dir: string, scp: Scp): Promise<number> {
   try {
     await timeSync(dir)
     await measure('upload of small files', () => fileManager.client(small, 'upload', ...names))
-    await measure('scp -r, there', () => scp.copy('-r', small, scp.remote(remoteFolder)))
+    await measure('scp -r upload', () => scp.copy('-r', small, scp.remote(remoteFolder)))
     await measure('sync afterwards', () => timeSync(dir))
     await measure('download of small files', () => fileManager.client(down, 'download', ...names))
-    await measure('scp -r, back', () => scp.copy('-r', scp.remote(small), copied))
+    await measure('scp -r download', () => scp.copy('-r', scp.remote(small), copied))
     await measure('sync afterwards', () => timeSync(dir))
     await measure('bare loop without a network', () => timeLocalCopy(small, names, bare))
     return peakMemory(fileManager)
@@ -126,19 +126,19 @@ try {
     reportGoal('download, relative to the bare stream', bare / medianOf('download', 'transfer'), 0.8)
     reportGoal(
       'upload, relative to scp, whole commands',
-      medianOf('scp, there', 'command') / medianOf('upload', 'command'),
+      medianOf('scp upload', 'command') / medianOf('upload', 'command'),
       1,
     )
     reportGoal(
       'download, relative to scp, whole commands',
-      medianOf('scp, back', 'command') / medianOf('download', 'command'),
+      medianOf('scp download', 'command') / medianOf('download', 'command'),
       1,
     )
   }
   if (files > 0)
     for (const [what, baseline] of [
-      ['upload', 'scp -r, there'],
-      ['download', 'scp -r, back'],
+      ['upload', 'scp -r upload'],
+      ['download', 'scp -r download'],
     ] as const) {
       const name = `${what} of small files`
       reportGoal(`${name} to scp -r, whole commands`, medianOf(baseline, 'command') / medianOf(name, 'command'), 5)

@@ -1,8 +1,8 @@
 /**
  * Measures the first commands of a new user, including npx and startup: `up --help` (goal 0.6 s), `up --check` on a
  * machine without anything installed (2 s), `mirror` with everything built (3 s). Median of eleven runs, alternating
- * with an empty `node` and with `npx zx --version`, which is a lower limit on this machine: the ratio to that is also
- * valid under load.
+ * with an empty `node` and with `npx zx --version`, which is the baseline: the ratio to the baseline stays meaningful
+ * under load.
  * npm run bench:first-look [-- WORD ...]      only commands with one of these words: --help
  */
 import { spawn } from 'node:child_process'
@@ -49,7 +49,7 @@ try {
   for (let round = 0; round < rounds; round++)
     for (const [index, contender] of contenders.entries()) runs[index]?.push(await secondsOf(contender))
 
-  const head = ['median'.padStart(8), 'least'.padStart(7), 'most'.padStart(7), 'ratio'.padStart(7)].join(' ')
+  const head = ['median'.padStart(8), 'min'.padStart(7), 'max'.padStart(7), 'ratio'.padStart(7)].join(' ')
   process.stdout.write(`${head}   seconds, ${rounds} runs\n`)
   for (const [index, { argv, goal }] of contenders.entries()) {
     const seconds = runs[index] ?? []

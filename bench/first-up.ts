@@ -1,11 +1,11 @@
 /**
- * The README's first command with empty caches, those of Go too, and no Go on the PATH; then `verify`. Measures the CPU
- * time of the whole machine while the mirror is built, so nothing else may run. Needs root.
+ * Runs the README's first command with empty caches (including Go's) and no Go on the PATH; then `verify`. Measures the
+ * CPU time of the whole machine while the mirror is built, so nothing else may run. Needs root.
  *
  * A call measures one stage, in less than 30 minutes, and says whether another follows. The caches stay in FOLDER.
  *
- *   npm run bench:first-up -- FOLDER                    the mirror; the lab
- *   npm run bench:first-up -- FOLDER --release COMMIT   that release, with this machine's Go: the kernel; the other parts
+ *   npm run bench:first-up -- FOLDER                    stages: mirror, lab
+ *   npm run bench:first-up -- FOLDER --release COMMIT   that release, with this machine's Go; stages: kernel, mirror
  */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -34,7 +34,7 @@ const limitMinutes = 29
 
 const { values, positionals } = parseArgs({ options: { release: { type: 'string' } }, allowPositionals: true })
 const { release } = values
-if (!positionals[0]) throw new Error('name a folder for the caches: npm run bench:first-up -- FOLDER')
+if (!positionals[0]) throw new Error('missing cache folder: npm run bench:first-up -- FOLDER')
 const folder = resolve(positionals[0])
 const stagesFile = join(folder, 'stages.json')
 const checkout = release ? join(folder, 'release') : project
@@ -68,7 +68,7 @@ await buildMirror({ cacheFolder: process.env.XDG_CACHE_HOME + '/andamio', emit, 
 const isMirrorBuilt = (event: Event): boolean =>
   event.type === 'resource.end' && event.kind === 'mirror' && event.outcome === 'changed'
 
-/** Runs `up`, and presses Ctrl-C when the mirror is built or the time is over. */
+/** Runs `up`, and presses Ctrl-C when the mirror is built or the time limit is reached. */
 async function buildMirror(): Promise<Outcome> {
   const running = startPlaybook('up', [], env, ['env', '-C', checkout])
   const limit = setTimeout(() => running.kill('SIGINT'), limitMinutes * 60_000)
@@ -120,7 +120,7 @@ async function report(stages: readonly Stage[]): Promise<void> {
   console.table(measured.parts)
   console.table(measured.timeLeft ?? [])
   console.log(`${measured.seconds} s; the mirror took ${measured.mirrorCpuSeconds} CPU seconds`)
-  console.log(`kept in ${await saveResults(release ? { firstOfRelease: measured } : { first: measured })}`)
+  console.log(`saved in ${await saveResults(release ? { firstOfRelease: measured } : { first: measured })}`)
   await writePerformancePage()
 }
 
@@ -143,5 +143,5 @@ try {
   await runPlaybookOf(checkout, 'down', ['--yes'], env)
 }
 console.table(stages, ['name', 'isComplete', 'seconds', 'cpuSeconds'])
-if (findNext()) console.log(`next: the same command, for the ${findNext()}`)
+if (findNext()) console.log(`run the same command again for the next stage: ${findNext()}`)
 else await report(stages)

@@ -24,8 +24,8 @@ export async function guestCpuSeconds(stateFolder: string, hosts: readonly strin
 }
 
 /**
- * Returns the ticks of a process in one of these sessions, with its ended children; 0 for any other, or if it has just
- * ended.
+ * Returns the CPU ticks of a process and its exited children; 0 if the process is not in one of these sessions, or has
+ * just exited.
  */
 async function ticksOf(pid: string, sessions: ReadonlySet<number>): Promise<number> {
   const stat = await readFile(join('/proc', pid, 'stat'), 'utf8').catch(() => '')

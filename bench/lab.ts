@@ -28,7 +28,7 @@ async function measure(release: string, name: string, scratch: string): Promise<
   const playbook = (which: string, ...args: readonly string[]) =>
     runPlaybookOf(release, which, ['--inventory', inventory, ...args], env)
   const expect = (result: PlaybookResult, what: string, exit = 0) => {
-    if (result.exit !== exit) throw new Error(`${what} of ${name} ended with ${result.exit}: ${result.stderr}`)
+    if (result.exit !== exit) throw new Error(`${what} of ${name} exited with ${result.exit}: ${result.stderr}`)
     return result
   }
   try {
@@ -40,7 +40,7 @@ async function measure(release: string, name: string, scratch: string): Promise<
     const applied = up.events.flatMap(event => (event.type === 'resource.end' ? [event] : []))
     for (const { seconds, host, kind } of applied.sort((a, b) => b.seconds - a.seconds).slice(0, 20))
       say(`  ${seconds.toFixed(1).padStart(6)} s  ${host} ${kind}`)
-    // The mirror may have been built first; the bench is about the lab.
+    // Time spent building the mirror is subtracted: only the lab is measured.
     const mirror = ends.find(({ play }) => play === 'Build the mirror')?.seconds ?? 0
 
     const [converged, check]: [number[], number[]] = [[], []]
@@ -84,5 +84,5 @@ async function measureReleases(): Promise<void> {
   if (!before || !now) return
   for (const name of ['up', 'converged', 'check'] as const)
     say(`${name}: ${(Number(now[name]) / Number(before[name])).toFixed(2)} times that of ${commit}`)
-  say(`kept in ${await saveResults({ labs })}`)
+  say(`saved in ${await saveResults({ labs })}`)
 }

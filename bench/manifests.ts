@@ -1,7 +1,7 @@
 /**
- * Applies a folder of 500 objects beside `kubectl apply --server-side`, for the first time and converged, and then one
- * of 5,000. Writes the results to bench/results, and with their method to docs/performance.md. Needs root and the
- * mirror's programs.
+ * Compares andamio with `kubectl apply --server-side` on 500 objects (first and converged run), then times andamio on
+ * 5,000. Writes the results to bench/results, and with their method to docs/performance.md. Needs root and the mirror's
+ * programs.
  * npx tsx bench/manifests.ts [ROUNDS]
  */
 

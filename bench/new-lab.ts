@@ -14,7 +14,7 @@ import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianCpuSeconds, type Sample, saveResults } from './results.ts'
 
 const [other, pinned, pairs = '3'] = process.argv.slice(2)
-assert(other && pinned, 'Give two cache folders.')
+assert(other && pinned, 'Missing arguments: CACHE CACHE_WITH_PINNED_KERNEL')
 const folders = { other, pinned }
 
 async function measureLab(folder: string): Promise<Sample> {

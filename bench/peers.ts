@@ -8,7 +8,7 @@
  *   npm run bench -- --native                           those on hosts of native speed, three rounds each
  *   npm run bench -- --release FOLDER                   also a release, in a checkout after `npm ci`
  *   npm run bench -- converged-20-5 blank-20-5          only these
- *   npm run bench -- --resources 100 --delay 80         another one, which is not saved
+ *   npm run bench -- --resources 100 --delay 80         a custom scenario, which is not saved
  *   npm run bench -- --hosts 5 --rounds 1 native-20     a variation, which is not saved
  */
 import { resolve } from 'node:path'
@@ -131,6 +131,6 @@ function applyOptions(scenario: Scenario): Scenario {
     peers.release && !scenario.skipRelease ? ([scenario.project ? 'release-installed' : 'release'] as const) : []
   const selected = [...scenario.contenders, ...release].filter(contender => only?.includes(contender) ?? true)
   if (selected.length === 0)
-    throw new Error(`${scenario.title} has none of ${only}, only ${scenario.contenders.join(' ')}`)
+    throw new Error(`${scenario.title} has no contender ${only}; available: ${scenario.contenders.join(' ')}`)
   return { ...scenario, contenders: selected, hosts: hosts ?? scenario.hosts }
 }

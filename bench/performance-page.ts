@@ -19,7 +19,7 @@ export async function writePerformancePage(): Promise<void> {
   await writeFile(new URL('../docs/performance.md', import.meta.url), performancePage(await loadAllResults()))
 }
 
-/** `all` is ordered from the newest. A section without results is left out. */
+/** `all` is ordered newest first. A section without results is left out. */
 export function performancePage(all: readonly Results[]): string {
   const rows = newestRows(all)
   const sections = [

@@ -1,6 +1,6 @@
 /**
- * Time and memory of `up --check` without a lab, for an app of 500 objects and one of 5,000. With the folder of another
- * checkout, that one is measured in turn. Prints medians, and fails if a goal is missed.
+ * Time and memory of `up --check` without a lab, for an app of 500 objects and one of 5,000. If CHECKOUT is given, its
+ * runs alternate with this checkout's. Prints medians, and fails if a goal is missed.
  * npx tsx bench/plan.ts [CHECKOUT [ROUNDS]]
  */
 import { spawnSync } from 'node:child_process'
@@ -54,5 +54,5 @@ function reportGoal(what: string, value: number, goal: number): void {
   if (!(value <= goal)) process.exitCode = 1
 }
 reportGoal('MB for 500 objects', small.megabytes, 150)
-reportGoal('time for 5,000 objects over that for 500', large.seconds / small.seconds, 12)
-if (before) reportGoal("time for 500 objects over the other checkout's", small.seconds / before.seconds, 1.2)
+reportGoal('time ratio, 5,000 to 500 objects', large.seconds / small.seconds, 12)
+if (before) reportGoal('time ratio to the other checkout, 500 objects', small.seconds / before.seconds, 1.2)

@@ -23,12 +23,12 @@ export interface ScenarioResult {
   readonly title: string
   /** The measured commit, from `currentCommit`. */
   readonly commit: string
-  /** The CPU model, if a later result of the same day is from another one. */
+  /** The CPU model, if a later result of the same day was measured on a different CPU. */
   readonly processors?: string
   readonly samples: Readonly<Record<string, readonly Sample[]>>
 }
 
-/** One number of simulated hosts in `bench:scale`. */
+/** The result of `bench:scale` for one host count. */
 export interface ScaleResult {
   readonly hosts: number
   /** Seconds of each run. */
@@ -43,14 +43,14 @@ export interface ScaleResult {
 
 export interface Scale {
   readonly commit: string
-  /** Load of the machine in the minute before, caused by other programs. */
+  /** Load of the machine in the minute before the benchmark, caused by other programs. */
   readonly load: number
   readonly runs: readonly ScaleResult[]
 }
 
 /** The default lab of one release: `bench:lab`. */
 export interface LabMetrics {
-  /** Its commit. */
+  /** The measured commit. */
   readonly release: string
   /** Seconds of `up`, without building the mirror. */
   readonly up: number
@@ -71,7 +71,7 @@ export interface FirstUp {
   readonly mirrorCpuSeconds?: number
   /** The parts of the mirror, two of which are built at once. */
   readonly parts: readonly { readonly what: string; readonly seconds: number }[]
-  /** After the first fifth of the build, as each whole percent was reached. */
+  /** Estimated (`shown`) and actual (`minutes`) minutes left, at each whole percent of the build from 20 % on. */
   readonly timeLeft?: readonly { readonly percent: number; readonly shown: number; readonly minutes: number }[]
 }
 
@@ -113,7 +113,7 @@ export const machine = (): Results['machine'] => ({
 })
 
 /**
- * Returns the commit of this checkout, with a mark if files are modified; the benchmark's own output does not count.
+ * Returns the commit of this checkout, with `-dirty` if files are modified; the benchmark's own output does not count.
  */
 export function currentCommit(): string {
   const git = (...args: readonly string[]): string => outputOf('git', '-C', projectFolder, ...args)

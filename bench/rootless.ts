@@ -19,7 +19,7 @@ import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
-const [release = assert.fail('Give the folder of a release.')] = process.argv.slice(2)
+const [release = assert.fail('Missing argument: RELEASE_FOLDER')] = process.argv.slice(2)
 const user = defineOrdinaryUser(mirrorSteps)
 const inventory = { hosts: oneHost }
 
@@ -37,7 +37,7 @@ async function measureLab(version: 'andamio' | 'release'): Promise<void> {
   const up = (...args: readonly string[]) => runPlaybook('up', ['--inventory', lab.inventory, ...args], {}, within)
   try {
     await runScript([], sh`chown -R --reference ${version === 'andamio' ? user.home : '/'} ${lab.folder}`)
-    // Bundles the sources.
+    // Warm-up: the first run bundles the sources.
     await up('--check')
     for (const row of [first, converged, converged]) {
       const before = systemCpuSeconds()

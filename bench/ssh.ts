@@ -47,7 +47,7 @@ async function compare(rounds: number, contenders: Readonly<Record<string, () =>
 
 try {
   const connection = await connectSsh('bench', endpoint)
-  console.log(`${'milliseconds'.padEnd(48)}${['least', 'median', '90 %'].map(head => head.padStart(9)).join('')}`)
+  console.log(`${'milliseconds'.padEnd(48)}${['min', 'median', '90 %'].map(head => head.padStart(9)).join('')}`)
   await compare(5, {
     'connect and log in': async () => (await connectSsh('bench', endpoint)).close(),
     'connect and log in, ssh': () => run('ssh', [...common, '-p', String(sshd.port), 'root@127.0.0.1', 'true']),

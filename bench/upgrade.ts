@@ -1,6 +1,6 @@
 /**
  * Compares an upgrade to the next minor with kubeadm's own steps in a script (by-hand/upgrade.sh), each on a lab of its
- * own and under the same load. Needs root; about 27 minutes. andamio's lab is built first, and removed here:
+ * own and under the same load. Needs root; about 27 minutes. Build andamio's lab first; this script removes it:
  *
  * KEEP_LAB=FOLDER npm run e2e -- upgrade -t build:
  * npm run bench:upgrade -- FOLDER

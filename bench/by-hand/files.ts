@@ -69,7 +69,7 @@ export async function writeFiles(folder: string, inputs: ScriptInputs): Promise<
 const under = (folder: string, files: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(files).map(([path, content]) => [`${folder}/${path}`, content]))
 
-/** With the timeouts of our own role: kubeadm's are too short for hosts that unpack images at the same time. */
+/** Uses andamio's timeouts: kubeadm's defaults are too short for hosts that unpack images at the same time. */
 const initYaml = (): string =>
   [
     {
@@ -132,7 +132,7 @@ deb [signed-by=/${key('kubernetes')}] ${kubernetes.url}/core:/stable:/v${minorOf
   }
 }
 
-/** The package's own service accepts pushes with a password; a second one serves pulls and accepts no pushes. */
+/** Debian's docker-registry service accepts pushes with a password; a second, read-only service serves pulls. */
 function storageFiles({ certificate, key, passwordFile }: RegistryIdentity, address: string): Record<string, string> {
   const store = '/var/lib/docker-registry'
   const tls = { certificate: '/etc/docker/registry/tls.crt', key: '/etc/docker/registry/tls.key' }

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { expect } from 'vitest'
 import { say } from '../../test/support/log.ts'
 
-/** Runs a script of this folder, prints its output, and returns its seconds. */
+/** Runs a script in this folder, prints its output, and returns the elapsed seconds. */
 export async function runScript(name: string, ...args: readonly string[]): Promise<number> {
   const began = performance.now()
   const script = fileURLToPath(new URL(name, import.meta.url))

@@ -1,6 +1,6 @@
 /**
- * The minimum for a transfer: a TLS 1.3 stream between two Node processes, hashed at both ends, written to a file and
- * synced at one. No frames, no requests, no limits, no resume.
+ * The baseline for a transfer: a TLS 1.3 stream between two Node processes, hashed at both ends, written to a file and
+ * synced by the receiver. No frames, no requests, no limits, no resume.
  * bare receive CREDENTIALS FILE      prints its port, then receives one file
  * bare send CREDENTIALS FILE PORT    prints the seconds from its first byte until the receiver has responded
  */

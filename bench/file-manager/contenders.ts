@@ -25,7 +25,7 @@ export interface TransferTimes {
   readonly processor: number
 }
 
-/** `peerPid` is the process at the other end, `finished` resolves when that has finished. */
+/** `peerPid` is the process at the other end; `finished` resolves when that process has done its work. */
 async function timed(
   peerPid: number,
   act: () => Promise<number | undefined>,
@@ -53,7 +53,7 @@ export async function startFileManager(folder: string, data: string) {
     mode: 0o600,
   })
   const commonFlags = ['--listen', '127.0.0.1:0', '--config', made.folder]
-  // The server has a port as soon as it listens, which does not need a broker.
+  // The server starts first: the broker needs its port, and it can listen before the broker is up.
   const brokerPort = await findFreePort()
   const server = new Program(
     'server',
@@ -79,7 +79,7 @@ export async function startFileManager(folder: string, data: string) {
     /** Runs the client in the folder `cwd`. */
     client: (cwd: string, ...args: string[]): Promise<TransferTimes> =>
       timed(server.child.pid ?? 0, async () => {
-        // For thousands of files the client prints one line; single results are not needed either.
+        // For thousands of files the client prints one line; per-file results are not needed.
         if (args.length > 100) {
           await runClient(cwd, ...args)
           return undefined

@@ -4,8 +4,8 @@ import { closeSync, fsyncSync, mkdirSync, openSync, rmdirSync, rmSync, writeSync
 /**
  * Mounts a new ext4 of this size in MiB at `folder`, from the image `folder`.img, until `close`. If thousands of files
  * were removed within the last five minutes, ext4 creates new ones up to twenty times slower, because it skips recently
- * freed inodes; a run would then measure the removal before it. Needs root for the mount; otherwise it is a normal
- * folder, and `own` is false.
+ * freed inodes; a run would then be slowed by the previous run's cleanup. Needs root for the mount; otherwise it is a
+ * normal folder, and `own` is false.
  */
 export function mountScratchFileSystem(folder: string, megabytes: number): { readonly own: boolean; close(): void } {
   mkdirSync(folder)
@@ -25,7 +25,7 @@ export function mountScratchFileSystem(folder: string, megabytes: number): { rea
   }
 }
 
-/** Allocates all blocks, as on a real disk, so that the file system below need not find them during writes. */
+/** Allocates all blocks, as on a real disk, so that the underlying file system need not allocate them during writes. */
 function makeDisk(path: string, megabytes: number): void {
   const fd = openSync(path, 'wx', 0o600)
   const zeros = Buffer.alloc(2 ** 20)

@@ -17,7 +17,7 @@ const probeScript = `set -e
   systemctl show -p ActiveState,UnitFileState wg-quick@wg0; } >/dev/null
 echo '${noDifferences}'\n`
 
-/** Writes `project/` with its `lab.yaml` into `folder`, and the same work for Ansible and bare `ssh` beside it. */
+/** Writes `project/` with its `lab.yaml` into `folder`, and the equivalent files for Ansible and bare `ssh`. */
 export async function installMesh(folder: string, { hosts, sshConfig }: NativeHosts): Promise<void> {
   const project = join(folder, 'project')
   const members = hosts.map(({ name }, index) => ({ name, mesh: { address: addressOf(index) } }))
@@ -38,6 +38,6 @@ export async function installMesh(folder: string, { hosts, sshConfig }: NativeHo
   await Promise.all([installPackage(project, checkout), ...hosts.map(host => host.sh(installWireGuardGo))])
 }
 
-/** Shell text that fails unless its host reaches all hosts through the mesh. */
+/** A script that fails unless its host reaches all hosts through the mesh. */
 export const verifyMeshScript = (hosts: number): string =>
   reachAll(Array.from({ length: hosts }, (_, index) => addressOf(index)))

@@ -3,8 +3,8 @@ import { mountUnitFile } from './render/shell.ts'
 import type { Workload } from './work.ts'
 
 /**
- * Returns a script that makes a host blank again: it removes the work and everything that a tool may leave. `before` is
- * the fingerprint of the blank host, from which kernel settings are restored.
+ * Returns a script that makes a host blank again: it reverts the workload and everything that a tool may leave.
+ * `before` is the fingerprint of the blank host, from which kernel settings are restored.
  */
 export function undoScript({ packages, directories, files, sysctls, mounts }: Workload, before: string): string {
   const settings = [...before.matchAll(/^sysctl (\S+) now (\S+) /gm)].map(

@@ -10,7 +10,7 @@ const project = fileURLToPath(new URL('../..', import.meta.url))
 export interface Contender {
   /** Name in the table. */
   readonly label: string
-  /** Its settings, with reasons. */
+  /** Describes the tool's settings in docs/performance.md. */
   readonly settings: string
   command(testbed: Testbed, peers: PeersEnvironment): Command
   /** Throws unless its output shows that all hosts were reached, and that this many resources changed on each. */

@@ -3,18 +3,18 @@ import { join } from 'node:path'
 import { pythonEnvironment } from '../../engine/play/testing/python.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 
-/** ansible-core has neither sysctl nor mount, so this collection is taken from the package with all of them. */
+/** ansible-core has neither sysctl nor mount, so this collection is extracted from the full `ansible` package. */
 const collections = { requirement: 'ansible==12.3.0', only: 'ansible_collections/ansible/posix/' }
 
 export interface PeersEnvironment {
-  /** Folder with the programs of all peers. */
+  /** Folder with the executables of the compared tools. */
   readonly bin: string
   readonly collections: string
   /** Strategy plug-ins of Mitogen. */
   readonly mitogen: string
-  /** Checkout of a release of andamio, which then takes part. */
+  /** Checkout of a release of andamio, to benchmark as another contender. */
   readonly release?: string | undefined
-  /** Names and versions for the page. */
+  /** Names and versions for docs/performance.md. */
   readonly versions: Readonly<Record<string, string>>
 }
 

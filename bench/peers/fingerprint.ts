@@ -3,8 +3,8 @@ import { sh } from '../../engine/shell/sh.ts'
 import { mountOptions, type Workload } from './work.ts'
 
 /**
- * Returns a shell script that prints the state of everything in the work, one line each. It is independent of all
- * contenders, and knows both ways to mount at boot: fstab and an enabled unit.
+ * Returns a shell script that prints the state of every resource in the workload, one line each. It is independent of
+ * all contenders, and knows both ways to mount at boot: fstab and an enabled unit.
  */
 export function fingerprintScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
   return sh`set -u; LC_ALL=C; export LC_ALL
@@ -42,7 +42,7 @@ done
 `
 }
 
-/** Returns the expected output of the script after the work. */
+/** Returns the expected output of the script once the workload is applied. */
 export function expectedFingerprint({ packages, directories, files, units, sysctls, mounts }: Workload): string {
   const mode = (text: string): string => text.replace(/^0/, '')
   return [
@@ -64,7 +64,7 @@ export function expectedFingerprint({ packages, directories, files, units, sysct
   ].join('\n')
 }
 
-/** Returns the lines of a fingerprint that differ, with the expected ones; empty if the work is done. */
+/** Returns the lines of a fingerprint that differ, with the expected ones; empty if the workload is applied. */
 export function differences(work: Workload, found: string): readonly string[] {
   const lines = found.split('\n')
   return expectedFingerprint(work)

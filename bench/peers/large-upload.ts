@@ -17,7 +17,7 @@ import { describeSample, rotate } from './rounds.ts'
 
 const run = promisify(execFile)
 
-/** Names on the page. */
+/** Labels for docs/performance.md. */
 export const uploaders = {
   'andamio-upload': {
     label: "andamio's upload",
@@ -36,7 +36,7 @@ export type UploaderName = keyof typeof uploaders
 /**
  * Uploads one file of this size in MiB to a real sshd on loopback: with our upload, which verifies the checksum and
  * syncs, and with OpenSSH's sftp, which verifies none and syncs only on request. Each run has a new login, and the
- * received file is compared. Measures the CPU time of this side, and of the sessions at sshd.
+ * received file is compared. Measures the CPU time of the client and of sshd's sessions.
  */
 export async function largeUpload(rounds: number, mebibytes: number): Promise<Record<UploaderName, Sample[]>> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-upload-'))

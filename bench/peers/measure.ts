@@ -63,7 +63,7 @@ async function takeRound(
 }
 
 /**
- * Applies the work with each tool, because each may still find differences after another one. andamio comes last,
+ * Applies the workload with each tool, because each may still find differences after another one. andamio comes last,
  * because it replaces whole files. A project is applied by andamio only.
  */
 async function converge(
@@ -76,12 +76,12 @@ async function converge(
     ? (['release-installed', 'andamio-installed'] as const)
     : (['ansible', 'pyinfra', 'release', 'andamio'] as const)
   for (const name of order.filter(each => scenario.contenders.includes(each))) {
-    say(`${name} applies the work`)
+    say(`${name} applies the workload`)
     const contender: Contender = contenders[name]
     contender.assertValid(await timedRun(contender.command(testbed, peers), testbed.folder, signal), testbed, 'any')
     await testbed.closeKeptConnections()
   }
-  await verifyHosts(testbed, 'all of them')
+  await verifyHosts(testbed, 'the initial runs')
   await testbed.syncDisks()
 }
 

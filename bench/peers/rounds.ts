@@ -1,6 +1,6 @@
 import type { Sample } from '../results.ts'
 
-/** Rotates a list, so that the first one of a round is the last one of the next. */
+/** Rotates a list, so that the contender that ran first in one round runs last in the next. */
 export const rotate = <T>(list: readonly T[], by: number): readonly T[] => {
   const at = by % list.length
   return [...list.slice(at), ...list.slice(0, at)]

@@ -20,10 +20,10 @@ export interface Scenario {
   /** A user's project for each tool, in place of `work`. */
   readonly project?: {
     install(folder: string, hosts: NativeHosts): Promise<unknown>
-    /** Shell text that fails unless the result works. */
+    /** A script that fails unless the result works. */
     verify(hosts: number): string
   }
-  /** The last release cannot do this work. */
+  /** The last release cannot run this scenario. */
   readonly skipRelease?: boolean
 }
 
@@ -54,7 +54,7 @@ const uploads: Workload = {
   })),
 }
 
-/** By the names that `npm run bench -- NAME` accepts. */
+/** Keyed by the names that `npm run bench -- NAME` accepts. */
 export const scenarios = {
   'native-roles': {
     ...converged(20, 2, 0),
@@ -76,7 +76,7 @@ export const scenarios = {
   'native-20': { ...converged(20, 2, 0), native: true },
   'converged-20-5': { ...converged(20, 5, 0), contenders: allStrategies },
   'converged-20-5-10ms': { ...converged(20, 5, 10), contenders: allStrategies },
-  // Five rounds of these alone take three hours.
+  // Five rounds of this scenario alone take three hours.
   'converged-100-20-80ms': { ...converged(100, 20, 80), contenders: ['andamio', 'andamio-node', 'limit', 'ansible'] },
   'converged-20-1': { ...converged(20, 1, 0), contenders: [...all, 'ansible-not-pipelined'] },
   'blank-20-5': createScenario({ resources: 20, hosts: 5, delayMilliseconds: 0, from: 'blank' }),

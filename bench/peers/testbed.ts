@@ -59,7 +59,7 @@ export class Testbed {
       machines = await (spec.native ? bootNative(names) : bootUserModeLinux(names, folder))
       const testbed = new Testbed(folder, spec.work, machines)
       await testbed.#write(peers)
-      say('preparing them')
+      say('preparing the hosts')
       await testbed.runOnAll(prepare)
       testbed.#blank = await testbed.runOnAll(fingerprintScript(spec.work))
       if (spec.delayMilliseconds > 0)
@@ -93,7 +93,7 @@ export class Testbed {
     return found.endpoint
   }
 
-  /** Copies the host's key from its name to its address, which the contenders use. */
+  /** Returns the host's known_hosts entry under its address, because the contenders connect by address. */
   async #knownHost(host: BenchHost): Promise<string> {
     const line = await readFile(this.#endpoint(host).knownHostsFile, 'utf8')
     return this.machines.native ? line : line.replaceAll(/^\S+/gm, host.address)
@@ -129,12 +129,12 @@ export class Testbed {
     await this.runOnAll(`echo spoiled >>${driftedFile(this.work).path}`)
   }
 
-  /** Reverts the work, and checks that the hosts are as they were when they were new. */
+  /** Reverts the workload, and checks that the hosts are as they were when they were new. */
   async makeBlank(): Promise<void> {
     await this.runOnAll(undoScript(this.work, this.#blank.get(this.hosts[0]?.name ?? '') ?? ''))
     for (const [host, actual] of await this.runOnAll(fingerprintScript(this.work)))
       if (actual !== this.#blank.get(host))
-        throw new Error(`${host} is not blank again:\n${actual}\n${this.#blank.get(host)}`)
+        throw new Error(`${host} was not fully reset:\n${actual}\n${this.#blank.get(host)}`)
   }
 
   /** Closes connections that a contender has kept for its next run, so that every run starts without one. */

@@ -15,7 +15,7 @@ export interface TimedRun {
   readonly seconds: number
   /** CPU time on this machine of the command and all its ended children. */
   readonly cpuSeconds: number
-  /** Its complete output. */
+  /** Complete stdout and stderr. */
   readonly output: string
 }
 
@@ -24,8 +24,8 @@ const limitMilliseconds = 40 * 60_000
 
 /**
  * Runs a command and measures its time. Its output goes to a file, because some tools leave an ssh running that would
- * keep a pipe open. The shell around it only reads the CPU time of its children. The signal kills all of them;
- * then its reason is thrown.
+ * keep a pipe open. The shell around it only reads the CPU time of its children. Aborting `signal` kills the process
+ * group and throws the abort reason.
  */
 export async function timedRun(
   { program, args, cwd, env }: Command,

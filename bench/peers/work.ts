@@ -92,7 +92,7 @@ export function createWorkload(resources: ResourceCount): Workload {
 const contentOf = (file: number): string =>
   Array.from({ length: 10 + (file % 7) * 10 }, (_, line) => `setting_${line} = value ${file * 1000 + line}\n`).join('')
 
-/** As the kernel prints them, so that no tool sees a difference in notation only. */
+/** Written in the kernel's notation, so that no tool sees a difference in notation only. */
 export const mountOptions = ({ mebibytes }: Mount): readonly string[] => [`size=${mebibytes * 1024}k`, 'mode=755']
 
 export const countOf = ({ packages, directories, files, units, sysctls, mounts }: Workload): number =>
@@ -101,6 +101,6 @@ export const countOf = ({ packages, directories, files, units, sysctls, mounts }
 /** The file that is changed on every host in the scenario with one changed file. */
 export const driftedFile = ({ files }: Workload): WorkFile => {
   const file = files[Math.floor(files.length / 2)]
-  if (!file) throw new Error('this work has no files')
+  if (!file) throw new Error('the workload has no files')
   return file
 }

@@ -11,7 +11,7 @@ import { project as checkout } from '../../test/support/run-playbook.ts'
 
 const roles = ['nginx', 'docker', 'postgresql', 'node-exporter', 'ssh-hardening']
 
-/** Writes `project/` with its `lab.yaml` into `folder`, and the same work for the other tools beside it. */
+/** Writes `project/` with its `lab.yaml` into `folder`, and the equivalent files for the other tools. */
 export async function installRoles(folder: string, { hosts, sshConfig }: NativeHosts): Promise<string> {
   say('installing andamio into a project')
   for (const name of ['project', 'ansible', 'pyinfra'])
@@ -54,7 +54,7 @@ tar --mtime=@1 -czf node-exporter.tgz node-exporter`)
   return (await serveFolder(host, '/srv/www')).download('node-exporter.tgz')
 }
 
-/** Shell text that fails unless each service answers with the declared settings. */
+/** A script that fails unless each service answers with the declared settings. */
 export const verifyServicesScript = `set -eux
 curl -fsS http://127.0.0.1/ | grep 'It works'
 runuser -u debian -- docker info --format '{{.LoggingDriver}}' | grep -x local

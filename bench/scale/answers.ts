@@ -12,10 +12,10 @@ const firstFrame = /printf '%s %d\\n' ([0-9a-f]{16}) 0 >&2/
 /** Returns the nonce of a batch's script; undefined for another script. */
 export const nonceOf = (script: string): string | undefined => firstFrame.exec(script)?.[1]
 
-/** Returns a text as it is recorded. */
+/** Replaces the nonce with the placeholder, so that recordings match across runs. */
 export const withoutNonce = (text: string, nonce: string): string => text.replaceAll(nonce, placeholder)
 
-/** Returns the recorded answer to a script, with its nonce; undefined if there is none. */
+/** Returns the recorded response to a script, with that script's nonce filled in; undefined if there is none. */
 export function findResponse(script: string, answers: readonly RecordedResponse[]): RecordedResponse | undefined {
   const nonce = nonceOf(script)
   if (nonce === undefined) return undefined

@@ -1,6 +1,6 @@
 /**
- * A process that simulates many hosts: `host-process.ts COUNT`. Its parent sends the recorded answers and gets the
- * ports. Ends with its parent.
+ * A process that simulates many hosts: `host-process.ts COUNT`. Its parent sends the recorded responses and receives
+ * the hosts' ports. Ends with its parent.
  */
 import { findResponse, type RecordedResponse } from './answers.ts'
 import { startSshServer } from './ssh-server.ts'
@@ -20,7 +20,7 @@ process.once('message', async (spec: HostsSpec) => {
       ...spec,
       answer: (_command, stdin) => {
         const found = findResponse(stdin, spec.answers)
-        // A missing record must fail the run with a clear reason.
+        // A missing recording must fail the run with a clear reason.
         if (!found)
           return {
             status: 99,

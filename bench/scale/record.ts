@@ -11,8 +11,8 @@ import { makeKeys, writeInventory } from './simulated-hosts.ts'
 import { startSshServer } from './ssh-server.ts'
 
 /**
- * Records the answers of a real converged host: applies the work on one, then runs the same playbook against a server
- * that forwards every script to it.
+ * Records the responses of a real converged host: applies the workload to a host, then runs the same playbook against a
+ * server that forwards every script to that host.
  */
 export async function record(file: string): Promise<void> {
   const peers = await peersEnvironment()

@@ -7,7 +7,7 @@ import { stringify } from 'yaml'
 import type { RecordedResponse } from './answers.ts'
 import type { HostsSpec } from './host-process.ts'
 
-/** Several processes, so that the run never waits for a single one. */
+/** Several processes, so that the simulator is not the bottleneck. */
 const processes = 2
 
 export interface SimulatedHosts {
@@ -30,7 +30,7 @@ export function makeKeys(folder: string): {
   return { hostKey: text('host'), userKey: text('user.pub'), identity: join(ssh, 'user') }
 }
 
-/** Starts hosts with recorded answers in separate processes, and writes what a run needs to `folder`. */
+/** Starts hosts with recorded answers in separate processes, and writes their inventory and SSH keys to `folder`. */
 export async function simulateHosts(
   count: number,
   answers: readonly RecordedResponse[],

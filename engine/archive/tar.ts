@@ -15,7 +15,7 @@ export interface TarEntry {
 
 const block = 512
 
-/** Creates an archive in memory: its content is secret and small, and the package's `create` reads only from disk. */
+/** Creates an archive in memory: its content is secret and small, and node-tar's `create` reads only from disk. */
 export function tar(entries: readonly TarEntry[], mtime = new Date()): Buffer {
   const parts = entries.flatMap(({ path, mode, uid = 0, gid = 0, content = '' }) => {
     const [head, body] = [Buffer.alloc(block), Buffer.from(content)]

@@ -5,7 +5,7 @@ export interface ExecOptions {
   readonly reads?: true
   /** Sent completely, then closed. Without it, the command reads end-of-file. */
   readonly stdin?: string | Uint8Array | Readable
-  /** Receives the output instead of the result, with backpressure. The stream is left open. */
+  /** If set, stdout is piped here, with backpressure, instead of being returned. The stream is left open. */
   readonly stdout?: Writable
   /** Files that the command writes from stdin; for logs only. */
   readonly files?: readonly UploadFile[]
@@ -16,7 +16,7 @@ export interface ExecOptions {
   readonly signal?: AbortSignal
   /** Called with every complete line of stderr as it arrives. */
   readonly onStderrLine?: (line: string) => void
-  /** Of longer output, only this many bytes at its end are kept. Default 16 MiB. */
+  /** Longer output is truncated to this many trailing bytes. Default 16 MiB. */
   readonly maxOutputBytes?: number
 }
 
@@ -51,15 +51,15 @@ export interface SshEndpoint {
   readonly address: string
   readonly port: number
   readonly user: string
-  /** Private key files, tried in order after the agent's keys; those that the agent has too come first of all. */
+  /** Private key files, tried in order after the agent's keys; keys that are also in the agent are tried first. */
   readonly identityFiles: readonly string[]
   /** The key files are set explicitly for this host, so they come before the agent's other keys. */
   readonly identityFilesFirst?: true
-  /** Key files of the host behind this jump host; tried after its own. */
+  /** Jump hosts only: the target host's key files, tried after the jump host's own. */
   readonly borrowedFiles?: readonly string[]
   /** Use the agent at $SSH_AUTH_SOCK. */
   readonly agent: boolean
-  /** Socket of another agent. */
+  /** Agent socket to use instead of $SSH_AUTH_SOCK. */
   readonly agentSocket?: string
   /** Use only the agent's keys that match a key file. */
   readonly identitiesOnly?: true
@@ -77,7 +77,7 @@ export interface SshEndpoint {
   readonly sudoPassword?: string
   /** Jump hosts, outermost first. */
   readonly jump: readonly SshEndpoint[]
-  /** Lines of ssh_config files that set any of this, for messages. */
+  /** The ssh_config lines (`file:line`) that these settings came from, for messages. */
   readonly configLocations?: readonly string[]
 }
 
@@ -94,9 +94,9 @@ export interface UploadDirectory {
 /** A file with its whole content. Its directory must exist. */
 export interface UploadFile extends UploadDirectory {
   readonly content: string | Uint8Array
-  /** The path that it will be renamed to after a check. Default: `path`. */
+  /** The path that the file is renamed to after validation. Default: `path`. */
   readonly destination?: string
-  /** Adds it to the host's list of `secretFiles`. */
+  /** Adds the file to the host's list of `secretFiles`. */
   readonly isSecret?: true
 }
 
@@ -107,7 +107,7 @@ export const isFile = (entry: UploadEntry): entry is UploadFile => 'content' in 
 export const bytesOf = (content: string | Uint8Array): Uint8Array =>
   typeof content === 'string' ? Buffer.from(content) : content
 
-/** Why a firewall drops this machine's connections, and how to get in. */
+/** Why a firewall drops this machine's connections, and how to regain access. */
 export interface Lockout {
   readonly cause: string
   readonly next: string

@@ -13,7 +13,7 @@ export interface ExecEntry {
   readonly host: string
   /** Reads are allowed in check mode. */
   readonly purpose: 'read' | 'write'
-  /** Reason, for a write. */
+  /** Writes only: why the command counts as a write. */
   readonly why?: string
   /** Exit status; null if the command was killed or gave no answer. */
   readonly code: number | null
@@ -31,7 +31,7 @@ export interface LoggedFile {
   readonly mode: string
   readonly owner: string
   readonly bytes: number
-  /** Hash of the content; left out if that contains a secret, which could be guessed from it. */
+  /** Hash of the content; omitted for a file with a secret, which could be brute-forced from the hash. */
   readonly sha256?: string
 }
 

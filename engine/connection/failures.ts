@@ -33,7 +33,7 @@ export function commandTimeout(
     place: `${at.host}: ${firstLine(at.command)}`,
     cause: 'it was sent TERM; it may still be running there',
     stderr: lastLines(at.stderr),
-    next: 'Check on the host what it waits for, then run the same command again.',
+    next: 'Check on the host what the command is waiting for, then run the same command again.',
   })
 }
 
@@ -45,7 +45,7 @@ const sudoRefusal = /^sudo(-rs)?: |is not in the sudoers file|not allowed to exe
  */
 const sudoWarning = /^sudo: (unable to resolve host |setrlimit\()/
 
-/** Returns the line in which sudo refuses, without our script. The login may have printed others before it. */
+/** Returns sudo's error line, with our script removed. The login may have printed other lines first. */
 export const findSudoRefusal = (stderr: string): string | undefined =>
   stderr
     .split('\n')

@@ -114,7 +114,7 @@ export class HostKeyCheck {
   }
 
   #refusal(why: 'unknown' | 'changed' | 'revoked', key?: Buffer, revoked = ''): AndamioError {
-    const presented = key ? `it shows ${keyType(key)} ${fingerprint(key)}` : 'it has no key of a known type'
+    const presented = key ? `it presents ${keyType(key)} ${fingerprint(key)}` : 'it has no key of a known type'
     const known = this.#trusted.map(entry => `${entry.type} ${fingerprint(entry.key)}`).join(', ')
     const sourcesWithKey = this.#sources.filter(({ trusted }) => trusted.length > 0)
     const searched = this.#sources.filter(({ isEmpty }, i) => i === 0 || !isEmpty)
@@ -130,13 +130,13 @@ export class HostKeyCheck {
         message: `The host key of ${this.#host} is not known`,
         cause: `${presented}; there is no key in ${describeSources(searched)}${unread}`,
         next: this.#sources.some(({ authorities }) => authorities.length > 0)
-          ? `Certificates of host keys are not supported here. Let ssh fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
+          ? `Host certificates are not supported. Fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
           : 'Compare the fingerprint on the host (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then run again with --accept-new-host-keys.',
       },
       changed: {
         message: `The host key of ${this.#host} has changed: another machine may be answering`,
         cause: `${presented}; the known key is ${known} in ${describeSources(sourcesWithKey)}${unread}`,
-        next: `If the host was created again, remove its old key with: ${removeCommand}`,
+        next: `If the host was recreated, remove its old key with: ${removeCommand}`,
       },
       revoked: {
         message: `The host key of ${this.#host} is revoked`,

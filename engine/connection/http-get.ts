@@ -20,7 +20,7 @@ const retrySeconds = 30
 export interface HttpOptions {
   readonly method?: 'GET' | 'HEAD'
   readonly accept?: string
-  /** `bytes=1024-` */
+  /** The Range header, such as `bytes=1024-`. */
   readonly range?: string | undefined
   /** Not sent to another server after a redirect. */
   readonly authorization?: string | undefined
@@ -37,7 +37,7 @@ export interface HttpResponse {
   readonly body: Buffer
 }
 
-/** Downloads a small file. If a server error outlasts the retries, it is returned like any other status. */
+/** Downloads a small file. If a server error persists after the retries, it is returned like any other status. */
 export const httpGet = (url: string, signal: AbortSignal, options: HttpOptions = {}): Promise<HttpResponse> =>
   request(url, signal, options, async (response, onProgress) => {
     const chunks: Buffer[] = []

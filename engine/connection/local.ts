@@ -70,7 +70,7 @@ class LocalConnection implements Connection {
   }
 }
 
-/** Starts a program of this machine as a connection would start a command. `host` names the machine in errors. */
+/** Starts a local program and wraps it as a `RunningCommand`. `host` names the machine in errors. */
 export function startLocalCommand(
   host: string,
   program: string,

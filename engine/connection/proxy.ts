@@ -18,14 +18,17 @@ const tunnelMs = 10_000
 let warn = (text: string): unknown => process.stderr.write(`${text}\n`)
 const proxies = new Map<string, Promise<URL | undefined>>()
 
-/** Call at the start of a run: sets the receiver of warnings, clears earlier probes, and masks the passwords. */
+/** Call at the start of a run: sets the warning handler, clears cached probe results, and masks proxy passwords. */
 export function initProxyReporting(receiver: (text: string) => void): void {
   warn = receiver
   proxies.clear()
   for (const text of configuredProxies()) maskPassword(text)
 }
 
-/** Revealing a secret masks it in all output. Other programs print the proxy URL, even one we cannot parse. */
+/**
+ * `reveal()` registers the password for masking in all output. Other programs print the proxy URL, even one we cannot
+ * parse.
+ */
 export function maskPassword(url: string): void {
   const [, password] = /:(.+)@/.exec(url.replace(/^\w+:\/\//, '')) ?? []
   if (password) for (const form of [password, decode(password)]) new Secret(form).reveal()
@@ -36,7 +39,7 @@ const configuredProxies = (): readonly string[] =>
 
 export const isLoopback = ({ hostname }: URL): boolean => /^((.+\.)?localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
 
-/** Returns an agent that chooses the proxy for each request, or undefined if the environment names none. */
+/** Returns an agent that chooses the proxy for each request, or undefined if no proxy variable is set. */
 export async function createProxyAgent(options: AgentOptions = {}): Promise<Agent | undefined> {
   if (configuredProxies().length === 0) return undefined
   const [base, { HttpProxyAgent }, http, https] = await Promise.all([
@@ -61,7 +64,7 @@ export async function createProxyAgent(options: AgentOptions = {}): Promise<Agen
 export async function findProxy(url: URL): Promise<URL | undefined> {
   const found = isLoopback(url) ? '' : getProxyForUrl(url.href)
   if (found === '') return undefined
-  // The library completes `proxy:3128` with the scheme of the request; curl and Go take http.
+  // The library completes `proxy:3128` with the scheme of the request; curl and Go assume http.
   const text = configuredProxies().includes(found) ? found : found.replace(/^https:/, 'http:')
   if (!proxies.has(text)) proxies.set(text, probeProxy(text))
   return proxies.get(text)
@@ -121,7 +124,7 @@ export class ProxyRefused extends Error {
     // tinyproxy answers a wrong password with 401.
     const isLogin = status === 407 || status === 401
     const login = proxy.username ? 'refuses the user or password' : 'requires a login'
-    super(`the proxy ${proxy.host} ${isLogin ? login : `does not connect to ${host}`} (HTTP ${status})`)
+    super(`the proxy ${proxy.host} ${isLogin ? login : `refused a tunnel to ${host}`} (HTTP ${status})`)
     this.status = status
   }
 }

@@ -71,7 +71,7 @@ describe('a root shell', () => {
   test('gives no answer and accepts no further command if it is killed during one', async () => {
     const one = shell()
     const ended = run(one, 'kill -9 $(cut -d" " -f4 /proc/$PPID/stat); echo half')
-    await expect(ended).rejects.toThrow('its root shell ended by KILL without an answer')
+    await expect(ended).rejects.toThrow("its root shell exited (KILL) without the command's result")
     expect([one.isFree, one.hasEnded]).toEqual([false, true])
   })
 

@@ -30,7 +30,7 @@ export const rootShellCommand = `sh -c ${quote(loop)}`
 
 /**
  * A shell that runs one command after the other. Becoming root is most of the cost of a short command: sudo asks PAM
- * and writes three lines to the journal, and a login shell is started for it. This does it once.
+ * and writes three lines to the journal, and a login shell is started for it. A persistent shell pays that cost once.
  */
 export class RootShell {
   readonly #session: RunningCommand
@@ -51,7 +51,7 @@ export class RootShell {
     session.stdin.write(`${this.#mark}\n`)
   }
 
-  /** Whether it can take a command. */
+  /** Whether the shell can accept a command. */
   get isFree(): boolean {
     return !this.#ended && this.#current === undefined
   }
@@ -83,10 +83,9 @@ export class RootShell {
     this.#current = undefined
     if (status !== undefined) return { code: Number(status) }
     const { code, signal } = await this.#session.ended
-    // Exit status of a refusing sudo, or of a login shell without sudo. Other statuses do not say what happened to the
-    // command.
+    // 1: sudo refused; 127: sudo is not installed. Other statuses do not say what happened to the command.
     if (code === 1 || code === 127) return { code }
-    throw this.#broken(`its root shell ended by ${signal ?? `status ${code}`} without an answer`)
+    throw this.#broken(`its root shell exited (${signal ?? `status ${code}`}) without the command's result`)
   }
 
   close(): void {

@@ -13,7 +13,7 @@ export interface RunningCommand {
   readonly ended: Promise<{ readonly code: number | null; readonly signal?: string }>
   /** Sends TERM. */
   terminate(): void
-  /** Stops waiting for it. */
+  /** Stops waiting for the command. */
   abandon(): void
 }
 
@@ -109,11 +109,12 @@ export const withTimeLimit = (command: string, seconds: number): string =>
 export const timeoutExitStatus = 124
 
 /**
- * Runs a simple command as root for another login user. Never asks for a password, because there is no input for one.
+ * Runs a simple command as root for another login user. Never asks for a password, because there is no way to enter
+ * one.
  */
 export const asRoot = (simpleCommand: string): string => `sudo -n -H -- ${simpleCommand}`
 
-/** Throws `no-sudo` if a result is sudo's own refusal, with status 1, or that of a login shell without sudo, with 127. */
+/** Throws `no-sudo` if sudo refused (status 1) or is not installed (status 127). */
 export function throwIfSudoRefused(result: ExecResult, host: string, user: string): void {
   if (result.code !== 1 && result.code !== 127) return
   const refusal = result.stdout.length === 0 && findSudoRefusal(result.stderr)
@@ -147,7 +148,7 @@ class OutputTail {
   }
 }
 
-/** Passes on complete lines as they arrive; `end` returns the rest without a newline. Overlong lines are split. */
+/** Emits complete lines as they arrive; `end` emits an unterminated last line. Overlong lines are split. */
 class LineReader {
   readonly #onLine: (line: string) => void
   readonly #decoder = new StringDecoder('utf8')

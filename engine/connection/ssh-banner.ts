@@ -3,7 +3,7 @@ import { createConnection } from 'node:net'
 import { notYet, pollUntil } from '../process/poll.ts'
 import { unlessAborted } from './failures.ts'
 
-/** Tries once whether an SSH server sends its banner within `limitMs`. */
+/** Checks once whether an SSH server sends its banner within `limitMs`. */
 export async function sendsSshBanner(address: string, port: number, limitMs: number): Promise<boolean> {
   const socket = createConnection({ host: address, port })
   const signal = AbortSignal.timeout(limitMs)

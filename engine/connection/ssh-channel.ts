@@ -34,7 +34,7 @@ export async function startRemoteCommand(
   }
 }
 
-/** Whether fish and csh parse it as sh does: within single quotes, they differ in `\`, `!` and line breaks. */
+/** Whether fish and csh parse the command as sh does: within single quotes, they differ in `\`, `!` and line breaks. */
 const isPortable = (command: string): boolean => !/[\\!\n]/.test(command)
 
 /** Runs its arguments, joined by line breaks. A new sh sets IFS to a space, a tab and a line break. */
@@ -48,7 +48,7 @@ function quoteForLoginShell(command: string): string {
 }
 
 /**
- * Whether the host refused a session because of MaxSessions. It may not have noticed yet that an earlier one has ended.
+ * Whether the host refused a session because of MaxSessions. sshd may still be counting a session that has ended.
  */
 export const isRefusedSession = (error: unknown): boolean =>
   error === noSession || (error instanceof Error && error.message.startsWith('(SSH) Channel open failure'))
@@ -113,7 +113,7 @@ export class SshLink {
     client.on('close', () => this.#markLost('the connection broke'))
   }
 
-  /** Returns the error of a lost connection, or of a command that has to be treated like one. */
+  /** Returns the error that broke the connection, if any; otherwise a new `unreachable` error with this cause. */
   connectionError(cause: string): Error {
     return this.#lost ?? unreachable(this.host, cause)
   }

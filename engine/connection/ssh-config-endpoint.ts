@@ -6,9 +6,9 @@ import { type ConfigValue, type ConfigValues, type Keyword, lastJump, type SshCo
 import { expand, expandAll, expandPath, sshConfigError, type Tokens } from './ssh-config-paths.ts'
 import { type JumpHost, readJump, readProxyCommand } from './ssh-jump.ts'
 
-/** Login settings from elsewhere, which override ssh_config. */
+/** Explicit login settings, which override ssh_config. */
 export interface LoginOverrides {
-  /** The name as for ssh: an address, or a name that a `Host` line matches. */
+  /** The destination as passed to ssh: an address, or a name that a `Host` line matches. */
   readonly host: string
   readonly port?: number | undefined
   readonly user?: string | undefined
@@ -33,9 +33,9 @@ const keyNames = ['id_rsa', 'id_ecdsa', 'id_ed25519']
 const systemKnownHosts = ['/etc/ssh/ssh_known_hosts', '/etc/ssh/ssh_known_hosts2']
 
 /**
- * Returns how `ssh HOST` would log in. Explicit settings take precedence over ssh_config, if there is one, and that
- * over ssh's defaults. `user` is the default login user of the host; on jump hosts it is the
- * local user. StrictHostKeyChecking is ignored: host keys are always verified. Throws `ssh-config-invalid` (exit 64).
+ * Returns how `ssh HOST` would log in. Precedence: explicit settings, then ssh_config, then ssh's defaults. `user` is
+ * the default login user of the host; on jump hosts it is the local user. StrictHostKeyChecking is ignored: host keys
+ * are always verified. Throws `ssh-config-invalid` (exit 64).
  */
 export const endpointOf = (explicit: LoginOverrides, config: SshConfig | undefined, user: string): SshEndpoint =>
   resolve(explicit, { config, user, keys: [], downstreamHosts: [] })

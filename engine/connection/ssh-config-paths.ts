@@ -81,8 +81,8 @@ export function readLines(path: string, skipPermissionCheck: boolean): readonly 
     file = openSync(path, 'r')
     const { uid, mode, size } = fstatSync(file)
     if (size > 16 * 2 ** 20) throw sshConfigError(shown, 'the file has more than 16 MiB')
-    // Debian's ssh accepts files that the user's own group may write to, other builds do not: accept what works with
-    // one of them.
+    // Debian's ssh accepts files that the user's own group may write to, other builds do not: follow the more lenient
+    // rule.
     if (!skipPermissionCheck && ((uid !== 0 && uid !== process.getuid?.()) || (mode & 0o002) !== 0))
       throw sshConfigError(
         shown,
@@ -128,7 +128,7 @@ export function expandAll(text: string, tokens: Partial<Tokens>, place: string):
   return text.replace(/%(.?)|\$\{([^}]*)\}/g, (_, token: string | undefined, name: string) => {
     if (token !== undefined) return tokenOf(known, token, place)
     const value = process.env[name]
-    if (value === undefined) throw sshConfigError(place, `the environment has no ${name}`)
+    if (value === undefined) throw sshConfigError(place, `the environment variable ${name} is not set`)
     return value
   })
 }

@@ -111,7 +111,7 @@ it('includes files by the name of the host and by a variable', () => {
   const file = write(`Host web\n  HostName db.lan\n  User ann\n  Include \${CONFIGS}/for-%h-%r\n`)
   expect(new SshConfig(file).valuesFor('web', { fallback: 'root' }).get('port')?.[0]?.words).toEqual(['2201'])
   vi.unstubAllEnvs()
-  expect(() => new SshConfig(file).valuesFor('web', { fallback: 'root' })).toThrow('the environment has no CONFIGS')
+  expect(() => new SshConfig(file).valuesFor('web', { fallback: 'root' })).toThrow('CONFIGS is not set')
   expect(new SshConfig(file).valuesFor('other', { fallback: 'root' }).size).toBe(0)
 })
 

@@ -32,7 +32,7 @@ export function matchesSome(patterns: readonly string[], text: string, flags = '
   return matched
 }
 
-/** Supported keywords. The first value of each counts; key files add up. */
+/** Supported keywords. The first value of each wins, except that IdentityFile values accumulate. */
 const supportedKeywords = [
   'hostname',
   'user',
@@ -67,7 +67,7 @@ const maxIdentityFiles = 100
 export class SshConfig {
   readonly #files: readonly Source[]
   readonly #lines = new Map<string, readonly ConfigLine[] | undefined>()
-  /** Patterns of keywords that may be unknown, from all files read so far. */
+  /** IgnoreUnknown patterns from all files read so far. */
   readonly #ignored: string[] = []
 
   constructor(file?: string) {
@@ -82,8 +82,8 @@ export class SshConfig {
   }
 
   /**
-   * Returns the values for `ssh HOST`, without expanding tokens. `user` and `port` are set elsewhere, `fallback` is the
-   * default user: `Match user` tests either. Throws `ssh-config-invalid` (exit 64) for a line that is not supported.
+   * Returns the values for `ssh HOST`, without expanding tokens. `user` and `port` are explicit overrides; `Match user`
+   * tests `fallback` if no user is set. Throws `ssh-config-invalid` (exit 64) for a line that is not supported.
    */
   valuesFor(host: string, { user, port, fallback }: LoginOverrides): ConfigValues {
     const query = { host, originalHost: host, user, port, fallback }
@@ -118,7 +118,7 @@ export class SshConfig {
         state.askedForFinal ||= asksForFinal(line)
         active = enclosing && both(enclosing, matchLine(line, subjectOf(state)))
       } else if (line.keyword === 'include') {
-        if (depth >= maxIncludeDepth) throw sshConfigError(line.place, 'too many files that include each other')
+        if (depth >= maxIncludeDepth) throw sshConfigError(line.place, 'Include is nested too deeply')
         for (const file of includedBy(line, folder, active, state))
           this.#evaluate({ path: file, folder, skipPermissionCheck: false }, active, state, depth + 1)
       } else if (active !== false) storeValue(line, active, state)
@@ -130,7 +130,7 @@ interface Source {
   readonly path: string
   /** Folder of relative paths in Include. */
   readonly folder: string
-  /** Others may write to it: the user has named it explicitly, or it is the system's. */
+  /** Accept the file even if others can write to it: true for an explicitly selected file and the system-wide one. */
   readonly skipPermissionCheck: boolean
 }
 
@@ -223,13 +223,13 @@ function storeValue({ keyword, words, place }: ConfigLine, active: Matched, stat
     throw sshConfigError(
       place,
       `whether ${known} applies to ${state.host} depends on a command or a network, which only ssh itself checks`,
-      'Set the same in the inventory and `sshConfig: none` under `static:`, or set a file without this `Match` there.',
+      'Under `static:`, set `sshConfig` to a file without this `Match`, or to `none` and configure the login there.',
     )
   }
   state.values.set(known, [...(before ?? []), { words, place }])
 }
 
-/** Of ProxyJump and ProxyCommand, the first one counts. */
+/** ProxyJump and ProxyCommand exclude each other: whichever comes first wins. */
 const hasOtherProxy = (keyword: Keyword, { values }: ParseState): boolean =>
   (keyword === 'proxyjump' && values.has('proxycommand')) || (keyword === 'proxycommand' && values.has('proxyjump'))
 
@@ -258,7 +258,7 @@ function matchLine({ words, place }: ConfigLine, subject: MatchSubject): Matched
     const name = word.replace(/^!/, '').toLowerCase()
     if (name === 'all') {
       if (seen > 1 || argument !== undefined)
-        throw sshConfigError(place, '`all` of Match cannot be combined with others')
+        throw sshConfigError(place, '`Match all` cannot be combined with other criteria')
       return negated ? false : matched
     }
     let one: Matched
@@ -305,7 +305,7 @@ const maxTypos = 2
 const obsolete = /2$/
 
 /**
- * Refuses a keyword that is a misspelt one of `keywords`: ssh would refuse it, and ignoring it could send a login to
+ * Refuses a misspelling of one of `keywords`: ssh would refuse it, and ignoring it could send a login to
  * the wrong host. Other keywords may be from any version of ssh. As ssh does, it checks lines for other hosts, too;
  * patterns of IgnoreUnknown are added to `ignored`. Throws `ssh-config-invalid` (exit 64).
  */

@@ -79,7 +79,7 @@ export async function dial(host: string, endpoint: SshEndpoint, options: DialOpt
 
 /** The host accepted none of the keys. */
 class LoginRefused extends Error {
-  /** Number of keys that it allowed, if it closed the connection before it had seen all of them. */
+  /** Number of keys that the host allowed, if it closed the connection before it had seen all of them. */
   readonly keysTried: number | undefined
   /** The host accepted a key of the agent, which then did not sign. */
   readonly signFailure: string | undefined
@@ -154,7 +154,7 @@ async function logIn(
     const { signFailure } = limit
     // A retry would prompt the user again.
     if (level === 'client-authentication' || signFailure) throw new LoginRefused(undefined, signFailure)
-    // A host that allows no more keys (MaxAuthTries) ends like this: sshd says so, others just close the connection.
+    // When MaxAuthTries is exceeded, OpenSSH says so; other servers just close the connection.
     // Trying again would not help.
     if (/too many authentication failures/i.test(message) || (keysTried > 1 && message === hungUp))
       throw new LoginRefused(keysTried > methods.length ? undefined : keysTried, undefined)
@@ -362,7 +362,7 @@ async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refusa
     const ordinary = `ssh-keygen -t ed25519 -f ${file} && ssh-copy-id -f -i ${file} -p ${port} ${user}@${address}`
     failure.cause = `andamio cannot use ${unsupported.join(', or ')}; ${failure.cause}`
     if (!refused.locked)
-      failure.next = `If ssh logs in with that, let it add an ordinary key, and set it as \`key\` in the inventory:\n${ordinary}`
+      failure.next = `If ssh can log in, add an ordinary key, and set it as \`key\` in the inventory:\n${ordinary}`
   }
   return new AbortError(new AndamioError(failure, exitCode.unreachable))
 }
@@ -403,9 +403,9 @@ function adviseOnKeys(host: string, user: string, keysTried: number | undefined,
   if (locked) return `Unlock the key first: ssh-add ${locked}`
   const file = 'IdentityFile in ~/.ssh/config'
   if (keysTried !== undefined)
-    return `Name the right key: as \`key\` in the inventory, or as ${file} with \`IdentitiesOnly yes\`.`
+    return `Set the correct key: as \`key\` in the inventory, or as ${file} with \`IdentitiesOnly yes\`.`
   const name = isJumpHost(host)
-    ? `name its user as \`jump: [USER@HOST]\` in the inventory, and its key as ${file}`
-    : 'name the right key in the inventory'
+    ? `set the jump host's user as \`jump: [USER@HOST]\` in the inventory, and its key as ${file}`
+    : 'set the correct key in the inventory'
   return `Add the public key to ~${user}/.ssh/authorized_keys on ${host}, or ${name}.`
 }

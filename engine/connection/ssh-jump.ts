@@ -26,13 +26,13 @@ export interface ProxyCommand {
   readonly jump: string
   /** Key files for the jump host. */
   readonly keys: readonly string[]
-  /** Port of the host behind it, if the command has a number in place of `%p`. */
+  /** Port of the target host, if the command has a number in place of `%p`. */
   readonly port?: number
 }
 
 const keywords: Readonly<Record<string, string>> = { l: 'user', p: 'port', i: 'identityfile', W: 'forward' }
 
-/** Options that do not change where the connection leads. Host keys are verified whatever they say. */
+/** Options that do not change the destination. Host keys are verified regardless of these options. */
 const irrelevant =
   /^(stricthostkeychecking|userknownhostsfile|checkhostip|identitiesonly|batchmode|loglevel|compression|tcpkeepalive|preferredauthentications|(control|connect|serveralive|forward)\w+|\w+authentication)$/
 

@@ -47,8 +47,9 @@ export class KeyRing {
 
   /**
    * Collects the keys for a host. Keys of the agent that belong to one of the host's key files come first, because sshd
-   * counts every key and closes the connection after the sixth (MaxAuthTries). Then the agent's others, then files, as
-   * in `pubkey_prepare` of OpenSSH's sshconnect2.c; but files that the inventory sets come before the agent's others.
+   * counts every key and closes the connection after the sixth (MaxAuthTries). Then the agent's other keys, then files,
+   * as in `pubkey_prepare` of OpenSSH's sshconnect2.c; but files that the inventory sets come before the agent's other
+   * keys.
    * Does not ask for passphrases.
    */
   async authMethodsFor(endpoint: SshEndpoint): Promise<AuthMethods> {
@@ -210,8 +211,7 @@ const withPublicKey = (file: KeyFile, publicKey: ParsedKey | undefined): KeyFile
   publicKey ? { ...file, publicKey } : file
 
 /**
- * OpenSSH's own format contains the unencrypted public part after the names of cipher and key derivation and its
- * options.
+ * OpenSSH's own format stores the public key unencrypted, after the cipher name, the KDF name and the KDF options.
  */
 function extractPublicKey(content: Buffer): Buffer | undefined {
   const [, base64 = ''] = content.toString('latin1').match(/BEGIN OPENSSH PRIVATE KEY-----([^-]*)/) ?? []
@@ -266,7 +266,7 @@ async function agentOf(endpoint: SshEndpoint): Promise<Agent> {
 
 function identitiesOf(agent: BaseAgent<ParsedKey>): Promise<readonly ParsedKey[]> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('it is silent')), agentSeconds * 1000)
+    const timer = setTimeout(() => reject(new Error('agent timed out')), agentSeconds * 1000)
     agent.getIdentities((error, keys) => {
       clearTimeout(timer)
       if (error) reject(error)

@@ -7,7 +7,7 @@ import { type Files, toLiteral } from './files.ts'
 
 const project = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Returns the playbook that runs the role of `renderAndamio` with the andamio in a folder. */
+/** Returns the playbook that runs the role of `renderAndamio` with the andamio in `checkout`. */
 export const renderPlaybook = (checkout: string): string =>
   `import { playbook } from ${JSON.stringify(join(checkout, 'playbooks/lib/playbook.mjs'))}
 import { work } from './role.mjs'

@@ -6,7 +6,7 @@ import { applyScript, checkScript } from './shell.ts'
 
 /**
  * The lower bound: OpenSSH's own client with one new connection per host, all in parallel, and one script each. No tool
- * that logs in again and checks all of this can be much faster.
+ * that opens new connections and checks the whole workload can be much faster.
  */
 export function renderBareSsh(
   work: Workload,

@@ -7,7 +7,7 @@ import { type Directory, type Mount, mountOptions, type Workload } from '../work
 export const noDifferences = 'all as wished'
 
 /**
- * The lower bound for a check: a careful script for exactly this work, with as few processes as possible. Prints the
+ * The lower bound for a check: a script tailored to this workload, with as few processes as possible. Prints the
  * differences, or `noDifferences`.
  */
 export function checkScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
@@ -48,11 +48,11 @@ export const fstabLine = (mount: Mount): string =>
 export const mountUnitFile = ({ path }: Mount): string =>
   `/etc/systemd/system/${path.slice(1).replaceAll('-', '\\x2d').replaceAll('/', '-')}.mount`
 
-/** Printed with the milliseconds of the one step that every tool leaves to apt. */
+/** Prefix of the line that reports the package installation time; every tool leaves this step to apt. */
 export const aptTimePrefix = 'apt-get took'
 
 /**
- * The lower bound for blank hosts: a careful script for exactly this work, with as few processes as possible and no
+ * The lower bound for blank hosts: a script tailored to this workload, with as few processes as possible and no
  * checks.
  */
 export function applyScript({ packages, directories, files, units, sysctls, mounts }: Workload): string {
