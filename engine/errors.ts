@@ -22,7 +22,7 @@ export type ExitCode = (typeof exitCode)[keyof typeof exitCode]
 export class AndamioError extends Error {
   readonly failure: Failure
   readonly exit: ExitCode
-  /** Printed above the error if it keeps a run from beginning. */
+  /** Printed above the error if the error prevents the run from starting. */
   warnings: readonly UnsentNotice[] = []
 
   constructor(failure: Failure, exit: ExitCode = exitCode.failed, options?: { cause?: unknown }) {
@@ -59,5 +59,5 @@ export const fileUnwritable = (path: string, error: unknown): AndamioError =>
     code: 'file-unwritable',
     message: `${path} cannot be written`,
     cause: (error as Error).message,
-    next: 'Nothing was changed. Name a new file in an existing folder that you may write to.',
+    next: 'Nothing was changed. Choose a new file in an existing, writable folder.',
   })

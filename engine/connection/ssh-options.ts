@@ -10,7 +10,7 @@ const connectTimeoutSeconds = 30
 function loginOptions(endpoint: SshEndpoint): readonly SshOption[] {
   const { identityFiles, identitiesOnly, agent, agentSocket, hostKeyAlias, revokedHostKeys } = endpoint
   const options = {
-    // The other keys of an agent would use up the attempts that sshd allows.
+    // Otherwise the agent's other keys would use up sshd's MaxAuthTries.
     IdentitiesOnly: (identitiesOnly || !agent) && 'yes',
     IdentityAgent: agentSocket && path(agentSocket),
     UserKnownHostsFile: [endpoint.knownHostsFile, ...(endpoint.otherKnownHosts ?? [])].map(path).join(' '),

@@ -19,13 +19,13 @@ import { type DialOptions, dial, jumpHostLabel } from './ssh-dial.ts'
 import { PasswordSudo } from './sudo.ts'
 
 export interface SshOptions extends DialOptions {
-  /** How long to retry a host that refuses or is silent. Default 20. */
+  /** How long to retry a host that refuses the connection or does not respond. Default 20. */
   readonly retrySeconds?: number
   /** Called before every retry, to report what is being waited for. */
   readonly onRetry?: (reason: string) => void
   /** Without it, sudo must not ask for a password. */
   readonly sudoPassword?: Secret | undefined
-  /** Ends the attempts at once, with its reason. */
+  /** Aborts the connection attempts at once, with the signal's reason as the error. */
   readonly signal?: AbortSignal
 }
 
@@ -139,7 +139,7 @@ class SshConnection implements Connection {
         return await this.#startOnce(command, options, left)
       } catch (error) {
         if (!isRefusedSession(error)) throw error
-        if (this.#inFlight === 0 && ++idleRefusals > 10) throw unreachable(this.host, 'its sshd opens no session')
+        if (this.#inFlight === 0 && ++idleRefusals > 10) throw unreachable(this.host, 'sshd refuses to open a session')
         await setTimeout(100)
       }
     }

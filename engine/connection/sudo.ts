@@ -48,7 +48,7 @@ export class PasswordSudo {
       }
     } catch (error) {
       running.abandon()
-      throw error === limit.reason ? this.#refuse(`it did not answer within ${timeoutSeconds} s`) : error
+      throw error === limit.reason ? this.#refuse(`sudo did not answer within ${timeoutSeconds} s`) : error
     }
   }
 
@@ -59,7 +59,7 @@ export class PasswordSudo {
       let hasAnswered = false
       const onEnd = (): void => {
         const output = text.replaceAll(prompt, '')
-        reject(this.#refuse(findSudoRefusal(output) ?? lastLines(output, 1)[0] ?? 'it ended without a message'))
+        reject(this.#refuse(findSudoRefusal(output) ?? lastLines(output, 1)[0] ?? 'sudo exited without a message'))
       }
       const onData = (chunk: Buffer): void => {
         text += chunk.toString('latin1')

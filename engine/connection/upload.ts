@@ -45,7 +45,7 @@ export const keepAttributes: string = sh`copy_attributes() {
 }
 keep_attributes() { [ ! -f "$1" ] || [ -L "$1" ] || copy_attributes -- "$1" "$2"; }`
 
-/** Lists the files to which a secret was written, one a line, so that later runs do not show their text. */
+/** Lists the files to which a secret was written, one per line, so that later runs hide their content. */
 export const secretFiles: string = '/var/lib/andamio/secret-files'
 
 export const markSecretScript = (path: string): string => sh`grep -qsxF -- ${path} ${secretFiles} ||
@@ -59,7 +59,7 @@ const listSecrets = (files: readonly UploadFile[]): string =>
 /** Shell text that runs before a file is written; if it exits, nothing is written. */
 interface UploadGuard {
   readonly script: string
-  /** Time that it may take. */
+  /** Added to the upload's timeout for this script. */
   readonly seconds: number
 }
 
@@ -143,7 +143,7 @@ export function uploadFailed(result: ExecResult, host: string, path: string): An
     code: 'upload-failed',
     message: `${path} could not be written on ${host}`,
     place: `${host}:${path}`,
-    cause: isFull ? 'No space left on device' : (stderr.at(-1) ?? `it ended with status ${result.code}`),
+    cause: isFull ? 'No space left on device' : (stderr.at(-1) ?? `the upload exited with status ${result.code}`),
     stderr,
     next: `${fix} The file at this path is unchanged.`,
   })

@@ -14,7 +14,7 @@ const paths = withShorthand(one => [one], listOf('paths', path).min(1, { error: 
 /** YAML reads 3.10 as 3.1, so only whole numbers may go without quotes. */
 const argument = z
   .custom(value => typeof value === 'string' || typeof value === 'boolean' || Number.isInteger(value), {
-    error: 'a text, such as "3.10" in quotes',
+    error: 'a string, such as "3.10" in quotes',
   })
   .transform(String)
 

@@ -27,17 +27,20 @@ const MAX_CHARACTERS = 1024 * 1024
 const MAX_ALIASES = 100
 const MAX_DEPTH = 40
 const tooDeep = `is nested more than ${MAX_DEPTH} levels deep`
-/** Finding the place of a problem takes time in proportion to the file, so the search ends here. */
+/** Locating a problem takes time proportional to the file's size, so validation stops after this many. */
 const MAX_PROBLEMS = 500
 // Marks text in the lexer's output, which may itself begin with an asterisk.
 const SCALAR_FOLLOWS = '\x1f'
 // Tab and newline are allowed; other control characters would reach terminals, templates and shells.
 const controlCharacter = /[\0-\x08\x0b-\x1f\x7f]/
 
-const secondDocument = { message: 'a second document begins here', next: 'remove the line ---: an inventory is one' }
+const secondDocument = {
+  message: 'a second document begins here',
+  next: 'remove the line ---: an inventory is a single YAML document',
+}
 
 /**
- * A YAML file of plain JSON values, with their places. Problems are collected, so that the user sees all of them at
+ * A YAML file of plain JSON values, with their positions. Problems are collected, so that the user sees all of them at
  * once.
  */
 export class InventoryDocument {
@@ -68,7 +71,7 @@ export class InventoryDocument {
       // The parser recurses, and counts expanded aliases: both limits end in exceptions.
       if (!(error instanceof ReferenceError)) throw this.#fileError(tooDeep)
       const bomb = error.message.startsWith('Excessive')
-      throw this.#fileError(bomb ? 'its aliases expand to too much' : error.message)
+      throw this.#fileError(bomb ? 'its aliases expand to too much data' : error.message)
     }
   }
 
@@ -108,7 +111,7 @@ export class InventoryDocument {
     if (this.#problems.length > 0) throw new InventoryError(this.file, this.#problems)
   }
 
-  /** Returns `file:line:col` of the value at `path`, or of the nearest one around it. */
+  /** Returns `file:line:col` of the value at `path`, or else of its nearest existing parent. */
   placeOf(path: Path, on: 'key' | 'value' = 'value'): string {
     return this.#at(this.#find(path, on).offset)
   }
@@ -234,7 +237,7 @@ export class InventoryDocument {
     this.throwIfAny()
   }
 
-  /** Finds duplicate names in maps. The last one counts, so that the rest can be checked. */
+  /** Reports duplicate keys in maps. The last value wins, so that the rest can be checked. */
   #reportDuplicateKeys(): void {
     visit(this.#document, {
       Map: (_, map, parents) => {
@@ -291,7 +294,7 @@ const unquotedSegment = /^[^.:\s[\]"]*(\[\d+:\d+\][^.:\s[\]"]*)?$/
 const shown = (step: string | number): string => (unquotedSegment.test(`${step}`) ? `${step}` : JSON.stringify(step))
 
 const ansibleAdvice = (file: string): Problem => ({
-  message: 'this is an inventory of Ansible',
+  message: 'this is an Ansible inventory',
   next: `convert it for andamio: ${calledAs('import-ansible')} ${quote(file)} --out my.yaml`,
 })
 
@@ -310,15 +313,15 @@ const formats: readonly (readonly [pattern: RegExp, (file: string) => Problem])[
   [
     /^Host[ \t=]+[^:\n]+$/im,
     () => ({
-      message: 'this is a configuration of ssh',
-      next: 'name its hosts in an inventory for the provider static, with static: { sshConfig: PATH }',
+      message: 'this is an ssh_config file',
+      next: 'list its hosts in an inventory for the provider static, with static: { sshConfig: PATH }',
     }),
   ],
   [
     /^Vagrant\.configure\b/m,
     () => ({
       message: 'this is a Vagrantfile',
-      next: 'name its machines in an inventory for the provider vagrant, with vagrant: { folder: PATH }',
+      next: 'list its machines in an inventory for the provider vagrant, with vagrant: { folder: PATH }',
     }),
   ],
   [

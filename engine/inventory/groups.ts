@@ -30,7 +30,7 @@ export function resolveMembership(
   const cycle = findCycle(declared)
   if (cycle !== undefined) {
     const [group = ''] = cycle
-    document.problem(['groups', group, 'children'], `contains itself: ${cycle.join(' > ')}`, 'take one of them out')
+    document.problem(['groups', group, 'children'], `contains itself: ${cycle.join(' > ')}`, 'remove one child group')
   }
 
   const groupsOf = new Map<string, string[]>()
@@ -186,7 +186,7 @@ function createMatcher(term: string): (name: string) => boolean {
   if (term.startsWith('@'))
     throw unknownLimitError(
       term,
-      `Files are not supported here; give their lines: --limit "$(paste -sd, ${quote(term.slice(1))})"`,
+      `Files are not supported here; pass the file's lines as a list: --limit "$(paste -sd, ${quote(term.slice(1))})"`,
     )
   const source = term.startsWith('~')
     ? term.slice(1)

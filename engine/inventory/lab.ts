@@ -16,7 +16,7 @@ export interface InventoryHost {
 
 /** A number of hosts, or a share of them such as `25%`. */
 type BatchSize = number | string
-/** The size of each batch of a rollout. The last of a list repeats. */
+/** The size of each batch of a rollout. In a list, the last size repeats. */
 export type Serial = BatchSize | readonly BatchSize[]
 export const percentage = /^([1-9]\d?|100)%$/
 
@@ -29,7 +29,7 @@ export interface RoleEntry {
   readonly serial?: Serial | undefined
   /** Names of earlier roles that must have finished on all their hosts. */
   readonly after?: readonly string[] | undefined
-  /** They replace the variables of hosts and groups. */
+  /** Variables of this entry, which override host and group variables. */
   readonly vars?: Readonly<Record<string, Json>> | undefined
   /** Its line in the inventory. */
   readonly place: string
@@ -50,7 +50,7 @@ export interface LabHosts {
   readonly key?: string | undefined
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string
-  /** The command line's options for it; left out if there were none. */
+  /** `--inventory` and `--source` from the command line; undefined if neither was given. */
   readonly asked?: { readonly inventory: string | undefined; readonly source?: 'mirror' | 'upstream' | undefined }
   readonly provider: 'local' | 'static' | 'ec2' | 'vagrant' | 'multipass' | 'docker'
   /** The provider's own settings, validated by its schema. */
@@ -59,7 +59,7 @@ export interface LabHosts {
   readonly source: 'mirror' | 'upstream'
   /** Imported in place of building the mirror. */
   readonly mirror?: MirrorArchive
-  /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
+  /** Whether every loss of data is refused; undefined keeps the lab's stored setting. */
   readonly protect?: boolean
   /** `up` prepares the hosts, and leaves the cluster to the user. */
   readonly manualCluster?: true
@@ -78,7 +78,7 @@ export interface LabHosts {
   readonly vars: Readonly<Record<string, Readonly<Record<string, Json>>>>
 }
 
-/** Name of a lab's files on this machine: its own name, or `lab.ec2` beside another lab of that name. */
+/** Name of a lab's files on this machine: the lab's name, or e.g. `lab.ec2` if another lab shares that name. */
 export const labKey = ({ name, key = name }: Pick<LabHosts, 'name' | 'key'>): string => key
 
 /** The variables of a role, wherever the inventory sets them. `entryRoles` has the role of each entry of `roles:`. */

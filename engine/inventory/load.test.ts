@@ -48,8 +48,8 @@ describe('loading', () => {
 
   it.each([
     ['statik', 'inventory-not-found', 'did you mean static?'],
-    ['./gone.yaml', 'inventory-not-found', 'Check the path, or use one that comes with the project: '],
-    ['gone.txt', 'inventory-not-found', 'Check the path, or use one that comes with the project: '],
+    ['./gone.yaml', 'inventory-not-found', 'Check the path, or use a built-in inventory: '],
+    ['gone.txt', 'inventory-not-found', 'Check the path, or use a built-in inventory: '],
   ])('refuses %s', async (name, code, next) => {
     await expect(load(name)).rejects.toMatchObject({ exit: 64, failure: { code, next: expect.stringContaining(next) } })
   })

@@ -20,7 +20,7 @@ export type LoadOptions = OpenOptions & ParseOptions
 
 export interface InventoryFile {
   readonly text: string
-  /** Validates it and selects its hosts. Throws one usage error (exit 64) with all problems. */
+  /** Validates the inventory and selects its hosts. Throws one usage error (exit 64) with all problems. */
   parse(options: ParseOptions): LabHosts
 }
 
@@ -56,7 +56,7 @@ async function throwReadError(
   { builtinFolder, cwd, namedBy: place = '--inventory' }: OpenOptions,
 ): Promise<never> {
   const names = (await listInventoryFiles(builtinFolder)).map(file => file.replace(inventoryExtension, ''))
-  const builtinAdvice = `use one that comes with the project: ${names.join(', ')}`
+  const builtinAdvice = `use a built-in inventory: ${names.join(', ')}`
   if (error.code === 'EISDIR') {
     throw usageError({
       code: 'inventory-unreadable',
@@ -96,12 +96,12 @@ const listInventoryFiles = async (folder: string): Promise<readonly string[]> =>
     .map(({ name }) => name)
     .sort()
 
-/** Returns advice for a folder; an Ansible inventory is recognized by the folders with variables beside its hosts. */
+/** Returns advice for a folder; an Ansible inventory is recognized by group_vars, host_vars or an .ini file. */
 async function adviceForFolder(given: string, cwd: string, otherwise: string): Promise<string> {
   const folder = resolve(cwd, given)
   const all = await readdir(folder).catch(() => [])
   if (all.some(name => /^(group_vars|host_vars|.*\.ini)$/.test(name)))
-    return `It is an inventory of Ansible. Convert it for andamio: ${calledAs('import-ansible')} ${quote(given)} --out my.yaml`
+    return `It is an Ansible inventory. Convert it: ${calledAs('import-ansible')} ${quote(given)} --out my.yaml`
   const [first, ...others] = await listInventoryFiles(folder)
   if (first === undefined) return `Give a file, or ${otherwise}`
   const more = others.length > 0 ? `; there are also ${others.slice(0, 5).join(', ')}` : ''

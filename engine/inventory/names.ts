@@ -1,5 +1,5 @@
 /**
- * Rule for names, which are used in templates, shells, file names and DNS. The strictest of these applies here, so that
+ * Rule for names, which are used in templates, shells, file names and DNS. The strictest syntax applies here, so that
  * no later code has to check them.
  */
 export interface NameRule {
@@ -54,7 +54,7 @@ export function expandRange(text: string): readonly string[] | string {
   return steps.flatMap(step => rest.map(end => `${before}${step}${end}`))
 }
 
-/** The lower limit for new hosts is checked for the lab as a whole. */
+/** The smaller limit for hosts that andamio creates, `MAX_HOSTS`, is checked for the lab as a whole. */
 const tooMany = `more than ${MAX_STATIC_HOSTS} hosts`
 
 function listRangeValues(range: string): readonly string[] | string {

@@ -44,7 +44,7 @@ export function refuseUnknownRoles(overrides: readonly Override[], roleVars: Rol
     })
 }
 
-/** Returns the lab with the overrides of known roles. Throws a usage error for a variable that cannot take its value. */
+/** Returns the lab with the overrides of known roles. Throws a usage error for an invalid variable or value. */
 export function applyOverrides(lab: LabHosts, overrides: readonly Override[], options: VarsOptions): LabHosts {
   const layers = overrides
     .filter(({ role }) => Object.hasOwn(options.roleVars, role))
@@ -73,10 +73,10 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
     allVarsOf(lab, role, options.entryRoles).some(vars => secretsIn(vars[name] ?? null).length > 0)
   if (isSecret && secretsIn(value).length === 0)
     throw usageError({
-      message: `${place}: this variable has a secret`,
+      message: `${place}: this variable holds a secret`,
       place,
-      cause: "a command line shows in the list of processes, in the shell's history and in saved plans",
-      next: 'Change it in its file, with andamio secrets edit.',
+      cause: "a command line is visible in the process list, in the shell's history and in saved plans",
+      next: 'Change the secret in its encrypted file, with andamio secrets edit.',
     })
   checkRoleVars(role, { [name]: value }, options, {
     problem(_, message, next = 'Correct the value.') {

@@ -134,7 +134,7 @@ describe('an inventory', () => {
     [
       'a cycle',
       lab.replace('workers: { vars', 'workers: { children: [cluster], vars'),
-      ['lab.yaml:9:24 groups.cluster.children: contains itself: cluster > workers > cluster (take one of them out)'],
+      ['lab.yaml:9:24 groups.cluster.children: contains itself: cluster > workers > cluster (remove one child group)'],
     ],
     [
       'an unknown role',
@@ -322,7 +322,7 @@ hosts:
   a[1:3]: { memory: 1G, cpus: 1, userData: a.yaml${image} }
 `
     expect(reportOf(host(''))).toEqual([
-      'lab.yaml:4:34 hosts.a[1:3].userData: nothing would read it (user data is for cloud-init: add `image: cloud`)',
+      'lab.yaml:4:34 hosts.a[1:3].userData: is ignored by this image (user data is for cloud-init: add `image: cloud`)',
     ])
     expect(reportOf(host(', image: cloud'))).toEqual([])
   })

@@ -10,15 +10,15 @@ import { type ParsedValues, parseValues } from './schema.ts'
 import { findTypoInKey } from './typos.ts'
 import { checkRoleVars, checkVars, mergeVars, sourceAt, type VarsOptions } from './variables.ts'
 
-/** A variable of a role, for a problem with its value. */
+/** Identifies the role variable that a problem is about. */
 export interface VariableRef {
   readonly role: string
   readonly variable: string
 }
 
 /**
- * Reports a problem with a host, at its line; without a host, with `hosts` as a whole; or with something else, at its
- * path. For a field or a variable, the place is the line that sets it: at the host, its groups or for the whole lab; or
+ * Reports a problem. The first argument is a host name, a path in the inventory, or undefined for `hosts` as a whole.
+ * With `at`, the problem points to the line that sets that field or variable (for the host, a group or the lab), or to
  * the host's name if it is not set.
  */
 export type ReportInventoryProblem = (
@@ -127,7 +127,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     try {
       options.needs?.(lab, createProblemReporter(document, entries, { ...lab, settings: written }, inventory.groups))
     } catch (error) {
-      // Report the inventory's own problems completely, before those of a file beside it.
+      // Report the inventory's own problems completely, before an error in another file.
       document.throwIfAny()
       throw error
     }
@@ -295,6 +295,6 @@ function refuseUnreadUserData(document: InventoryDocument, entries: ReadonlyMap<
   })
   for (const written of new Set(unread.map(({ writtenAs }) => writtenAs))) {
     const path = ['hosts', written, 'userData']
-    document.problem(path, 'nothing would read it', 'user data is for cloud-init: add `image: cloud`', 'key')
+    document.problem(path, 'is ignored by this image', 'user data is for cloud-init: add `image: cloud`', 'key')
   }
 }

@@ -64,7 +64,7 @@ const user = matching('a login name', loginName)
 /** A path on this machine; the provider resolves `~/` and relative ones. */
 const file = matching('a path', /^(?!-)[^\n\t]{1,1024}$/)
 const identifier = matching(
-  'a name of letters, digits, dots and hyphens, in quotes where it is a number',
+  'a name of letters, digits, dots and hyphens, in quotes if it is a number',
   /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/,
 )
 const box = matching(
@@ -85,7 +85,7 @@ const jump = listOf(
 )
 
 const passwordSource = 'ask, or a file such as ~/.sudo-password or secrets.age#sudo'
-/** A secret may also be named as in a variable. */
+/** Also accepts `{ secret: FILE.age#NAME }`, as variables do. */
 const sudoPassword = z.union(
   [
     matching(passwordSource, /^ask$|^[~.]*\/.|\.age#./),
@@ -107,7 +107,7 @@ const login = {
 }
 
 const expectedImage = 'the name of an image such as registry.example/host:12'
-const expectedPorts = 'ports such as "8080:30080": one of the machine that runs the containers, and one of the host'
+const expectedPorts = 'ports such as "8080:30080": a port on the machine that runs the containers, then a lab host port'
 
 /**
  * Fields of each provider: its own settings, under its name, and fields of every host. Others are refused, so that a
@@ -169,15 +169,15 @@ export const providerFields = {
       hostKeys: oneOf(['delivered', 'console']).optional(),
       /** Existing jump hosts: then the lab's hosts have no public address. */
       jump: jump.optional(),
-      hours: integer('hours after which the hosts end themselves', 1, 720).optional(),
-      /** Higher prices are refused. */
+      hours: integer('hours after which the hosts shut down', 1, 720).optional(),
+      /** Maximum price in USD per hour; a more expensive lab is refused. */
       mostPerHour: usd.optional(),
-      /** The account is a Learner Lab of AWS Academy, whose limits are checked first. */
+      /** The account is an AWS Academy Learner Lab, whose limits are checked first. */
       academy: yesOrNo.optional(),
     },
     host: {
       type: identifier,
-      /** Types to use if AWS has no capacity for the first. */
+      /** Types to use if AWS has no capacity for `type`. */
       otherTypes: listOf('types such as t3a.medium', identifier).optional(),
       disk: memory.optional(),
     },
@@ -211,7 +211,7 @@ export const providerFields = {
   },
   docker: {
     settings: {
-      /** Default: docker, or podman if it is the only one. */
+      /** Default: docker, or podman if docker is not installed. */
       engine: oneOf(['docker', 'podman']).optional(),
       /** Image of the hosts; by default built from our Dockerfile. */
       image: z
@@ -223,7 +223,7 @@ export const providerFields = {
     host: {
       memory: memory.optional(),
       cpus: cpus.optional(),
-      /** Ports for other programs of the operator, such as a browser. */
+      /** Ports to publish for the operator's other programs, such as a browser. */
       publish: listOf(expectedPorts, matching(expectedPorts, /^[1-9]\d{0,4}:[1-9]\d{0,4}$/)).optional(),
     },
   },

@@ -28,7 +28,7 @@ export const rolesField = listOf(
   z.preprocess(role => (typeof role === 'string' ? { role } : role), entry),
 ).optional()
 
-/** Returns the entries with their places. Without the key there are none; an invalid one was reported before. */
+/** Returns the entries with their positions: undefined without `roles:`, empty if it is invalid (already reported). */
 export function roleEntries(document: InventoryDocument): readonly RoleEntry[] | undefined {
   const { data, success } = rolesField.safeParse((document.value as { readonly roles?: unknown }).roles)
   return success ? data?.map((entry, index) => ({ ...entry, place: document.placeOf(['roles', index, 'role']) })) : []
@@ -67,8 +67,8 @@ export function checkRoleOrder(
       else
         document.problem(
           at,
-          `${names[index]} cannot wait for ${name}, which is not played before it`,
-          'an entry waits for those above it, or of an earlier stage: change the order, or remove this wait',
+          `${names[index]} cannot wait for ${name}, which does not run before it`,
+          '`after` may list only roles above this entry or in an earlier stage: change the order, or edit `after`',
         )
     }
     earlier.add(names[index])

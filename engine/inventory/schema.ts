@@ -43,7 +43,7 @@ export function schemaFor(provider: ProviderName | undefined) {
     vars: vars.default({}),
     ...(host as z.ZodRawShape),
   }
-  const what = 'what the host is, such as { groups: [workers] }'
+  const what = 'host settings, such as { groups: [workers] }'
   return strictObject('an inventory: lab, provider, hosts ...', {
     lab: name,
     provider: provider ? oneOf(providerNames) : z.unknown(),
@@ -56,7 +56,7 @@ export function schemaFor(provider: ProviderName | undefined) {
     groups: z
       .record(
         text,
-        strictObject('what the group holds, such as { children: [workers] }', {
+        strictObject('group settings, such as { children: [workers] }', {
           children: listOf('groups', text).default([]),
           vars: vars.default({}),
         }),
@@ -65,9 +65,9 @@ export function schemaFor(provider: ProviderName | undefined) {
       .default({}),
     vars: vars.default({}),
     roles: rolesField,
-    default: z.literal(true, { error: 'true, or no such key' }).optional(),
+    default: z.literal(true, { error: 'true (or omit the key)' }).optional(),
     protect: z.boolean({ error: 'true or false' }).optional(),
-    manualCluster: z.literal(true, { error: 'true, or no such key' }).optional(),
+    manualCluster: z.literal(true, { error: 'true (or omit the key)' }).optional(),
     apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),
   })
@@ -76,7 +76,7 @@ export function schemaFor(provider: ProviderName | undefined) {
 export type ParsedValues = Omit<z.infer<ReturnType<typeof schemaFor>>, 'provider'>
 
 /**
- * Returns the document's values with their types and defaults; if they do not fit, the readable part of them. The
+ * Returns the document's values with their types and defaults; if validation fails, only the readable part. The
  * caller continues its checks, then makes the document throw all problems.
  */
 export function parseValues(
@@ -92,7 +92,7 @@ export function parseValues(
   }
   const given = (value as { provider?: unknown }).provider
   const provider = providerOf(document, given, available)
-  // Validate with the provider that was probably meant, to report other problems along with its name.
+  // Validate with the provider that was probably meant, to report other problems along with the misspelled name.
   const result = schemaFor(provider).safeParse({ ...(value as object), provider })
   if (result.success) return { provider, inventory: result.data }
   for (const issue of result.error.issues) reportIssue(document, issue)
@@ -149,7 +149,7 @@ export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue
   document.problem(path, message, next)
 }
 
-/** Explains a value of another type if the intention is clear. */
+/** Explains a value of the wrong type if the intention is clear. */
 function explainValue(got: unknown, issue: z.core.$ZodIssue): (Pick<Typo, 'message'> & { next?: string }) | undefined {
   const expected = issue.code === 'invalid_type' ? issue.expected : ''
   const message = `expected ${issue.message}, got ${describeValue(got)}`

@@ -12,7 +12,7 @@ export function decodeTextFile(bytes: Uint8Array): string {
     new TextDecoder(encodingOf(bytes))
       .decode(bytes)
       .replace(/\r\n?/g, '\n')
-      // Joined files have a byte-order mark at the start of each, and DOS programs end a file with Ctrl-Z.
+      // Concatenated files have a byte-order mark at the start of each, and DOS programs end a file with Ctrl-Z.
       .replace(/^\uFEFF/gm, '')
       .replace(/\x1A$/, '')
       .replace(openingFence, '$1')
@@ -31,7 +31,7 @@ function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16
   return 'utf-8'
 }
 
-/** Shortens a path for people: relative if it is in the current folder, else as it was given. */
+/** Shortens a path for display: relative if it is in the current folder, else as it was given. */
 export function displayPath(given: string, cwd: string): string {
   const relativePath = relative(cwd, resolve(cwd, given))
   const isOutside =

@@ -71,7 +71,7 @@ it.each([
     host('cp: { address: 192.0.2.1, groups: [control_plane] }'),
     /\(such as control-plane\)$/,
   ],
-  ['a no-break space', host('cp: { address:\u00A0192.0.2.1 }'), /there is a space of another kind \(U\+00A0\) here/],
+  ['a no-break space', host('cp: { address:\u00A0192.0.2.1 }'), /there is a non-ASCII space \(U\+00A0\) here/],
   ['a no-break space at the top', host('cp: {}').replace('lab: ', 'lab:\u00A0'), /^1:5 : .*\(U\+00A0\) here/],
   [
     'typographic quotation marks',

@@ -3,7 +3,7 @@ import { providerFields } from './provider-fields.ts'
 
 /** The likely mistake behind an error of the parser or the schema. */
 export interface Typo extends Problem {
-  /** Its place in the text, if it differs from the error's. */
+  /** The typo's offset in the text, if it differs from the error's. */
   readonly offset?: number
 }
 
@@ -24,7 +24,7 @@ const ansibleNames: Readonly<Record<string, string>> = {
 }
 
 const lookalikes: readonly (readonly [RegExp, string, string])[] = [
-  [/[\u00A0\u2000-\u200A\u202F\u205F\u3000]/, 'a space of another kind', 'replace it by an ordinary space'],
+  [/[\u00A0\u2000-\u200A\u202F\u205F\u3000]/, 'a non-ASCII space', 'replace it by an ordinary space'],
   [/[\u200B-\u200F\u2060\uFEFF\u00AD]/, 'an invisible character', 'remove it, or type the line again'],
   [/[\u2018-\u201F\u00AB\u00BB]/, 'a typographic quotation mark', 'replace it by " or leave it out'],
   [/[\u2010-\u2015\u2212]/, 'a typographic dash', 'replace it by an ordinary hyphen'],
@@ -55,7 +55,7 @@ export function findTypoInKey(key: string, known: readonly string[] = []): Typo 
   return field && known.includes(field) ? { message: 'unknown key', next: `it is called ${field} here` } : undefined
 }
 
-/** Explains a text in place of a map: `cp w1` for two lines without their colons. */
+/** Explains a string where a map was expected: `cp w1` for two lines without their colons. */
 export function findTypoInMap(text: string): Typo | undefined {
   const names = text.split(/\s+/)
   if (/[:=]/.test(text)) return findTypoInKey(text)

@@ -13,13 +13,13 @@ type DefaultValue = Json | AddressesOf | Secret
  * Names that users may look for among a role's variables, but that are set elsewhere: `{ role: { name: 'where' } }`.
  */
 export type SetElsewhere = Readonly<Record<string, Readonly<Record<string, string>>>>
-/** Known variables, and a receiver of warnings about possible typos. */
+/** Known variables, and a callback for warnings about possible typos. */
 export interface VarsOptions {
   readonly roleVars: RoleVars
   readonly setElsewhere?: SetElsewhere
   /** Name of the role of each entry of `roles:`, once these are loaded. */
   readonly entryRoles?: readonly string[] | undefined
-  /** Roles whose variables may name a secret. Built-in roles would take it for text. */
+  /** Roles whose variables may reference a secret. Built-in roles would treat the secret as text. */
   readonly secretRoles?: readonly string[]
   readonly warn?: (text: string) => void
 }
@@ -84,7 +84,7 @@ export function checkRoleVars(
       continue
     }
     if (!secretRoles.includes(role) && secretsIn(value).length > 0) {
-      problem([name], `${role} takes no secret`, 'only variables of your own roles can name one')
+      problem([name], `${role} takes no secret`, 'only variables of your own roles can reference a secret')
       continue
     }
     for (const text of secretRoles.includes(role) ? listStrings(value, known[name], [name]) : []) {
@@ -130,7 +130,7 @@ export interface SecretName {
   readonly name: string
 }
 
-const secretForm = 'a secret is named as { secret: FILE.age#NAME }'
+const secretForm = 'reference a secret as { secret: FILE.age#NAME }'
 
 function parseSecretRef(value: Json): SecretName | undefined {
   const written = isMap(value) && Object.keys(value).length === 1 ? value.secret : undefined

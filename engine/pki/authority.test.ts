@@ -94,7 +94,7 @@ test('says why a certificate must be renewed', async () => {
   expect(why({}, 266)).toContain('it expires on')
   expect(why({ certificate: 'garbage' })).toBe('it cannot be read')
   expect(why({ key: await readFile(join(folder, 'pki', 'ca.key'), 'utf8') })).toBe('it does not match its key')
-  expect(why({ certificate: (await createCaCertificate('x', 9)).certificate })).toBe('another authority signed it')
+  expect(why({ certificate: (await createCaCertificate('x', 9)).certificate })).toBe('another CA signed it')
 })
 
 test('a certificate may have a shorter validity, and is kept until a month before it expires', async () => {

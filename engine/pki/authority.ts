@@ -20,7 +20,7 @@ export interface CertificateAuthority {
   readonly certificate: string
   /**
    * Returns the key and certificate stored under `name`, for exactly these DNS names and IP addresses. Creates them if
-   * they are missing, have other names or are due for renewal. New ones are valid for `days`, default 397.
+   * they are missing, have different SANs or are due for renewal. New ones are valid for `days`, default 397.
    */
   server(name: string, names: readonly string[], days?: number): Promise<ServerCertificate>
   /** Like `server`, but creates nothing: returns undefined instead. For check mode. */
@@ -49,8 +49,8 @@ export async function loadExistingCa(stateFolder: string): Promise<CertificateAu
       code: 'authority-expired',
       message: `The lab's certificate authority expires in ${Math.floor(daysLeft(pair.certificate))} days.`,
       place,
-      cause: `It was created for ${caValidityDays} days.`,
-      next: `Move ${join(stateFolder, 'pki')} away and run up: every host then gets certificates from a new authority.`,
+      cause: `It was issued with a validity of ${caValidityDays} days.`,
+      next: `Move ${join(stateFolder, 'pki')} away and run up: every host then gets certificates from a new CA.`,
     })
   }
   return authority(stateFolder, pair)

@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 
-/** Certificates are renewed if they expire in fewer days, however short their lifetime is. */
+/** Certificates are renewed when fewer than this many days remain, however short their lifetime is. */
 export const renewBeforeDays = 30
 
 /**
@@ -17,8 +17,8 @@ export function renewalReason(
   const certificate = parseCertificate(pair.certificate)
   const signer = parseCertificate(authority)
   if (!certificate || !signer) return 'it cannot be read'
-  if (!certificate.verify(signer.publicKey)) return 'another authority signed it'
-  if (namesOf(certificate).join() !== sortNames(names).join()) return `it names ${namesOf(certificate).join(', ')}`
+  if (!certificate.verify(signer.publicKey)) return 'another CA signed it'
+  if (namesOf(certificate).join() !== sortNames(names).join()) return `its SANs are ${namesOf(certificate).join(', ')}`
   if (!matchesKey(certificate, pair.key)) return 'it does not match its key'
   const expiresSoon = isDueForRenewal(certificate, now) || daysLeft(pair.certificate, now) < renewBeforeDays
   return expiresSoon ? `it expires on ${certificate.validTo}` : undefined

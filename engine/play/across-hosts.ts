@@ -23,7 +23,7 @@ export function refuseUnknownHosts({ lab }: Run, resource: AnyResource): void {
 export function refuseDrainOfAll(host: string, resource: AnyResource): void {
   if (delegateHosts(resource).every(other => other === host)) return
   throw new PlaybookError(
-    'around needs serial, or its before would be applied for all hosts at once',
+    'around needs serial, or its `before` resources would be applied for all hosts at once',
     "Add serial: 1 to the play, or to the role's entry in the inventory. serial: '100%' changes all hosts at once.",
     resource,
   )
@@ -37,7 +37,7 @@ export function refuseSharedFetch({ fetchedFrom }: Run, host: string, resource: 
   if (other !== source)
     throw new PlaybookError(
       `${resource.id} is fetched from both ${other} and ${source}`,
-      "Give each its own name, or each host its own folder: into: 'fetched/' + host.",
+      "Give each file its own name, or each host its own folder: into: 'fetched/' + host.",
       resource,
     )
   fetchedFrom.set(resource.id, source)

@@ -18,7 +18,7 @@ export async function ageSecrets(path: URL | string): Promise<(name: string) => 
   const file = path instanceof URL ? fileURLToPath(path) : path
   const values = parseSecrets(await decryptFile(file))
   if (typeof values === 'string')
-    throw unreadable(file, `it is not a YAML map of names to texts: ${values}`, secretsFormatHint)
+    throw unreadable(file, `it is not a YAML map of names to strings: ${values}`, secretsFormatHint)
   return name => {
     const value = values.get(name)
     if (value) return new Secret(value)
@@ -81,7 +81,7 @@ export async function decrypt(content: Uint8Array, identities: readonly string[]
 }
 
 /**
- * Returns the values, or else what is wrong. Every value stays text, so that 0123 keeps its zero. The parser's messages
+ * Returns the values, or an error message. Every value stays text, so that 0123 keeps its zero. The parser's messages
  * are dropped: they quote the secrets. `warn` gets the values that YAML may have altered.
  */
 export function parseSecrets(text: string, warn?: (text: string) => void): ReadonlyMap<string, string> | string {
@@ -92,7 +92,7 @@ export function parseSecrets(text: string, warn?: (text: string) => void): Reado
   const line = (offset = 0) => `line ${lineCounter.linePos(offset).line}`
   const [mistake] = [...errors, ...warnings]
   if (mistake) return `${line(mistake.pos[0])} is not valid YAML`
-  if (!isMap(contents)) return 'it has no line name: value'
+  if (!isMap(contents)) return 'it has no `name: value` line'
   const values = new Map<string, string>()
   for (const { key, value } of contents.items) {
     const place = line((key as Node | null)?.range?.[0])

@@ -1,4 +1,4 @@
-/** Applies the `before` and `afterwards` of `around` on their hosts, as one host goes through its list. */
+/** Applies the `before` and `afterwards` of `around` on their hosts, as one host applies its resources. */
 import { exitCode } from '../errors.ts'
 import type { Outcome } from '../report/events.ts'
 import { type AnyResource, type AroundHooks, absent, isCondition, type Surround } from '../resource/resource.ts'

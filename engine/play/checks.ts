@@ -81,7 +81,7 @@ export class CheckFailed extends Error {
   }
 }
 
-/** For the body of a check: fails it with what was seen, and what to do, if the condition does not hold. */
+/** For the body of a check: if the condition is false, fails the check with an observation and advice. */
 export function expect(condition: boolean, observed: string, next?: string): asserts condition {
   if (!condition) throw new CheckFailed(observed, next)
 }

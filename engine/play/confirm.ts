@@ -8,7 +8,7 @@ import { hasHosts } from './run-parts.ts'
 import { defineStep, type Step } from './step.ts'
 
 /**
- * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
+ * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the prompt. Throws
  * `hosts-stay` if the provider cannot remove hosts.
  */
 export function confirmName(consequence: string): Step {
@@ -31,7 +31,7 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
   return false
 }
 
-/** Lists the hosts that will be removed and their place, in one line; empty if there are none. */
+/** Lists the hosts that will be removed and their location, in one line; empty if there are none. */
 async function describeHosts(run: Run): Promise<readonly string[]> {
   if (run.options.yes) return []
   const hosts = [...run.found].flatMap(([host, { is }]) =>
@@ -59,19 +59,19 @@ export async function promptForLabName(run: Run, consequence: string, outcome: s
   })
 }
 
-/** Asks a yes/no question and returns whether the answer is yes. Throws as `ask` does. */
+/** Asks a yes/no question and returns whether the answer is yes. Throws as `promptUser` does. */
 export const promptYesNo = async (question: string, signal: AbortSignal): Promise<boolean> =>
   isYes(await promptUser(question, signal))
 
 const hostsStay = (provider: string): AndamioError =>
   usageError({
     code: 'hosts-stay',
-    message: `Hosts of the provider ${provider} were there before the lab, and are not removed; nothing was changed`,
+    message: `Hosts of the provider ${provider} existed before the lab, and are not removed; nothing was changed`,
     next: 'To remove what up has installed on them and keep exported data, add --uninstall.',
   })
 
 /**
- * Asks before creating or starting hosts that cost money, once nothing blocks it. Asks only on a terminal: the author
+ * Asks before creating or starting hosts that cost money, after the preflight. Asks only on a terminal: the author
  * of a script has already decided. Throws `not-confirmed`.
  */
 export function askToSpend(): Step {
@@ -100,7 +100,7 @@ export function offerSetup(): Step {
       if (run.options.check || run.options.yes || !process.stdin.isTTY) return
       const setup = await run.provider.findSetup?.()
       if (!setup) return
-      const question = `This machine needs an administrator once: ${setup.causes.join('; ')}.
+      const question = `This machine needs a one-time setup as root: ${setup.causes.join('; ')}.
   ${sh`sudo sh -ec ${setup.script}`}
 Run that now? (yes/no) `
       // Synchronous, so that no progress is drawn over sudo's prompt.

@@ -23,7 +23,7 @@ export interface FirstBoot {
  * Returns a host's facts once its cloud-init has ended; before that it may still change names, users and packages.
  * Check mode does not wait. If there is nothing to wait for, this takes one round trip.
  *
- * Throws `cloud-init-failed`, or `cloud-init-unfinished` after the limit. Complaints of cloud-init become warnings.
+ * Throws `cloud-init-failed`, or `cloud-init-unfinished` after the limit. Passes on cloud-init's warnings.
  */
 export function factsAfterFirstBoot(
   connection: Connection,
@@ -51,7 +51,7 @@ const failed = (host: string, errors: readonly string[]): AndamioError =>
     code: 'cloud-init-failed',
     message: `The first boot of ${host}, by cloud-init, ended with errors`,
     place: host,
-    cause: errors[0] ?? 'it does not name them',
+    cause: errors[0] ?? 'cloud-init reported no details',
     ...(errors.length > 1 ? { stderr: errors.slice(0, 15) } : {}),
     next: `Correct the user data and create the host again; or fix the host (its log is /var/log/cloud-init-output.log), create /etc/cloud/cloud-init.disabled there, and run again.`,
   })

@@ -7,7 +7,7 @@ import { defineStep, type Step } from './step.ts'
 
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
- * provider still finds a host, unless `hostsStay` is set. The lock and the record are removed when the run ends.
+ * provider still finds a host, unless `hostsStay` is set. The lock and the identity file are removed when the run ends.
  */
 export function forgetLab({ hostsStay = false } = {}): Step {
   return defineStep({

@@ -52,10 +52,10 @@ async function warnOfVanishedHosts(run: Run, hosts: readonly string[]): Promise<
   if (vanished.length === 0 || run.gate.isRestoring) return
   const restore = adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')
   const advice = hasHosts(run)
-    ? `A restore also replaces the newer data of the other hosts, so see first what it would cost. ${restore} --check`
+    ? `A restore also replaces the newer data of the other hosts, so check first what would be lost. ${restore} --check`
     : restore
   run.remind(
-    `Missing, although an earlier run began to create them: ${vanished.join(', ')}. They start with empty disks. ` +
+    `Hosts from an earlier run are missing: ${vanished.join(', ')}. They start with empty disks. ` +
       `Did they have data? ${advice}`,
   )
 }
@@ -125,7 +125,7 @@ const cannotStop = ({ provider, lab }: Run): AndamioError =>
     next: `Shut them down yourself, the storage host last: ${commandFor(lab, 'ssh', 'HOST', '--', 'sudo', 'poweroff')}`,
   })
 
-/** Removes the hosts, including those no longer in the inventory, then what they shared. */
+/** Removes the hosts, including those no longer in the inventory, then their shared resources. */
 export function noHosts(): Step {
   return defineStep({
     title: 'Remove the hosts',

@@ -41,7 +41,7 @@ const isUnreachable = (error: unknown): boolean =>
 
 /**
  * Leases on several hosts, of which a majority is enough: the run survives the loss of the others, and two runs cannot
- * both have a majority. Another holder on any one host ends the run.
+ * both have a majority. The run ends if another run holds the lease on any host.
  */
 export class MajorityLease implements LabLease {
   readonly #leases: readonly LabLease[]

@@ -15,7 +15,7 @@ export interface LabLock {
 }
 
 /**
- * Locks a lab for one run on this machine. The lock file appears complete (`link` fails if it exists) and names its
+ * Locks a lab for one run on this machine. The lock file appears atomically (`link` fails if it exists) and names its
  * holder by process id, start time and boot, so the lock of a killed run is known to be stale at once, without a
  * timeout. Throws `lab-locked`, exit 75, naming the running holder.
  */
@@ -43,7 +43,7 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
       await rm(path, { force: true })
       // Remove the folder of a removed lab; an existing lab has keys in it, so it stays.
       await rmdir(stateFolder).catch(ignoreNotEmpty)
-      // Remove the parent folder with the last lab.
+      // Remove the parent folder when the last lab is removed.
       if (dirname(stateFolder) === labsFolder()) await rmdir(labsFolder()).catch(ignoreNotEmpty)
     },
   }
@@ -136,7 +136,7 @@ async function tryLink(from: string, to: string): Promise<boolean> {
 }
 
 /**
- * Path of the removal lock for the lock of a dead run. With several dead runs, the last ones died while holding the
+ * Path of the removal lock for the lock of a dead run. With several dead runs, each later run died while holding the
  * removal lock of the one before.
  */
 export const removalLockPath = (path: string, ...dead: readonly Holder[]): string =>

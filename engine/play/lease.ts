@@ -289,7 +289,7 @@ const leaseUnreachable = (host: string, cause: string): LeaseRefused =>
       message: `${host}, which holds this run's lease, became unreachable, so the run has stopped`,
       place: host,
       cause,
-      next: 'Make that host reachable again; the same command resumes.',
+      next: 'Make that host reachable again, then run the same command to resume.',
     },
     exitCode.unreachable,
   )

@@ -1,4 +1,4 @@
-/** Finds and imports a role that an inventory or a command line names. Its code runs with the rights of the user. */
+/** Finds and imports a role that an inventory or a command line names. Its code runs with the user's privileges. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
 import { createRequire, register as registerHooks } from 'node:module'
@@ -13,7 +13,7 @@ import { type AnyRole, isDefinedRole } from './role.ts'
 const mainFiles = ['role.mjs', 'role.js', 'role.mts', 'role.ts']
 
 /**
- * Loads a file, a folder with a main file, or an npm package, as seen from `folder`. The role runs in strict mode
+ * Loads a file, a folder with a main file, or an npm package, relative to `folder`. The role runs in strict mode
  * (shell/placeholder.ts). Throws `role-invalid` (exit 64) at `place`, or at the faulty line of the role.
  */
 export async function loadRole(
@@ -27,12 +27,12 @@ export async function loadRole(
   const file = findFile(path) ?? findPackage(name, folder)
   if (file === undefined && isAnsibleRole(path))
     throw invalid(
-      'it is a role of Ansible',
+      'it is an Ansible role',
       'Rewrite it (docs/guides/from-ansible.md), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
     )
   if (file === undefined)
     throw invalid(
-      `from ${folder}, it is no file, no folder with ${mainFiles.join(' or ')}, and no installed package`,
+      `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
       'Correct the path, or install the package.',
     )
   if (/\.m?ts$/.test(file)) await enableTypeScript()

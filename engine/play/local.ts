@@ -32,19 +32,19 @@ interface ShellCommand extends Promise<{ ok: boolean; exitCode: number | null; s
   json<T = unknown>(): Promise<T>
 }
 
-/** It needs `creates`, `sources` or `done`, and runs unless all that it has are satisfied. */
+/** A local step needs `creates`, `sources` or `done`. It is skipped if all the given conditions are satisfied. */
 export interface LocalOptions {
-  /** A path that it creates. */
+  /** A path that the step creates. */
   readonly creates?: string
-  /** Files and folders that it reads. It runs again when their content, its `env` or its own text has changed. */
+  /** Files and folders that the step reads. It runs again when their content, its `env` or its code has changed. */
   readonly sources?: readonly string[]
-  /** Returns true if it need not run. It must change nothing, because check mode calls it too. */
+  /** Returns true if the step need not run. Must change nothing, because check mode calls it too. */
   readonly done?: ($: Shell) => boolean | Promise<boolean>
-  /** For its commands and its paths. Default: the working directory. */
+  /** Directory for the step's commands and relative paths. Default: the working directory. */
   readonly cwd?: string
   /** Further environment variables: the only way to pass a secret. */
   readonly env?: Readonly<Record<string, string | Secret>>
-  /** For each command. Default 1800. */
+  /** Timeout of each command. Default 1800. */
   readonly timeoutSeconds?: number
 }
 
@@ -68,7 +68,7 @@ export function local(title: string, options: LocalOptions, work: Work): Step {
         }),
         diff: current => compare({ done: true }, { done: current.is === 'present' && current.state }),
         unsure: () => (isDone && run.skippedLocal ? `local ${run.skippedLocal} may change it` : undefined),
-        adviseOn: () => 'Check that the step creates its creates, makes done true, and leaves its sources as they are.',
+        adviseOn: () => 'Check that the step creates the `creates` path, makes `done` true, and changes no source.',
         apply: () => execute(title, options, work, place),
       }
       await playResources(run, title, sharedTarget, [{ role: '', resource }])
@@ -97,7 +97,7 @@ function validate(title: unknown, options: LocalOptions | undefined, work: unkno
   if ((creates ?? sources ?? done) === undefined)
     throw new PlaybookError(`${name} needs creates, sources or done, to show whether it must run`)
   if (typeof (creates ?? '') !== 'string' || !Array.isArray(sources ?? []) || typeof (done ?? work) !== 'function')
-    throw new PlaybookError(`${name}: creates is a path, sources a list of paths, and done a function`)
+    throw new PlaybookError(`${name}: creates must be a path, sources a list of paths, and done a function`)
 }
 
 async function isSatisfied(title: string, options: LocalOptions, work: Work): Promise<boolean> {
@@ -149,7 +149,7 @@ const variablesOf = ({ env = {} }: LocalOptions): Readonly<Record<string, string
     Object.entries(env).map(([name, value]) => [name, value instanceof Secret ? value.reveal() : value]),
   )
 
-/** Returns the output of its commands. */
+/** Returns the output of the step's commands. */
 async function execute(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
   // Hash the inputs first: the build may miss a change that is made while it runs.
   const [record, inputs] = [recordFile(title, options), options.sources && (await hashInputs(options, work))]
@@ -181,17 +181,17 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
 /** zx throws the result of a command that has failed. */
 function describeFailure(error: unknown): string {
   const { exitCode, signal, message = String(error) } = Object(error)
-  if (signal) return `a command was ended by ${signal}, which may be its time limit`
+  if (signal) return `a command was ended by ${signal}, possibly because it timed out`
   return typeof exitCode === 'number' ? `a command ended with status ${exitCode}` : message
 }
 
-/** A `$` that prints nothing itself, so that its output is redacted like all other. */
+/** A `$` that prints nothing itself, so that its output is redacted like all other output. */
 async function shellFor(
   options: LocalOptions,
   onOutput: (chunk: Buffer) => void,
   running = new Set<string>(),
 ): Promise<Shell> {
-  // Named at run time, so that zx stays out of the bundle that every run loads.
+  // The module name is a variable, so that zx stays out of the bundle that every run loads.
   const name: string = 'zx'
   const { $, quote }: typeof import('zx') = await import(name)
   return $({

@@ -34,7 +34,7 @@ type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'sign
 
 /** Reports every data loss of a run before it happens, and gets the user's consent. */
 export class LossGate {
-  /** Set once the user has answered a playbook's own question, which covers losses that need no flag. */
+  /** Set once the user has answered a playbook's own confirmation prompt, which covers losses that need no flag. */
   isConfirmed = false
   /** Set by a command that stores the inventory's `protect`: the new value applies at once, even in check mode. */
   storesProtection = false

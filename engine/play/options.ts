@@ -117,10 +117,10 @@ function refuseContradictions(given: Readonly<Record<string, unknown>>): void {
     })
   }
   if (given.out !== undefined && given.check !== true && given.plan === undefined)
-    throw usageError({ message: '--out goes with --check', next: 'add --check, which creates the plan' })
+    throw usageError({ message: '--out requires --check', next: 'add --check, which creates the plan' })
 }
 
-/** Describes a playbook: its arguments are parsed by this, and its `--help` is made from it. */
+/** Describes a playbook: used to parse its arguments and to generate its `--help`. */
 export interface OptionsFor {
   /** One sentence: what the playbook does. */
   readonly summary: string

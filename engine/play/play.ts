@@ -21,7 +21,7 @@ export interface PlayOptions {
 
 /**
  * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
- * have finished. For an API, `--limit` decides by the host that it runs on.
+ * have finished. For an API, `--limit` applies to the host that serves the API.
  */
 export function play(title: string, options: PlayOptions): Step {
   validateOptions(title, options)
@@ -118,7 +118,7 @@ async function reportOutdatedValues(run: Run, title: string): Promise<void> {
   for (const { id, host } of await run.values.findOutdated()) {
     const text =
       `${id} of ${host} changed after the play "${title}" had read it, so other hosts have the old value. ` +
-      'Run the same command again. To avoid this, change it in an earlier play, or name its role in after.'
+      'Run the same command again. To avoid this, change the value in an earlier play, or list its role in `after`.'
     run.emit({ type: 'notice', level: 'warning', text, closing: true })
   }
 }
@@ -174,7 +174,7 @@ function validateOptions(title: unknown, options: Readonly<Record<string, unknow
   const invalidIndex = roles.findIndex(role => typeof role?.name !== 'string' || typeof role.resources !== 'function')
   if (invalidIndex >= 0)
     throw new PlaybookError(
-      `${name}: number ${invalidIndex + 1} of its roles is not a role`,
+      `${name}: item ${invalidIndex + 1} of its roles is not a role`,
       'Create roles with defineRole.',
     )
 }
@@ -198,7 +198,7 @@ export function parallel(...steps: readonly StepOrList[]): Step {
   })
 }
 
-/** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
+/** Runs plays one after the other, as one of the steps of `parallel`. Also stops if another branch has failed. */
 export const inOrder = (...steps: readonly StepOrList[]): Step =>
   combine(steps.flat(), async run => {
     for (const step of steps.flat()) {

@@ -23,7 +23,7 @@ interface Playbook {
   readonly steps: readonly Step[]
   /** Takes the lab's lock, because the playbook changes things. Check mode never takes it. */
   readonly exclusive: boolean
-  /** Set if the playbook builds the lab: the run then ends when a host dies. Others stop hosts on purpose. */
+  /** Set if the playbook builds the lab: the run then ends when a host dies. Other playbooks may stop hosts. */
   readonly build?: Build | undefined
   /**
    * For a playbook that only reads. `drift`: unknown state counts as a difference, too. `findings`: changes that would
@@ -170,7 +170,7 @@ class Execution {
     return located
   }
 
-  /** Asks the playbook's questions, takes the lock, and returns the run. */
+  /** Runs the playbook's prompts, takes the lock, and returns the run. */
   async begin({ key, warnings, confirm }: LocatedLab): Promise<Run> {
     const { name, steps, exclusive } = this.#playbook
     const { facts, leaseOn, onAnswers } = this.#context
@@ -373,7 +373,7 @@ const makesResumable = (event: Event): boolean =>
 
 const isChange = (event: Event): boolean => event.type === 'resource.end' && event.outcome === 'changed'
 
-/** Fields by which reporters tell events apart: fixed words and names of the inventory. They are not redacted. */
+/** Fields that identify an event for reporters: constants and names from the inventory. They are not redacted. */
 const exempt = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts', 'role', 'kind', 'outcome', 'level'])
 
 /** Returns the event with all known secrets masked in all of its texts, at any depth. */

@@ -11,7 +11,7 @@ export interface FakeHostOptions {
   readonly maxSessions?: number
   /** User of this machine that runs the commands; default: the current one. */
   readonly uid?: number
-  /** Ignores requests for a stream, instead of refusing them. */
+  /** Ignores port forwarding requests, instead of refusing them. */
   readonly ignoresForwards?: boolean
   /** Closes every session without an exit status. */
   readonly omitsExitStatus?: boolean

@@ -41,10 +41,10 @@ export class ScriptedConnection implements Connection {
   }
 
   forward(address: string, port: number): Promise<never> {
-    return Promise.reject(new Error(`${this.host} expected no stream to ${address}:${port}`))
+    return Promise.reject(new Error(`${this.host} expected no port forwarding to ${address}:${port}`))
   }
 
-  /** Throws unless exactly the expected commands came. */
+  /** Throws unless exactly the expected commands were run. */
   async close(): Promise<void> {
     const missing = this.#expected.map(({ command }) => `${this.host} never got ${command}`)
     const problems = [...this.#mismatches, ...missing]
