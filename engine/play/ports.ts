@@ -45,7 +45,7 @@ export class Ports {
     this.#run = run
   }
 
-  /** An address that names only this host, for URLs; undefined unless the host is running. */
+  /** An address that no other host shares, for URLs; undefined unless the host is running. */
   addressOf(name: string): string | undefined {
     const host = this.#running().find(host => host.name === name)
     return host && (this.#isBehindGateway(host) ? host.address : host.endpoint.address)
@@ -137,7 +137,7 @@ export class Ports {
     return [...this.#run.found].flatMap(([name, found]) => (found.is === 'running' ? [{ ...found, name }] : []))
   }
 
-  /** Whether SSH goes through a jump host or a forwarded port, so that its address does not lead to other ports. */
+  /** Whether SSH goes through a jump host or a forwarded port, so other ports are not reachable at its address. */
   #isBehindGateway({ name, endpoint, published }: RunningHost): boolean {
     const sharesAddress = (other: RunningHost) => other.name !== name && other.endpoint.address === endpoint.address
     return endpoint.jump.length > 0 || published !== undefined || this.#running().some(sharesAddress)

@@ -88,8 +88,8 @@ function reportSplitRollouts(run: Run, assignments: readonly Assignment[]): void
     const before = plays[index - 1]
     if (!before || entry?.serial === undefined || !canJoin(before, { ...entry, after: [] })) continue
     run.warnOnce(
-      `${entry.place}: because of after, ${namesOf(before)} reaches all its hosts before ${entry.role.name} starts on the first. ` +
-        'Without after, they go through the batches together.',
+      `${entry.place}: because of "after", ${namesOf(before)} runs on all its hosts before ` +
+        `${entry.role.name} starts. Without "after", these roles run together, batch by batch.`,
     )
   }
 }
@@ -152,7 +152,7 @@ async function performPlay(
     if (laterRolesOf.has(host))
       mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
     if (otherRolesOf.has(host)) {
-      // A role of the later stage may need the cluster. Then that stage compares the two.
+      // A role of the later stage may need the cluster. If it fails here, that stage does the comparison.
       const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
       const conflict = compareStages(wanted, others)
       if (conflict && entries[0]?.stage === 'after-cluster')
@@ -211,7 +211,7 @@ const hostsOf = (run: Run, { on }: Assignment): readonly string[] =>
     groupShadowsHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name),
   )
 
-/** A host that several entries give the same role with the same variables plays it once. */
+/** If several entries give a host the same role with the same variables, the role runs only once. */
 function rolesByHost(run: Run, entries: readonly Assignment[]): ReadonlyMap<string, readonly AnyRole[]> {
   const entriesOf = new Map<string, readonly Assignment[]>()
   for (const entry of entries)

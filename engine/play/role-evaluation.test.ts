@@ -134,7 +134,7 @@ it('refuses a misspelt part or variable of a role, which would otherwise be igno
   }
   expect(failureOf(await run([reads], { check: true }))).toMatchObject(failure)
   const slip = { name: 'slip', summary: '', vars, resource: () => [] }
-  expect(() => defineRole(slip as never)).toThrow('the role slip has no part resource')
+  expect(() => defineRole(slip as never)).toThrow('the role slip has an unknown key resource')
 })
 
 it('accepts nested lists and false conditions', async () => {

@@ -34,7 +34,7 @@ export async function evaluateRoles(
   return [
     ...second.wanted,
     ...[...unresolved].map(([role, host]) =>
-      placeholderFor(role, `it depends on facts of ${host}, which are known once it runs`),
+      placeholderFor(role, `it depends on facts of ${host}, which are unknown until that host is running`),
     ),
   ]
 }
@@ -71,7 +71,7 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
       // We cannot know whether a user's role reads files that a skipped local step would write.
       const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
       const rest = isUnsure
-        ? [placeholderFor(role.name, `it may use files that local ${run.skippedLocal} changes`)]
+        ? [placeholderFor(role.name, `it may use files that the local step ${run.skippedLocal} changes`)]
         : []
       return [...list.map(resource => ({ resource, role: role.name })), ...rest]
     })
@@ -176,8 +176,8 @@ export function validateFreshAfter(list: readonly AnyResource[], before: readonl
     const unseen = resource.watches?.find(ref => ref.kind !== 'file' && !seen.has(nameOf(ref)))
     if (unseen)
       throw new PlaybookError(
-        `the freshAfter of ${nameOf(resource)} names ${nameOf(unseen)}, which does not change this host before it`,
-        'List that resource earlier in the same role. In place of a read, name the resources within it.',
+        `the freshAfter of ${nameOf(resource)} names ${nameOf(unseen)}, which is not applied earlier on this host`,
+        'List that resource earlier in the same role. For a read(), name the resources inside it instead.',
         resource,
       )
     if (!resource.expand && resource.probe.of !== 'api') seen.add(nameOf(resource))
@@ -195,7 +195,7 @@ function throwIfConflicting(key: string, one: RoleResource, other: RoleResource)
   }
   throw new PlaybookError(
     `${who} ${key} in two ways (${describe(one.role, mine)}; ${describe(other.role, theirs)})`,
-    'Give both the same options, or leave it to one of them.',
+    'Give both the same options, or declare the resource only once.',
     other.resource,
   )
 }

@@ -13,7 +13,7 @@ export interface RoleView {
   /** Host name, or the target's name if the role is played on an API. */
   readonly host: string
   readonly groups: readonly string[]
-  /** `facts.map(...)` gives a late value; `facts.now()` gives them at once, for one more round trip. */
+  /** `facts.map(...)` gives a late value; `facts.now()` returns the facts, at the cost of a round trip. */
   readonly facts: Late<RoleFacts>
   /** Options of the run that are not in the inventory. */
   readonly asked: {
@@ -28,7 +28,7 @@ export interface RoleView {
   }
   readonly lab: {
     readonly name: string
-    /** Name of the lab's files on this machine; it differs from `name` beside another lab of that name. */
+    /** Name of the lab's files on this machine; differs from `name` if another lab has the same name. */
     readonly key?: string | undefined
     readonly source: 'mirror' | 'upstream'
     hostsOf(group: string): readonly string[]
@@ -36,7 +36,7 @@ export interface RoleView {
     firstSelected(group: string): string | undefined
     /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>
-    /** Address for clients outside the hosts' network. In a cloud it is another one, and changes at each start. */
+    /** Address for clients outside the hosts' network. In a cloud: the public IP, which changes at each start. */
     publicAddressOf(host: string): Late<string>
     /**
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
@@ -58,9 +58,9 @@ export { AddressesOf, addressesOf }
 export type Var = Json | AddressesOf
 // biome-ignore lint/suspicious/noExplicitAny: an interface has no index signature, and fits no other record.
 type Vars = Readonly<Record<string, any>>
-/** The type that a default stands for: `false` for any boolean, `['git']` for any list of texts. */
+/** The type that a default stands for: `false` for any boolean, `['git']` for any list of strings. */
 type Widened<V> = V extends string ? string : WidenedPart<V>
-/** Text within a map keeps its type, because a resource may need exactly that: `{ protocol: 'tcp' }`. */
+/** A string in a map keeps its literal type, which a resource may require: `{ protocol: 'tcp' }`. */
 type WidenedPart<V> = V extends boolean
   ? boolean
   : V extends number
@@ -70,7 +70,7 @@ type WidenedPart<V> = V extends boolean
       : IsLiteral<V> extends true
         ? { [K in keyof V]: WidenedPart<V[K]> }
         : V
-/** A list or a map as it is written, and not a declared type, which may be recursive. */
+/** Whether `V` is a tuple or object literal, rather than a declared type, which may be recursive. */
 type IsLiteral<V> = V extends readonly unknown[]
   ? number extends V['length']
     ? false
@@ -122,11 +122,11 @@ const defined = new WeakSet<object>()
 /** Whether this copy of andamio has defined the role. Secrets and late values of another copy are not recognised. */
 export const isDefinedRole = (value: unknown): value is AnyRole => defined.has(value as object)
 
-/** Playbooks have no type checker: variables may be left out there, and a misspelt part would otherwise be ignored. */
+/** Playbooks have no type checker: this allows a missing `vars`, and rejects a misspelt property. */
 export function defineRole<const V extends Vars = Record<never, never>>(role: RoleDefinition<V>): Role<V> {
   for (const part of Object.keys(role).filter(part => !parts.includes(part))) {
     const meant = closest(part, parts)
-    if (meant) throw new PlaybookError(`the role ${role.name} has no part ${part}`, `Did you mean ${meant}?`)
+    if (meant) throw new PlaybookError(`the role ${role.name} has an unknown key ${part}`, `Did you mean ${meant}?`)
   }
   // A play flattens the list.
   const complete = (role.vars === undefined ? { ...(role as object), vars: {} } : role) as Role<V>

@@ -45,7 +45,7 @@ export interface RunDependencies extends Pick<RunCore, 'options' | 'lab' | 'stat
   /** Records every command that runs on a host. */
   readonly inProgress?: InProgress
   connect(host: string, found: Found & { is: 'running' }): Promise<Connection>
-  /** Facts that roles may ask for before they are known; if undefined, any. */
+  /** Facts that roles may ask for before they are known; undefined allows any name. */
   readonly facts?: readonly string[] | undefined
   /** Facts that are known from the start. */
   readonly known?: Readonly<Record<string, unknown>> | undefined
@@ -72,7 +72,7 @@ export type OnAnswers = (target: string, answers: ReadonlyMap<Ref, Answer<Json>>
 interface Activity {
   readonly host: string
   readonly what: string
-  /** By `performance.now`. */
+  /** Start time, from `performance.now`. */
   readonly since: number
 }
 
@@ -104,8 +104,8 @@ export class InProgress {
     return [
       ...summarize([...this.#commands]).map(
         text =>
-          `Still under way ${text}. It may continue there without this run: the next one waits for it, and continues ` +
-          'from there.',
+          `Still under way ${text}. The command may keep running on the host: the next run waits for it, ` +
+          'then resumes.',
       ),
       ...summarize(others).map(text => `Left unfinished ${text}. The next run checks its state and finishes it.`),
     ]

@@ -110,7 +110,7 @@ export class Run implements RunCore {
     if (failure) throw new AndamioError(failure)
   }
 
-  /** Asks the provider for the state of its hosts, and `also` of some that have left the inventory. */
+  /** Asks the provider for the state of its hosts. `also` adds hosts that are no longer in the inventory. */
   async find(also?: readonly string[]): Promise<void> {
     this.found = await this.provider.find(also)
     // A stopped host may come back at another address or port.
@@ -195,7 +195,7 @@ export class Run implements RunCore {
       return found
     })
     const facts = firstBoot.then(found => found.facts)
-    facts.catch(() => undefined) // callers await them; an earlier failure of the host is reported by itself
+    facts.catch(() => undefined) // callers await `facts`; an earlier failure of the host is reported separately
     return { connection, facts, firstBoot }
   }
 
@@ -252,7 +252,7 @@ export class Run implements RunCore {
     return changed
   }
 
-  /** Asks for consent to data losses. A step calls it to ask before the resources that declare them are applied. */
+  /** Asks for consent to data losses. Lets a step prompt early, before the destructive resources are applied. */
   consent(losses: readonly HostLoss[], question?: ConsentPrompt): Promise<void> {
     return this.gate.consent(losses, question)
   }

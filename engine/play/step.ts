@@ -33,11 +33,11 @@ export interface Step {
   readonly tells?: readonly string[]
   /** Titles of its plays, including those that may find nothing to do. */
   readonly plays?: readonly string[]
-  /** It only asks the user and needs no host: the lab is locked after the answer. */
+  /** The step only prompts the user and needs no host: the lab is locked after the answer. */
   readonly asks?: true
-  /** It needs no provider: performed before the provider reads the state of its hosts, which may fail. */
+  /** The step needs no provider, so it runs before the provider reads the state of its hosts, which may fail. */
   readonly offline?: true
-  /** It concerns every lab in the same account or on the same machine, also another user's lab of this name. */
+  /** The step covers every lab in the account or on the machine, including another user's lab of this name. */
   readonly anyLab?: true
   /** Starts to read what `perform` will need, for `readingAhead`. */
   readonly readAhead?: ((run: Run) => void) | undefined

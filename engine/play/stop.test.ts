@@ -40,8 +40,8 @@ it('detects a file in the place of the folder, or of a parent', async () => {
   for (const work of [() => mkdir(path, { recursive: true }), () => access(path)])
     expect(failureFor(await work().catch(error => error))).toMatchObject({
       code: 'path-unusable',
-      cause: expect.stringContaining('a file is in the place of the folder'),
-      next: 'Move it away, or set XDG_STATE_HOME to a folder that is free.',
+      cause: expect.stringContaining('expected a folder, found a file'),
+      next: 'Move it away, or set XDG_STATE_HOME to another folder.',
     })
 })
 

@@ -75,9 +75,9 @@ const anyPathHints: Readonly<Record<string, () => string>> = {
   EROFS: () => 'its file system is read-only',
 }
 const ownFolderHints: Readonly<Record<string, () => string>> = {
-  ENOTDIR: () => 'a file is in the place of the folder',
-  EEXIST: () => 'a file is in the place of the folder',
-  EISDIR: () => 'a folder is in the place of the file',
+  ENOTDIR: () => 'expected a folder, found a file',
+  EEXIST: () => 'expected a folder, found a file',
+  EISDIR: () => 'expected a file, found a folder',
   ELOOP: () => 'its symbolic links form a loop',
 }
 const diskFullCodes = ['ENOSPC', 'EDQUOT']
@@ -100,7 +100,7 @@ export function toFileSystemError(error: unknown, uid = process.getuid?.()): And
     ...(uid !== 0 && code in anyPathHints && code !== 'EROFS' ? ['run the same command with sudo'] : []),
     ...(code in ownFolderHints ? ['move it away'] : []),
     ...(own
-      ? [`set ${own.variable} to a folder that ${code in ownFolderHints ? 'is free' : 'this user may write'}`]
+      ? [`set ${own.variable} to ${code in ownFolderHints ? 'another folder' : 'a folder that this user may write'}`]
       : []),
   ]
   return new AndamioError({

@@ -1,9 +1,9 @@
 /**
  * Keeps a variable that does not exist from reaching a host as the word `undefined`.
  *
- * Reading one is no mistake (`site.port ?? 80`), and neither is that word (in a script). So if a role gives the word to
- * a resource, the role, which is pure, is evaluated again with a tracer in place of each missing variable. A variable
- * is at fault if its tracer appears where the word was.
+ * A role may read a missing variable (`site.port ?? 80`), and a script may contain the word. So if the word appears in
+ * a resource, the role, which is pure, is evaluated again with a marker string (the tracer) in place of each missing
+ * variable. A variable is at fault if its tracer appears where the word was.
  */
 import { textsWithUndefined } from '../resources/call-site.ts'
 import { didYouMean } from '../suggest.ts'
@@ -22,7 +22,7 @@ export function withDefinedVars<V extends object, T>(vars: V, evaluate: (vars: V
       try {
         evaluate(observe(vars, '', substitute))
       } catch {
-        // The role may reject a tracer; the texts up to there still count.
+        // The role may reject a tracer; the texts collected so far still count.
       }
     }).texts
 

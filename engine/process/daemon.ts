@@ -56,7 +56,7 @@ export async function isDaemonRunning(daemon: DaemonRef): Promise<boolean> {
 }
 
 /**
- * Starts it, or restarts it with new settings; if it runs with these settings, does nothing. Throws
+ * Starts the daemon, or restarts it if its settings have changed, and waits until it is ready. Throws
  * `daemon-not-started`.
  */
 export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<void> {
@@ -83,7 +83,7 @@ export async function startDaemon(daemon: Daemon, signal: AbortSignal): Promise<
   const timeoutError = () => notStarted(daemon, `does not answer after ${limit} s`)
   await pollUntil({ limitSeconds: limit, everySeconds: 0.05, signal, timeoutError }, async () => {
     if (await daemon.isReady()) return
-    if (ended) throw await notStarted(daemon, 'ended right after its start')
+    if (ended) throw await notStarted(daemon, 'exited during startup')
     return notYet()
   })
 }
@@ -141,7 +141,7 @@ async function notStarted(daemon: Daemon, how: string): Promise<AndamioError> {
     message: `${daemon.title} ${how}`,
     place: logFile(daemon),
     stderr: log.trimEnd().split('\n').slice(-8),
-    next: 'Read the log named above. A server needs its address on this machine, and a free port: ss -ltnp',
+    next: 'Read the log named above. The listen address must exist on this machine and the port must be free: ss -ltnp',
   })
 }
 

@@ -58,7 +58,7 @@ type TimeoutError<S> = { readonly timeoutError: (state: S) => unknown }
 
 /**
  * Repeats `attempt` until it returns something other than `notYet`. The last attempt is made when the limit is
- * reached. After it, this throws `timeoutError`, or returns the last state if there is none.
+ * reached. After it, this throws `timeoutError`, or without that option returns the last state.
  */
 export function pollUntil<T, S>(polling: Polling<S> & TimeoutError<S>, attempt: Attempt<T, S>): Promise<T>
 export function pollUntil<T, S>(polling: Polling<S>, attempt: Attempt<T, S>): Promise<T | S>

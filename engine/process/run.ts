@@ -21,7 +21,7 @@ export interface RunOptions extends StartOptions {
   readonly signal?: AbortSignal | undefined
   /** Time between TERM and KILL. By default it may take as long as it needs to clean up. */
   readonly graceSeconds?: number
-  /** It is killed after this time without output. */
+  /** The program is killed after this time without output. */
   readonly silenceSeconds?: number
   /** Both are called for stdout and stderr. */
   readonly onOutput?: (chunk: Buffer) => void
@@ -44,7 +44,7 @@ export const withSbin = (path: string = process.env.PATH ?? '/usr/bin:/bin'): st
 
 const maxOutputBytes = 256 * 1024 * 1024
 
-/** For callers that need its streams; all others use `runProgram`. */
+/** For callers that need the program's streams; all others use `runProgram`. */
 export function startProgram(program: string, args: readonly string[], options: StartOptions) {
   const { cwd, env, ownGroup = false, descriptors = [] } = options
   const child = spawn(program, args, {
@@ -125,7 +125,7 @@ export async function runProgram(
   )
   for (const timer of [timeout, silence, grace]) clearTimeout(timer)
   signal?.removeEventListener('abort', abort)
-  // Children that ignore TERM may have outlived it.
+  // Children that ignore TERM may have outlived the program.
   if (grace) child.kill()
   return { ...end, stopped, stdout: Buffer.concat(output.stdout), stderr: Buffer.concat(output.stderr).toString() }
 }

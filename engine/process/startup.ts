@@ -63,6 +63,6 @@ export function peakMemory(): number {
 /** Returns the peak memory of a running process, on Linux. Throws if it is not available. */
 export function peakMemoryOf(pid: number | 'self'): number {
   const [, kibibytes] = /^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? []
-  if (kibibytes === undefined) throw new Error(`process ${pid} has no memory of its own`)
+  if (kibibytes === undefined) throw new Error(`/proc/${pid}/status has no VmHWM line`)
   return Number(kibibytes) * 1024
 }

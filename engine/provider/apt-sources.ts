@@ -63,8 +63,8 @@ interface Source {
 }
 
 /**
- * Suite and component are not enough, because third parties also use `bookworm main`. Debian's keyring decides, or in
- * older files without a keyring the path that Debian and its mirrors use.
+ * Suite and component are not enough, because third parties also use `bookworm main`. An archive is recognised by
+ * Debian's keyring or, in older files without a keyring, by the URL path that Debian and its mirrors use.
  */
 function toDebianArchives({ types, uris, suites, components, signedBy }: Source): DebianArchive[] {
   const ours = suites.filter(suite => debianSuite.test(suite))

@@ -9,7 +9,7 @@ export type Found =
       readonly is: 'running'
       readonly endpoint: SshEndpoint /** Address the lab's hosts use among themselves. */
       readonly address: string
-      /** Address for clients outside the hosts' network, if it is another one. It may change at each start. */
+      /** Address for clients outside the hosts' network, if it differs from `address`. It may change at each start. */
       readonly publicAddress?: string
       /**
        * Set if this machine reaches only these ports of the host, under other numbers at the endpoint's address:
@@ -57,10 +57,10 @@ export interface Provider {
   preflight(): Promise<void>
   /**
    * Returns problems that would keep hosts from being created now: `--check` reports them beside its plan, the real run
-   * ends with the first. Throws errors in the inventory itself. Reads only.
+   * ends with the first. Throws if the inventory itself is invalid. Reads only.
    */
   findBlockers?(): Promise<readonly Failure[]>
-  /** Undefined if nothing is missing; otherwise `findBlockers` reports it too. Reads only. */
+  /** The one-time setup that this machine still needs, if any; `findBlockers` reports it too. Reads only. */
   findSetup?(): Promise<Setup | undefined>
   /**
    * What this run will create or start that costs money from then on: `make 2 instances in ..., for ...`. Reads only.
@@ -86,7 +86,7 @@ export interface Provider {
   findNameConflict?(): Promise<Failure | undefined>
   /** CPU architecture of a host that may not exist yet, as `uname -m` or Go names it. Reads only. */
   architecture?(host: string): Promise<string | undefined>
-  /** State of the inventory's hosts, and of those in `also`, which have left it. */
+  /** State of the inventory's hosts, and of those in `also`, which are no longer in the inventory. */
   find(also?: readonly string[]): Promise<ReadonlyMap<string, Found>>
   /** Drops what `find` has cached. */
   refresh?(): void
@@ -125,7 +125,7 @@ export interface Provider {
 }
 
 export interface Namespace {
-  /** Prefix of a command that runs in it. */
+  /** Command prefix that enters the namespace. */
   readonly enter: readonly string[]
   /** Unique among the existing namespaces. */
   readonly id: string
@@ -148,14 +148,14 @@ export interface Leftovers {
 
 export interface Bill {
   readonly hosts: readonly BilledHost[]
-  /** Disks without a host. The others are included in the price of their hosts. */
+  /** Unattached disks. Attached disks are included in the price of their hosts. */
   readonly disks: readonly BilledDisk[]
 }
 
 /** A host that costs money, of this lab or another one. */
 export interface BilledHost {
   readonly lab: string
-  /** Id of the lab, which distinguishes labs of one name. */
+  /** Id of the lab, which distinguishes labs with the same name. */
   readonly id: string
   readonly host: string
   readonly state: string

@@ -74,7 +74,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       for (const failure of failures) stream.write(failureText(failure, stream, {}))
       const interrupted = event.exit === exitCode.interrupted
       print(summary(found, { checked, failures, interrupted }, event.seconds))
-      if (found.length > 0) print(`To see more: ${fix} --check --diff\nTo bring it back: ${fix}`)
+      if (found.length > 0) print(`To see more: ${fix} --check --diff\nTo fix the drift: ${fix}`)
       if (env.GITHUB_STEP_SUMMARY)
         appendFileSync(env.GITHUB_STEP_SUMMARY, markdown(title, found, failures, interrupted))
     },

@@ -33,13 +33,14 @@ export type Loss = {
   /** Follows after a comma: `with the volume of claim shop/db (412 MB)`. */
   readonly detail?: string
   /**
-   * The flag that permits it. Without the flag, a terminal is asked and a script is refused. With `none`, a terminal is
-   * asked unless `--yes` is given, and a script is warned. With `given`, nobody is asked: the user's role demands it.
+   * The flag that permits the loss. Without the flag, an interactive run prompts and a non-interactive run fails. With
+   * `none`, an interactive run prompts unless `--yes` is given, and a non-interactive run warns. With `given`, there is
+   * no prompt, because the user's role requests the loss.
    */
   readonly consent: 'yes' | 'prune-data' | 'take-over' | 'none' | 'given'
   /**
    * For a loss that may not happen. `possible`: the run does not find out. `fallback`: only a plan lists it, and `apply`
-   * declares it again if it comes to that.
+   * declares it again if the fallback is needed.
    */
   readonly risk?: 'possible' | 'fallback'
   /** Where the data is. Default: the target of the resource. */
@@ -54,9 +55,9 @@ export interface NewestBackup {
   /** ISO 8601. */
   readonly time?: string
   readonly file?: string
-  /** File of its key, unless that is the default one. */
+  /** The backup's key file, unless it is the default. */
   readonly key?: string
-  /** If this one has no volumes: the newest that has them. */
+  /** If this backup has no volumes: the newest backup with volumes. */
   readonly withVolumes?: NewestBackup
 }
 
@@ -103,13 +104,13 @@ export type RunStart = Stamped<
     hosts: readonly string[]
     /** Titles of its plays, in order, as far as known; a play without anything to do may not start. */
     plays?: readonly string[]
-    /** Parts of the program's start, in order. */
+    /** Startup phases, in order. */
     startup?: readonly TimedPhase[]
   }
 >
 export type PlayStart = Stamped<'play.start', { play: string; hosts: readonly string[] }>
 export type PlayEnd = Stamped<'play.end', { play: string; seconds: number }>
-/** A host answered after `seconds`, with these facts. */
+/** The connection to a host opened after `seconds`. */
 export type HostReady = Stamped<'host.ready', { host: string; address: string; seconds: number }>
 /** The state of `resources` resources on a host or another target was read, in one request for all of them. */
 export type Looked = Stamped<'looked', { play: string; host: string; resources: number; seconds: number }>
@@ -173,7 +174,7 @@ export type Notice = Stamped<
     closing?: true
     /** A problem seen during a wait. Only a failed run repeats it at the end, because success resolves it. */
     transient?: true
-    /** The class of a warning about an app. `will-not-work` is certain, as the files and the network are now. */
+    /** The class of a warning about an app. `will-not-work` is certain, given the current files and network. */
     finding?: 'will-not-work' | 'advice'
     /** A file that was written completely. */
     path?: string

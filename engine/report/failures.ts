@@ -4,7 +4,7 @@ import { styleOf } from './layout.ts'
 import { failureBlock } from './run-summary.ts'
 import { counted, duration, printable, sanitize, wrap } from './text.ts'
 
-/** An output for people: a stream, with the properties of a terminal. */
+/** A stream for human-readable output, which may be a terminal. */
 export type Output = NodeJS.WritableStream & {
   readonly isTTY?: boolean
   readonly columns?: number
@@ -45,7 +45,7 @@ export function annotation(level: 'error' | 'warning', failure: Failure): string
   return `::${level} ${listed.join(',')}::${escapeData(printable(text))}`
 }
 
-/** Reports failures and warnings as annotations; for runs in GitHub Actions, in addition to the reporter for people. */
+/** Reports failures and warnings as annotations; for runs in GitHub Actions, beside the human-readable output. */
 export function githubReporter({ stream }: { readonly stream: NodeJS.WritableStream }): Reporter {
   const print = (line: string) => void stream.write(`${line}\n`)
   return {

@@ -96,7 +96,7 @@ function resourceLine(event: ResourceEnd, style: Style): HostLine {
   return start({ details, changes, id, seconds: event.seconds, output })
 }
 
-/** `4.1 s`, `4.1 s to 22 s`: range of the times of a group. Empty below a second. */
+/** `4.1 s`, `4.1 s to 22 s`: the range of durations in a group. Empty below a second. */
 export function formatTimes(group: readonly HostLine[]): string {
   const seconds = group.map(each => each.seconds).sort((a, b) => a - b)
   const [min = 0, max = 0] = [seconds[0], seconds.at(-1)]

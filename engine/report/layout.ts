@@ -61,7 +61,7 @@ export const HANGING_INDENT = INDENT.length + STATUS_WIDTH + 2
 export const NARROW_INDENT = 4
 /** Lists are unreadable in less width than this. */
 const MIN_WIDTH = 28
-/** Details that grow with the lab are cut to this without `--verbose`. */
+/** Details that grow with the lab are cut to this many lines without `--verbose`. */
 const DETAIL_LINES = 3
 
 interface Line {

@@ -7,7 +7,7 @@ import { oneLine } from './text.ts'
 
 export interface SchedulerOptions {
   readonly style: Style
-  /** Print every line at once, without joining hosts. */
+  /** Print every line at once, without merging equal lines of different hosts. */
   readonly verbose: boolean
   /** Waits are shown in live lines. */
   readonly live: boolean

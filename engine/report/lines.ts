@@ -82,7 +82,7 @@ export class LineFormatter {
     return wrapParts(parts, columns() - INDENT.length, style).map(line => `${INDENT}${style.dim(line)}`)
   }
 
-  /** Returns the lines of several groups, each of hosts with the same line. */
+  /** Formats groups of identical host lines; each group is printed once. */
   groups(groups: readonly (readonly HostLine[])[]): readonly string[] {
     const ordered = groups.map(group => group.toSorted((a, b) => this.#rank(a.host) - this.#rank(b.host)))
     this.#widenLabels(ordered.map(labelOf))
@@ -253,13 +253,13 @@ export function formatDiff(change: Change, id: string, display: DiffDisplay): re
   ]
 }
 
-/** Key of differences that are shown only once: of one resource on many hosts, or of a long text in several places. */
+/** Deduplication key: a short diff is shown once per resource, a long diff once per run. */
 function diffKey(text: string, id: string): string {
   const { isNew, lines } = readPatch(text)
   return lines.length > SHORT_DIFF_LINES ? `${isNew}\0${lines.join('\n')}` : `${id}\0${text}`
 }
 
-/** Returns the beginnings of both hashes, enough to compare them by eye. Those of secrets are keyed. */
+/** Returns the beginnings of both hashes, enough to compare them by eye. Hashes of secrets are HMACs. */
 function formatHashes({ before, after }: Change, arrow: string): string {
   const [oldHash, newHash] = [before, after].map(value =>
     typeof value === 'string' ? /^(sha256|hmac-sha256:[0-9a-f]{8}):([0-9a-f]{12})/.exec(value) : null,

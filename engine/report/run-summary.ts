@@ -203,8 +203,8 @@ function recap(
 }
 
 /**
- * Joins failures of hosts that differ only in the host's name: `cp, worker1-3, role: kind <host>`. Others stay
- * unchanged, and the order is that of the first failures; `order` is that of the lab's hosts.
+ * Joins failures of hosts that differ only in the host's name: `cp, worker1-3, role: kind <host>`. Other failures
+ * stay unchanged. Groups appear in order of their first failure; host names are sorted by `order`.
  */
 export function groupFailures(
   failures: readonly LocatedFailure[],

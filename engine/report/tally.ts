@@ -121,7 +121,7 @@ export class Tally {
   }
 
   /**
-   * Returns the activity of `host`. A host without one is reported as slow only if no other host is active: otherwise
+   * Returns the activity of `host`. An idle host is reported as slow only if no other host is active: otherwise
    * it may be waiting for its turn.
    */
   activityOf(host: string, now: number): Activity | undefined {

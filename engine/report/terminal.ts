@@ -34,7 +34,7 @@ const synchronized = (text: string) => `\u001b[?2026h${text}\u001b[?2026l`
 /**
  * Between repaints the cursor is in an empty row above the live ones. Everything that is erased is below it, so
  * permanent lines are never touched, however many rows the live lines take, even after the terminal was made narrower.
- * Nothing is painted while a question is open.
+ * Nothing is painted while a prompt is open.
  */
 export function createTerminal(stream: Tty, live: () => readonly string[]): Terminal {
   const pending: string[] = []

@@ -28,7 +28,7 @@ const TOLERANCE = 0.05
 /** Shorter times are not noticeable and would read `0.0 s`. */
 const MIN_SECONDS = 0.05
 
-/** Whether it took long enough to be shown. */
+/** Whether a span took long enough to be shown. */
 export const isNoticeable = ({ start, end }: Pick<Span, 'start' | 'end'>): boolean => end - start >= MIN_SECONDS
 
 /** Records what a run spent its time on. */
@@ -148,7 +148,7 @@ export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'sty
     .slice(0, SLOWEST)
   const before = startLines(timeline.startup, display)
   if (slowest.length === 0)
-    return [...before, '', heading('SLOWEST', display), style.dim('  Nothing took a tenth of a second.')]
+    return [...before, '', heading('SLOWEST', display), style.dim('  Every step took less than 0.1 s.')]
   const path = timeline.criticalPath()
   const pathSeconds = path.reduce((sum, span) => sum + span.end - span.start, 0)
   return [

@@ -16,8 +16,8 @@ export interface BundleEntry {
 }
 
 /**
- * Returns the files and directories that can be written together with the first of a list: those that follow it
- * directly and differ as well. Empty if the first is not a file or directory itself.
+ * Returns the files and directories that can be written together with the first resource: those that follow it
+ * directly and also need a change. Empty if the first resource is not a file or directory itself.
  */
 export function uploadGroupOf(
   [first, ...later]: readonly AnyResource[],

@@ -4,7 +4,7 @@ import { AndamioError } from '../errors.ts'
 import type { Change, Failure } from '../report/events.ts'
 import type { AnyResource } from './resource.ts'
 
-/** Carries its resource, because it may be thrown after the last one of a list. */
+/** Names the failed resource, because the error may be thrown after the whole list has been applied. */
 export class NotConverged extends AndamioError {
   readonly resource: AnyResource
 

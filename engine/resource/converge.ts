@@ -106,7 +106,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   return { outcome: 'changed', changes: changes.length > 0 ? changes : pending, warnings, ...(output && { output }) }
 }
 
-/** For a resource within the `apply` of another, which has just probed it. Returns whether it was applied. */
+/** Converges an already probed resource inside another resource's `apply`. Returns whether it was applied. */
 export async function convergeNested(
   resource: AnyResource,
   current: Present<Json> | Absent,
@@ -185,7 +185,7 @@ const differs = (resource: AnyResource, current: Present<Json> | Absent): boolea
 /** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
 const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
 
-/** Its state is the result of a script, which may read any file. */
+/** Whether the resource's state is the result of a script, which may read any file. */
 const isScripted = (resource: AnyResource): boolean => isCondition(resource) || resource.kind === 'command'
 
 /** Only a failure of the resource itself can be rescued: not a lost host or lease, an outdated plan or a bug. */
@@ -302,7 +302,7 @@ class ListRun {
     const { attempt } = resource
     const { check } = this.#target
     if (attempt?.isFallback && this.#attempts.get(attempt.block) === 'may fail')
-      return { outcome: 'unknown', changes: [], why: 'it is applied only if its attempt fails' }
+      return { outcome: 'unknown', changes: [], why: 'this fallback is applied only if the attempt fails' }
     if (resource.batch !== undefined && !check && !this.#batch.has(resource) && this.#needsChange(resource))
       await this.#convergeBatch(resource, index)
     if (!attempt || attempt.isFallback) return this.#batch.get(resource) ?? this.#convergeOne(resource, index)
@@ -399,7 +399,7 @@ class ListRun {
     await this.#refresh(this.#list.slice(index + 1).filter(({ watches }) => refersTo(watches, resource)))
   }
 
-  /** Whether a `freshAfter` names it, or may do so once a later resource expands. */
+  /** Whether a `freshAfter` names the resource, or may do so once a later resource expands. */
   #isStamped(resource: AnyResource, index: number): boolean {
     if (resource.probe.of === 'api' || !needsStamp(resource)) return false
     return this.#watched.has(keyOf(resource)) || this.#list.findLastIndex(({ expand }) => expand) > index

@@ -37,13 +37,13 @@ export function readFacts(output: FragmentResult, clock = Date.now() / 1000, up 
   }
   const get = (key: string): string => {
     const value = facts.get(key)
-    if (value === undefined) throw new Error(`it did not report its ${key}`)
+    if (value === undefined) throw new Error(`the host did not report its ${key}`)
     return value
   }
   const number = (key: string): number => {
     const value = Number(get(key))
     if (Number.isFinite(value)) return value
-    throw new Error(`it reported as its ${key}: ${get(key).slice(0, 80)}`)
+    throw new Error(`the host reported a non-numeric ${key}: ${get(key).slice(0, 80)}`)
   }
   const [kernel = '', arch = ''] = get('uname').split(' ')
   const [cgroup = ''] = get('/sys/fs/cgroup').split(' ')

@@ -5,11 +5,11 @@ import type { Absent, Present, Probe } from './probe.ts'
 export interface Outage {
   /** `nfs-server on nfs`, `Deployment default/web`. */
   readonly part: string
-  /** The rest of a sentence about the part: `is stopped`. */
+  /** Completes a sentence that starts with `part`: `is stopped`. */
   readonly state: string
   /** The hosts still work despite this outage. */
   readonly isHarmless?: true
-  /** The part that contains it. If that has an outage too, this one is its consequence. */
+  /** The parent of `part`. If the parent is down too, this outage is only a consequence. */
   readonly within?: string
   /** A command and its arguments, if converging the resource would not repair it. */
   readonly next?: readonly [command: string, ...args: string[]]

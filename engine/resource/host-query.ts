@@ -103,9 +103,9 @@ export interface FragmentResult extends FragmentOutput {
  * breaks half way runs nothing. Each fragment runs in its own subshell without input. Answers are framed by a nonce,
  * the fragment's number, its status and its length in bytes, so that no output can be mistaken for a frame.
  *
- * Unguarded, fragments share the batch's time limit and cost one fork each. Guarded, each runs under `timeout` in its
- * own shell, which costs three more processes each; that is only needed to find the fragment that hangs or does not
- * parse.
+ * By default, fragments share the batch's time limit and cost one fork each. With `isolated`, each runs under `timeout`
+ * in its own shell, which costs three more processes each; that is only needed to find the fragment that hangs or does
+ * not parse.
  */
 export function compose(
   fragments: readonly Fragment[],

@@ -19,7 +19,7 @@ export function directPorts(addresses: ReadonlyMap<string, string> = new Map()):
   return new Ports({ found, session: host => Promise.reject(new Error(`${host} has no sshd`)) })
 }
 
-/** A host `node` with a real sshd, for one suite. Servers on 127.0.0.1 are its own, and closed at its public address. */
+/** A host `node` with a real sshd, for one suite. Its ports are open on 127.0.0.1, closed at its public address. */
 export function firewalledHost() {
   const publicAddress = '127.9.9.9'
   let connection: Connection

@@ -11,7 +11,7 @@ const limit = { timeout: 600_000 }
 export interface PythonSpec {
   /** Used in messages and in the folder's name. */
   readonly name: string
-  /** With versions: `moto==5.2.1`. Another list makes another environment. */
+  /** With versions: `moto==5.2.1`. Each distinct list gets its own environment. */
   readonly packages: readonly string[]
   /** Names what `postInstall` installs. Part of the cache key, like `packages`. */
   readonly extraCacheKeys?: readonly string[]

@@ -1,4 +1,4 @@
-/** Runs for tests. A test names what matters to it; by default nothing is confirmed and no host can be reached. */
+/** Runs for tests. A test overrides only what it needs; by default nothing is confirmed and no host can be reached. */
 
 import type { ExitCode } from '../../errors.ts'
 import type { Event } from '../../report/events.ts'

@@ -5,8 +5,8 @@ import { sanitize } from '../text.ts'
 import { pageOf } from './page.ts'
 
 /**
- * Writes one self-contained page: verdict, failures, timeline, critical path, changes. No script, and nothing is
- * loaded.
+ * Writes one self-contained page: verdict, failures, timeline, critical path, changes. It has no JavaScript and
+ * loads no other files.
  */
 export function htmlReporter({ file }: { readonly file: string }): Reporter {
   const events: Event[] = []

@@ -17,6 +17,7 @@ export interface Page {
   readonly warnings: readonly string[]
   readonly checks: readonly Extract<Event, { type: 'check.end' }>[]
   readonly columns: readonly (keyof HostCount)[]
+  /** Heading of each column. */
   readonly wordOf: Readonly<Record<string, string>>
   readonly toneOf: Readonly<Record<string, string>>
   readonly hosts: readonly { readonly name: string; readonly count: HostCount }[]
@@ -33,8 +34,9 @@ export interface Page {
   }[]
   /** Empty if the run was too short to show its times. */
   readonly lanes: readonly { readonly name: string; readonly bars: readonly Bar[] }[]
-  /** Whether the run ended in the middle of something. */
+  /** Whether the run ended while a resource was still in progress. */
   readonly unfinished: boolean
+  /** The critical path. */
   readonly path: readonly {
     readonly lane: string
     readonly what: string

@@ -3,7 +3,7 @@ import { failingRun } from './failing-run.ts'
 import { base, configChanges, emitResourceEnd, emitResourceStart, hosts } from './parts.ts'
 import { RunBuilder } from './run-builder.ts'
 
-/** A dry run on a lab of which a part exists. */
+/** A dry run on a partly built lab. */
 export function checkRun(began?: number): readonly Event[] {
   const script = new RunBuilder(began)
   const play = 'Install the store'

@@ -10,7 +10,7 @@ interface Row {
 const token = /\r|\n|\u001b\[(\??)(\d*)([A-Za-z])|[^\0-\x1f\x7f-\x9f]/gu
 
 /**
- * Simulates a common terminal: it scrolls, the cursor stops at the edges, and a narrower one reflows its lines.
+ * Simulates a common terminal: it scrolls, the cursor stops at the edges, and lines reflow on resize.
  * Supports only a few sequences and throws for all others. For tests; every character is one cell wide.
  */
 export class Screen extends Writable {
