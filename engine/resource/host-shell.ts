@@ -11,11 +11,11 @@ export type RunOptions = {
 } & (
   | {
       /**
-       * Input of the script. Secrets reach a host only by this or by a file. A function opens a stream, once for each
-       * attempt to take the host's lock.
+       * Input of the script. Secrets reach a host only through `stdin` or a file. A function is called for a new stream
+       * on each attempt to take the host's lock.
        */
       readonly stdin?: string | Uint8Array | (() => AsyncIterable<Uint8Array>)
-      /** Receives the output, which is then not returned. It is not ended. */
+      /** Receives the output, which `run` then does not return. The stream is left open. */
       readonly stdout?: Writable
       readonly file?: never
     }
@@ -29,7 +29,8 @@ export type RunOptions = {
 
 /**
  * Runs commands and writes files on one host. Scripts run as root under `set -eu`, one at a time per host: a lock makes
- * a new run wait for the commands of a killed run. It is released when the script ends, whatever that has started.
+ * a new run wait for the commands of a killed run. The lock is released when the script ends, even if it has started a
+ * daemon.
  */
 export interface HostShell {
   readonly host: string

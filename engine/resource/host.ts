@@ -38,14 +38,16 @@ export interface HostFacts {
   readonly cgroup: string
   /** IPv4 addresses by interface, without loopback. */
   readonly addresses: readonly { readonly interface: string; readonly address: string }[]
-  /** Of the current boot. */
+  /** State of cloud-init in the current boot. */
   readonly cloudInit: CloudInit
   /**
    * The host's clock minus this machine's when the response arrived. It understates the real skew by up to one round
    * trip.
    */
   readonly clockAheadSeconds: number
-  /** The same for the uptime. The difference of both values does not depend on the round trip. */
+  /**
+   * The host's uptime minus this machine's. Its difference from `clockAheadSeconds` does not depend on the round trip.
+   */
   readonly uptimeAheadSeconds: number
 }
 
@@ -54,14 +56,14 @@ type CloudInit =
   /** Not installed, disabled, or not scheduled for this boot. */
   | { readonly is: 'none' }
   | { readonly is: 'running'; readonly stage: string }
-  /** Warnings after which it continued. */
+  /** `warnings` holds cloud-init's recoverable errors. */
   | { readonly is: 'done'; readonly warnings: readonly string[] }
   | { readonly is: 'failed'; readonly errors: readonly string[] }
 
 /**
- * Part of the facts. Uses files and shell builtins, because `cloud-init status` is a Python program and takes a second
- * on a small host. The result is read before the status, so that the status is final if there is a result. Only without
- * a result, systemd is asked whether the last stage is still to come.
+ * Part of the facts script. Uses files and shell builtins, because `cloud-init status` is a Python program and takes a
+ * second on a small host. The result is read before the status, so that the status is final if there is a result. If
+ * there is no result, the script asks systemd whether the last stage is pending.
  */
 export const cloudInitScript = `
 slurp() { text=; while IFS= read -r line || [ -n "$line" ]; do text=$text$line; done <"$1"; }
@@ -116,7 +118,7 @@ type JsonObject = { readonly [key: string]: Json }
 function parseV1(text: string | undefined): JsonObject | undefined {
   if (text === undefined) return undefined
   const v1 = parseJson(text)?.v1
-  if (!isObject(v1)) throw new Error(`not what cloud-init writes: ${text.slice(0, 80)}`)
+  if (!isObject(v1)) throw new Error(`unexpected cloud-init output: ${text.slice(0, 80)}`)
   return v1
 }
 

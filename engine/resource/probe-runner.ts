@@ -24,8 +24,8 @@ const partsOf = ({ probe }: Probeable): Parts =>
   probe.of === 'host' ? { host: probe } : probe.of === 'api' ? { api: probe } : { host: probe.host, api: probe.api }
 
 /**
- * Probes these resources: all shell fragments in one script, all API reads in parallel with it. An error of one
- * resource becomes its `unknown`. A lost connection is thrown, because it concerns them all.
+ * Probes these resources: all shell fragments in one script, all API reads in parallel with it. A failed probe makes
+ * only its own resource `unknown`. A lost connection throws, because it affects all resources.
  */
 export async function probeResources<A extends Probeable>(
   resources: readonly A[],
@@ -50,8 +50,8 @@ export async function probeResources<A extends Probeable>(
     resources.map(resource => {
       const { host, api } = partsOf(resource)
       if (host && expected) return [resource, expected(resource)]
-      const fromHost = (host && shell.get(host)) ?? unknown('it needs a host, but is not played on one')
-      const fromApi = (api && apis.get(api)) ?? unknown('its API was not asked')
+      const fromHost = (host && shell.get(host)) ?? unknown('it needs a host, but its play has none')
+      const fromApi = (api && apis.get(api)) ?? unknown('its API was not queried')
       if (resource.probe.of === 'both') return [resource, resource.probe.combine(fromHost, fromApi)]
       return [resource, host ? fromHost : fromApi]
     }),

@@ -85,7 +85,7 @@ export type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
 export interface ApiTarget<R, W> {
   readonly name: string
-  /** The group whose hosts it runs on. `--limit` decides by the first of them. */
+  /** The group whose hosts serve the API. `--limit` includes the target if it includes the group's first host. */
   readonly group?: string
   /** Opens one session for the run, or returns that the target does not exist yet, or why that is unknown. */
   open(lab: Reach): Promise<Answer<ApiSession<R, W>>>
@@ -102,7 +102,7 @@ export interface ApiSession<R, W> {
 
 /** Reads from a host for the roles of other hosts. */
 export interface HostValues {
-  /** Like `readOn`, but once in a play. A host that cannot be reached gives `unknown`. */
+  /** Like `readOn`, but cached for the play. A host that cannot be reached gives `unknown`. */
   read(value: HostValue): Promise<Answer<string>>
   /** In check mode: what the earlier plays would or may change on the host. */
   pendingOn(host: string): readonly Ref[]
@@ -121,7 +121,7 @@ export interface Reach {
   /** The lab's state folder, with its identity and secrets. */
   readonly stateFolder: string
   hostsOf(group: string): readonly string[]
-  /** Not left out by `--limit`. */
+  /** Whether `--limit` includes the host. */
   takesPart(host: string): boolean
   /** Address at which the operator reaches the host; undefined while the host does not exist. */
   addressOf(host: string): string | undefined
@@ -137,11 +137,11 @@ export interface Reach {
    * that listens only on the address that the lab's hosts use.
    */
   tunnelTo(host: string): ((port: number, at?: 'itself' | 'among') => Promise<Duplex>) | undefined
-  /** Number under which a port of the host is published at `addressOf`, if that is how it is reached. */
+  /** The port at `addressOf` that maps to the host's `port`, if the host is reached through published ports. */
   publishedPort?(host: string, port: number): number | undefined
   /** The run only reads, so it will not start what it finds stopped. */
   readonly isCheck?: boolean
-  /** Awaited before every single write. Throws if another run holds the lab, or has held it since. */
+  /** Awaited before every single write. Throws if another run holds the lab's lease, or has held it in the meantime. */
   mayWrite(): Promise<void>
   /** Asks for consent to a data loss that only `apply` can detect. Throws if the user declines. */
   consent(losses: readonly HostLoss[]): Promise<void>

@@ -21,7 +21,7 @@ export { type Absent, type Answer, absent, type Present, present, type Ref, unkn
 /** Lets a diff ask whether something earlier in the list is about to change, so that check mode can predict changes. */
 export interface WillChange {
   change(other: Ref): boolean
-  /** Everything that changes before it on this target; undefined if nothing does. */
+  /** Everything that changes before this resource on this target; undefined if nothing does. */
   earlier?(): readonly Ref[]
 }
 
@@ -39,7 +39,7 @@ interface Dependencies<S> {
   expand?(current: Present<S> | Absent): readonly AnyResource[]
 }
 
-/** How a role has declared it, and how two declarations are merged. */
+/** How a role has declared a resource, and how two declarations are merged. */
 interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
   readonly site?: { readonly stack?: string }
@@ -54,14 +54,14 @@ interface Declaration {
   readonly wish?: Json
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined
-  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
+  /** Applied alone, it would undo other roles' declarations, so it is merged across all plays of `roles:`. */
   readonly joinsAcrossPlays?: true
 }
 
 /** What a resource can predict about a change before it is applied. */
 interface Predictions<S> {
   /**
-   * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
+   * Returns why the desired state cannot be reached, such as a different CPU architecture, and what to do. Undefined if
    * an earlier resource may still make it possible. Check mode then fails as the real run does, instead of predicting
    * an impossible change. Called only if `diff` found something.
    */
@@ -76,9 +76,9 @@ interface Predictions<S> {
 interface Explanations<S> {
   /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
   warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[]
-  /** Pure. The next step if these changes are left after it or a later resource was applied. */
+  /** Pure. Advice for the user if these differences remain after this or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined
-  /** Pure. Texts within it, current and desired, for `--diff`. */
+  /** Pure. The resource's current and desired texts, for `--diff`. */
   texts?(current: Present<S> | Absent): readonly TextPart[]
   /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
   // biome-ignore lint/suspicious/noExplicitAny: the state of its own probe.
@@ -97,8 +97,8 @@ interface Scheduling<S, W> {
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string
   /**
-   * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive ones in a list may then be
-   * written together with the first, which saves two round trips each. Undefined if `apply` does more.
+   * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive such resources may then be
+   * written in one upload, which saves two round trips each. Undefined if `apply` does more.
    */
   puts?(current: Present<S> | Absent): UploadEntry | undefined
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
@@ -107,7 +107,7 @@ interface Scheduling<S, W> {
 
 /**
  * One thing on a target: a file, a package, a unit, a node of the cluster. It needs a probe, a diff and an `apply`; all
- * that it inherits besides its name is optional. `converge` alone decides whether `apply` runs.
+ * inherited members except `kind` and `id` are optional. `converge` alone decides whether `apply` runs.
  *
  * S is the state that a probe finds, plain JSON so that it can be recorded and compared. W is the writer for `apply`.
  */
@@ -119,14 +119,15 @@ export interface Resource<S extends Json = Json, W = HostWriter>
     Explanations<S>,
     Scheduling<S, W> {
   readonly kind: string
-  /** Without late values: a plan contains the same id before and after the creation. */
+  /** Without late values: a plan contains the same id before and after the hosts are created. */
   readonly id: string
   readonly probe: Probe<S>
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[]
   /**
    * Brings the resource to its desired state. `current` is the state in which `diff` found differences, and `unseen`
-   * has watched changes that it does not show. A returned text is a command's output, which `--verbose` shows.
+   * reports changes of watched resources that `current` does not show. A returned text is a command's output, which
+   * `--verbose` shows.
    */
   apply(on: W, current: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>
 }
@@ -159,12 +160,12 @@ export const lossesOf = (changes: readonly Change[]): readonly Loss[] => changes
 /** Resources as a role lists them: lists may be nested, and `condition && resource` may be false. */
 export type ResourceList = readonly (AnyResource | ResourceList | false | undefined | null)[]
 
-/** Flattens a list that `owner` gave. Throws `TypeError` for anything in it that is not a resource. */
+/** Flattens a list that `owner` returned. Throws `TypeError` for anything in it that is not a resource. */
 export function flatResources(given: unknown, owner: string): readonly AnyResource[] {
   if (!Array.isArray(given)) throw new TypeError(`${owner} does not return a list of resources`)
   const list = given.flat(Number.POSITIVE_INFINITY).filter(Boolean)
   const invalid = list.find(one => typeof one?.kind !== 'string' || typeof one.diff !== 'function')
-  if (invalid !== undefined) throw new TypeError(`${owner} lists what is not a resource: ${JSON.stringify(invalid)}`)
+  if (invalid !== undefined) throw new TypeError(`${owner} lists an invalid resource: ${JSON.stringify(invalid)}`)
   return list
 }
 

@@ -28,7 +28,10 @@ export function stampPath({ kind, id }: Ref): string {
   return `${folder}/${name.replace(/[^\w.]+/g, '-').slice(0, 60)}-${hash}`
 }
 
-/** A file with declared content is its own stamp. A link or a removal has no checksum that would show its change. */
+/**
+ * A file with declared content needs no stamp: its own checksum changes. A link or a removal has no checksum that would
+ * show its change.
+ */
 export const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' in ref && !('texts' in ref))
 
 /** Paths on the host whose checksums change with these resources. */

@@ -24,9 +24,9 @@ interface WriterOptions {
   readonly emit: Emit
   /** Aborted when the run is interrupted: ends the wait for the host's lock. */
   readonly signal: AbortSignal
-  /** Without it, only the host's lock is checked. */
+  /** If omitted, only the host's lock is checked. */
   readonly permission?: WritePermission
-  /** Called with the name of each command as it starts; the result is called when the command has ended. */
+  /** Called with the name of each command as it starts; the returned function is called when the command has ended. */
   onCommandStart?(what: string): (() => void) | undefined
   writerOf(target: ApiTarget<unknown, unknown>): Promise<unknown>
   /** Called when the host has booted again. */
@@ -199,7 +199,7 @@ export class HostWriterOverSsh implements HostWriter {
         message: `${this.host} rejected this run`,
         place: `${this.host}:${fenceFile}`,
         cause: why,
-        next: `Check that no run with another inventory works on ${this.host}; if none does, remove ${fenceFile} there.`,
+        next: `Check that no run with another inventory is using ${this.host}; if none is, remove ${fenceFile} there.`,
       },
       exitCode.locked,
     )
@@ -214,7 +214,7 @@ export class HostWriterOverSsh implements HostWriter {
   }
 }
 
-/** A permit with its limit in the host's uptime. */
+/** A permit whose deadline is expressed in the host's uptime. */
 interface HostPermit {
   readonly token: number
   /** Host's uptime, in whole seconds, from which the command may not start any more. */
@@ -223,8 +223,7 @@ interface HostPermit {
 
 const lockFile = '/run/lock/andamio'
 /**
- * The highest fencing token seen. On disk, so that a reboot does not lose it: earlier commands may still be on their
- * way.
+ * The highest fencing token seen. On disk, so that a reboot does not lose it: earlier commands may still be in transit.
  */
 const fenceFile = '/var/lib/andamio/fence'
 /** Time that a command waits for the lock: short, because a sent command cannot be cancelled. */
@@ -249,8 +248,9 @@ fi`
 const unlockAfterGroup = 'while grep -qs ") [^Z] [0-9]* $0 " /proc/[0-9]*/stat; do sleep 0.2; done; flock -u 9'
 
 /**
- * Runs `script`, then releases the lock: a daemon that it has started has inherited the descriptor, and would hold the
- * lock for ever. After a timeout, the lock stays until the command's process group has ended, which a daemon has left.
+ * Runs `script`, then releases the lock: a daemon started by the script inherits the descriptor, and would hold the
+ * lock for ever. After a timeout, the lock is held until the command's process group has ended; daemons are not in that
+ * group.
  */
 const thenUnlock = (script: string): string => `${sh`andamio_timed_out() {
   read -r _ _ _ _ andamio_group _ </proc/$$/stat
@@ -315,11 +315,11 @@ export interface Permit {
 /** Whether this run may write. Checked before every single write, on hosts and APIs alike. */
 export interface WritePermission {
   /**
-   * Returns undefined if no lease is available yet. Throws `LeaseRefused` if another run holds it, or has held it
-   * since.
+   * Returns undefined if no lease is available yet. Throws `LeaseRefused` if another run holds it, or has held it in
+   * the meantime.
    */
   permit(): Promise<Permit | undefined>
-  /** Asks the lease's host again, without using the last answer. Throws as `permit` does. */
+  /** Queries the host that stores the lease, bypassing the cached result. Throws as `permit` does. */
   verify(): Promise<void>
 }
 

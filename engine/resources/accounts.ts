@@ -20,7 +20,7 @@ export type UserState = {
   /** Names of the supplementary groups, sorted. */
   readonly groups: readonly string[]
   readonly comment?: string
-  /** Whether it has the declared password, if there is one. */
+  /** Whether the user has the declared password. Unset if none is declared. */
   readonly hasPassword?: boolean
 }
 export type GroupState = { readonly gid: number }
@@ -133,7 +133,7 @@ export interface GroupOptions {
   readonly name: string
   /** By default chosen by the host. */
   readonly gid?: number
-  /** Use a number from the host's range for services. */
+  /** Use an ID from the host's range for system accounts. */
   readonly system?: boolean
 }
 
@@ -149,7 +149,7 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     warnings: (current, changes) =>
       current.is === 'present' && changes.length > 0
         ? [
-            `The files of the group ${name} keep the gid ${current.state.gid}. Give them the new one with permissions().`,
+            `The files of the group ${name} keep the gid ${current.state.gid}. Change their group with permissions().`,
           ]
         : [],
     diff: current => {
@@ -199,7 +199,7 @@ export interface UserOptions {
   readonly home?: string
   /** Default `/usr/sbin/nologin` for a system user, else `/bin/sh`. */
   readonly shell?: string
-  /** Supplementary groups, which must exist; the user also stays in others. */
+  /** Supplementary groups, which must exist; the user's other memberships are kept. */
   readonly groups?: readonly string[]
   /** The full name or a description. */
   readonly comment?: string
@@ -207,7 +207,7 @@ export interface UserOptions {
   readonly password?: Secret
   /** Instead of `password`: a hash as in /etc/shadow, or `!` to allow no password. */
   readonly passwordHash?: Secret | string
-  /** Use a number from the host's range for services, and create no home. */
+  /** Use an ID from the host's range for system accounts, and create no home. */
   readonly system?: boolean
 }
 
@@ -343,7 +343,7 @@ const flags = (values: Readonly<Record<string, string | number | undefined>>): r
   Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]))
 
 export interface UserAbsentOptions {
-  /** Removes its home and its mail with it. */
+  /** Also removes the user's home directory and mail spool. */
   readonly removeHome?: boolean
 }
 

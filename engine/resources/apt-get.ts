@@ -16,7 +16,7 @@ const settings = [
   '-q',
   '-y',
   ...exactNames,
-  // apt names the holder of its lock only on a terminal. So it fails at once here and is tried again.
+  // apt names the holder of its lock only on a terminal. So let it fail at once; `withRetries` does the waiting.
   ...['-o', 'DPkg::Lock::Timeout=0'],
   ...keepConfiguration.flatMap(option => ['-o', `Dpkg::Options::=${option}`]),
   ...['-o', 'Dpkg::Use-Pty=0'],
@@ -60,7 +60,7 @@ function withEc2MirrorTimeout(command: string, isUpdate: boolean): string {
   return `if [ -z "$(${regionalSources})" ]; then ${command}; else ${limited}; fi`
 }
 
-/** Moves the host to Ubuntu's main archive, if that answers. Each source file keeps a copy, `*.andamio.orig`. */
+/** Moves the host to Ubuntu's main archive, if it is reachable. Each sources file is backed up as `*.andamio.orig`. */
 async function switchToMainArchive(on: HostShell): Promise<void> {
   on.waiting("Ubuntu's main archive", 1800, 'the mirror of this region fails')
   const script = sh`{ files=$(${raw(regionalSources)})
@@ -70,7 +70,7 @@ async function switchToMainArchive(on: HostShell): Promise<void> {
   await withRetries(on, script, "switch to Ubuntu's main archive")
 }
 
-/** apt keeps its lists if those of the server are older, as the mirror's are after the rollback of an upgrade. */
+/** apt ignores package lists that are older than its cached ones, such as the mirror's after an upgrade rollback. */
 async function replaceLists(on: HostShell, url: string): Promise<void> {
   await on.run(sh`rm -f ${listsMarker} /var/lib/apt/lists/${new URL(url).host}_*`, {
     what: 'delete outdated package lists',
@@ -132,7 +132,7 @@ function adviseOn(output: string, host: string): string {
     return `${host} does not reach its package servers. Connect it, or set a proxy (docs/guides/network.md), then run again.`
   if (/^E: Repository .* changed its /m.test(output))
     return `If you expect this change, accept it on ${host} with \`apt-get update --allow-releaseinfo-change\`, then run again.`
-  return 'Fix its first error, then run again.'
+  return 'Fix the first error above, then run again.'
 }
 
 /** Messages about locks of apt, `apt-get update` and dpkg itself. */
@@ -166,7 +166,7 @@ function lockTimeoutError(on: HostShell, holder: string): AndamioError {
       message: `Another program has used apt on ${on.host} for more than ${limitSeconds / 60} minutes`,
       place: on.host,
       cause: holder,
-      next: 'Wait until it has ended, or end it, then run again.',
+      next: 'Wait for that process to finish, or stop it, then run again.',
     },
     exitCode.locked,
   )

@@ -29,11 +29,11 @@ export interface AptPackage {
   /** Versions that stay if one is already installed: a prefix and `*`, as `1.36.*`. Default: `version` alone. */
   readonly keeps?: string
   /**
-   * Names that it replaces (its fields Conflicts and Replaces). If the host has such packages, `--check` names those
-   * that would be removed, and refuses. Any other installation that would remove something fails at its start.
+   * Packages that this one replaces (its Conflicts and Replaces fields). If the host has such packages, `--check` names
+   * those that would be removed, and refuses. Any other installation that would remove something fails at its start.
    */
   readonly replaces?: readonly string[]
-  /** Installs this .deb file, with its dependencies from the repositories. Needs the `version` that it has. */
+  /** Installs this .deb file, with its dependencies from the repositories. `version` must match the file. */
   readonly deb?: Download
 }
 
@@ -52,7 +52,7 @@ export interface AptPackagesOptions {
 
 /**
  * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. One that came as a dependency is marked as manually installed, so that autoremove leaves it.
+ * others. A package that was installed as a dependency is marked as manually installed, so that autoremove leaves it.
  * `aptUpgrade` keeps packages at their latest versions.
  */
 export function aptPackages(
@@ -62,7 +62,7 @@ export function aptPackages(
   const wanted = packages.map(one => (typeof one === 'string' ? { name: one } : one))
   for (const { name, version, keeps, replaces = [], deb } of wanted) {
     if (deb) checkDownload(deb)
-    if (deb && version === undefined) throw new TypeError(`the .deb of ${name} needs its version`)
+    if (deb && version === undefined) throw new TypeError(`the .deb of ${name} needs the option version`)
     for (const one of [name, ...replaces]) checkPackage(one)
     if (typeof version === 'string') checkVersion(version)
     if (keeps !== undefined) checkVersion(keeps)
@@ -252,7 +252,7 @@ export function aptPackagesAbsent(
     diff: current =>
       current.is === 'absent' ? [] : Object.entries(current.state).map(([name, state]) => describePurge(name, state)),
     apply: async (on, current) => {
-      // In this order, because a package whose configuration fails can only be removed.
+      // Purge before the repair, because a package whose configuration fails can only be removed.
       if (current.is === 'present') await purge(on, Object.keys(current.state))
       await repairDpkg(on)
     },

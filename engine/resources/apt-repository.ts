@@ -23,7 +23,7 @@ import { heading, type PathState, pathScript, readPath, section } from './path-s
 import { findMissingPrerequisite } from './prerequisites.ts'
 
 export interface AptRepositoryOptions {
-  /** Name of its files: `kubernetes`. */
+  /** Base name of its sources, key and pin files: `kubernetes`. */
   readonly name: string
   readonly uri: Eventual<string>
   /** `bookworm`, or a path that ends in `/` for a flat repository. */
@@ -115,7 +115,7 @@ function findExpiredKey(name: string, keyring: string | undefined): Failure | un
   return {
     code: 'apt-key-expired',
     message: `The signing key of the apt repository ${name} expired on ${end.toISOString().slice(0, 10)}`,
-    next: 'Check whether its publisher has extended the key, and download it from there.',
+    next: 'Check whether its publisher has extended the key, and download the updated key.',
   }
 }
 
@@ -171,7 +171,7 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
         what: `read apt repository ${name}`,
       })
       const { URIs: uri, Suites: suite } = Object.fromEntries(text.split('\n').map(line => line.split(': ')))
-      // Remove its lists first: without the source it would be unknown which they are.
+      // Remove the package lists first: their names are derived from the sources file.
       if (uri && suite) {
         await on.run(dropLists(listName({ name, uri, suite, components: [] })), { what: `drop the lists of ${name}` })
       }
@@ -222,7 +222,7 @@ export function renderSource({ name, uri, suite, components }: AptSource): strin
   checkName('suite', suite, /^[^\s\0-\x1f]+$/)
   for (const component of components) checkName('component', component, /^[A-Za-z0-9._/-]+$/)
   if (suite.endsWith('/') === components.length > 0) {
-    throw new TypeError(`${name}: a suite that ends in / has no components, any other has some`)
+    throw new TypeError(`${name}: a suite that ends in / takes no components; any other suite needs at least one`)
   }
   return [
     'Types: deb',
@@ -234,7 +234,7 @@ export function renderSource({ name, uri, suite, components }: AptSource): strin
   ].join('\n')
 }
 
-/** Returns the name of this repository's release index under /var/lib/apt/lists, without its last part. */
+/** Returns the name of this repository's release index under /var/lib/apt/lists, without `InRelease`. */
 export function listName({ uri, suite }: AptSource): string {
   const base = uri.endsWith('/') ? uri : `${uri}/`
   const release = suite === '/' ? base : suite.endsWith('/') ? base + suite : `${base}dists/${suite}/`

@@ -19,11 +19,14 @@ import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
 export interface AptUpgradeOptions {
   /** Keeps only these installed packages at their latest versions. Default: all. */
   readonly only?: readonly string[]
-  /** The package lists are fetched first if they are older; until then `--check` cannot know the upgrades. Default 24. */
+  /**
+   * The package lists are fetched first if they are older than this; until then `--check` cannot know the upgrades.
+   * Default 24.
+   */
   readonly maxAgeHours?: number
 }
 
-/** By package; null where it is not installed. */
+/** Versions by package name; null means not installed. */
 export type SimulationState = {
   readonly [name: string]: { readonly before: string | null; readonly after: string | null }
 }

@@ -23,7 +23,7 @@ export interface ArchiveOptions extends Download {
   readonly exclude?: readonly string[]
   /** Owner of what is unpacked: `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number
-  /** Tells apart several archives in one folder. */
+  /** Distinguishes several archives in one folder. */
   readonly name?: string
 }
 
@@ -109,7 +109,7 @@ const unpackers: Readonly<Record<string, string>> = { zip: 'unzip', xz: 'xz', tx
 
 const memberPath = (member: string): string => `.${checkPath(`/${member.replace(/^\.\/|\/$/g, '')}`)}`
 
-/** `./a/b/c` has `./a` and `./a/b`. */
+/** For `./a/b/c`, returns `./a` and `./a/b`. */
 const parentsOf = (member: string): readonly string[] =>
   dirname(member) === '.' ? [] : [...parentsOf(dirname(member)), dirname(member)]
 
@@ -184,8 +184,8 @@ for name; do shift; [ ! -f "$folder/$name" ] || [ -L "$folder/$name" ] || set --
 [ $# = 0 ] || { cd "$folder"; copy_attributes --parents -t "$tree" -- "$@"; cd "$tree"; chmod -- "$mode" "$@"; }`
 
 /**
- * Links the files into `$folder`, which takes no time and no space; existing folders keep their owners and modes. The
- * lists are saved first and the state last, so the next run repairs an interrupted one.
+ * Hard-links the files into `$folder`, which takes no time and no space; existing folders keep their owners and modes.
+ * The lists are saved first and the state last, so the next run repairs an interrupted one.
  */
 const installScript = sh`mkdir -p "$record"; rm -f "$record/state"; touch "$record/files"
 comm -z23 "$record/files" "$stage/files" | (cd "$folder"; xargs -0r rm -f --)

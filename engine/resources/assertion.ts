@@ -8,9 +8,9 @@ export interface AssertionOptions {
   /** Read-only fragment that prints the current state; exits 0 even if that is not the expected one. */
   readonly script: string
   readonly expect: Eventual<string>
-  /** Advice if it does not hold. */
+  /** Advice to show if the assertion fails. */
   readonly next: string
-  /** Resources that may make it hold. If none of them changes, check mode fails as the real run would. */
+  /** Resources that may make the condition true. If none of them changes, check mode fails as the real run would. */
   readonly after?: readonly Ref[]
 }
 

@@ -21,7 +21,7 @@ export interface AuthorizedKeysOptions {
 }
 
 export type AuthorizedKeysState = {
-  /** One character for each byte, because comments may have any encoding. */
+  /** The file's content, decoded as Latin-1 because comments may have any encoding. */
   readonly text: string
   /** The path that is written. */
   readonly path: string
@@ -32,7 +32,10 @@ export type AuthorizedKeysState = {
 /** Lines by the fingerprints of their keys. */
 type Keys = ReadonlyMap<string, string>
 
-/** SSH keys that may log in as a user. A key is recognized by itself: its options and comment are updated in place. */
+/**
+ * SSH keys that may log in as a user. A key is identified by its fingerprint: its options and comment are updated in
+ * place.
+ */
 export function authorizedKeys({ user, keys, exclusive }: AuthorizedKeysOptions): Resource<AuthorizedKeysState> {
   const desired = parseKeys(keys)
   if (exclusive && desired.size === 0) throw new TypeError(`exclusive with no keys would lock ${user} out`)
@@ -90,7 +93,7 @@ function keyFile(user: string, declared: Keys, update: (found: Keys) => Keys): R
 
 function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): readonly string[] {
   if (!file) return []
-  if (file.target) return [`${path} becomes a file, in place of a link to ${file.target}, which stays as it is.`]
+  if (file.target) return [`${path} is a link to ${file.target} and becomes a file. The target is unchanged.`]
   return [
     ...replacementWarnings(path, file),
     ...(file.names.startsWith(`${user}:`) ? [] : [`${path} gets the owner ${user}, in place of ${file.names}.`]),
@@ -103,7 +106,7 @@ function rewriteWarnings(user: string, { path, file }: AuthorizedKeysState): rea
 const locateScript = sh`file=$(realpath -m "$HOME/.ssh/authorized_keys")
 [ -O "$file" ] && [ -w "\${file%/*}" ] || file=$(realpath -m "$HOME/.ssh")/authorized_keys`
 
-/** Prints `! HOME` if the user has none, and cannot create it. */
+/** Prints `! HOME` if the user has no home directory and cannot create it. */
 const readScript = sh`[ -d "$HOME" ] || [ "$(id -u)" = 0 ] || [ -w "\${HOME%/*}/" ] || { printf '! %s' "$HOME"; exit 0; }
 ${raw(locateScript)}; [ ! -e "$file" ] || { base64 -w 0 "$file"; printf ' %s' "$file"; }`
 
@@ -133,7 +136,7 @@ printf '%s\n' "$found"; export real="\${found#* }"
   },
 })
 
-/** `String.trim` would take the byte A0, with which a character of UTF-8 may end, for a space. */
+/** `String.trim` would strip the byte A0 as a space, but it may be the last byte of a UTF-8 character. */
 const trim = (line: string): string => line.replace(/^[ \t]+|[ \t\r]+$/g, '')
 
 /** sshd(8): options, in which quoted text may have spaces; then the key's type and the key. */

@@ -44,7 +44,7 @@ export const takeRoleWarnings = (): readonly RoleWarning[] => pendingWarnings.sp
 
 let undefinedTexts: string[] | undefined
 
-/** Runs `declare`, and also returns the texts with the word `undefined` that it gave to the catalogue. */
+/** Runs `declare`, and also returns the strings containing `undefined` that it passed to catalogue functions. */
 export function textsWithUndefined<T>(declare: () => T): { readonly result: T; readonly texts: readonly string[] } {
   const outer = undefinedTexts
   const texts: string[] = []
@@ -72,7 +72,7 @@ function textsIn(value: unknown): readonly string[] {
 const ignoredKinds = new Set(['systemd-unit', 'user', 'reboot'])
 
 /**
- * A resource that has no diff on an empty host removes something. Even if that is absent now, an earlier package or
+ * A resource that has no diff on an empty host is a removal. Even if its target is absent now, an earlier package or
  * command may still create it, as nginx's package creates its default site.
  */
 const whyMayBeRecreated: NonNullable<AnyResource['unsure']> = function (this: AnyResource, current, will) {

@@ -19,13 +19,13 @@ interface Common {
   readonly id: string
   /** POSIX sh, under `set -eu`. Secrets and late values go in `env` or `stdin`. */
   readonly run: string
-  /** Account that runs it and `done`. Default `root`. */
+  /** Account that runs the command and `done`. Default `root`. */
   readonly user?: string
   /** Working directory. Default: the home of `user`, if that is given. */
   readonly cwd?: string
   /** Environment variables. Secrets appear in no command line or log, and `done` does not get them. */
   readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>
-  /** Its input. */
+  /** The command's standard input. */
   readonly stdin?: Content
   /** Default 120. */
   readonly timeoutSeconds?: number
@@ -43,7 +43,7 @@ export type CommandOptions = Common &
     | {
         /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */
         readonly done: string
-        /** Why neither a path nor another resource can show this. */
+        /** Why neither a path nor another resource can show whether the command must run. */
         readonly reason: string
       }
     | {
@@ -51,7 +51,7 @@ export type CommandOptions = Common &
         readonly freshAfter: Refs
       }
     | {
-        /** Read-only fragment that prints the present value and exits 0. Plans show it beside the wanted one. */
+        /** Read-only fragment that prints the current value and exits 0. Plans show that value beside `want`. */
         readonly get: string
         /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
         readonly want: Eventual<string | number | Secret>
@@ -91,7 +91,7 @@ export function command(options: CommandOptions): Command {
   }
 }
 
-/** The first of these that a command has is its guard. */
+/** Returns the guard options that are set, by priority. Only the first is used. */
 const guardsOf = (options: CommandOptions): readonly string[] =>
   ['freshAfter', 'creates', 'done', 'get'].filter(name => ![undefined, null].includes(Reflect.get(options, name)))
 
@@ -109,7 +109,7 @@ function describeUnsetSecrets(options: CommandOptions): readonly string[] {
     .filter(([name, value]) => known(value) instanceof Secret && new RegExp(`\\$\\{?${name}\\b`).test(script))
     .map(
       ([name]) =>
-        `$${name} is empty in ${guard}, which gets no secrets. Let get print the present value, and give the secret as want.`,
+        `$${name} is empty in ${guard}, which gets no secrets. Make get print the value, and pass the secret as want.`,
     )
 }
 
@@ -186,7 +186,7 @@ else echo unrecorded; fi`,
         output === 'unrecorded' ? present(output) : output === definitionOf(options) ? present('done') : absent,
     },
     diff: (current, will) => compare({ done: true }, { done: current.is === 'present' && !watches.some(will.change) }),
-    // Earlier releases recorded no definition: the current one is taken as the one that ran.
+    // Earlier releases recorded no definition: assume that the command ran with its current definition.
     async adopt(writer, current) {
       if (current.is === 'present' && current.state === 'unrecorded')
         await execute(await writer(), options, storeDefinition)

@@ -24,9 +24,9 @@ export interface ComposeProjectOptions {
 }
 
 export type ComposeState = {
-  /** By name: `running`, or what is wrong with it. */
+  /** State by container name: `running`, or a description of the problem. */
   readonly containers: { readonly [name: string]: string }
-  /** Whether the Compose file, and the resources of `freshAfter`, are as at the last `up`. */
+  /** Whether the Compose file, and the resources of `freshAfter`, are unchanged since the last `up`. */
   readonly hasFile: boolean
   readonly hasInputs: boolean
 }
@@ -38,8 +38,8 @@ const defineCompose = `compose() {
 
 /**
  * The containers of a Compose file. Runs `docker compose up` if the file has changed, if a container is missing or
- * stopped, or if its tag names another image on the host. Registries are not asked for newer images: put a version or a
- * digest into the file.
+ * stopped, or if its image tag now points to a different image on the host. Registries are not asked for newer images:
+ * put a version or a digest into the file.
  */
 export function composeProject(options: ComposeProjectOptions): Resource<ComposeState> {
   const { name, file, jobs = [], timeoutSeconds = 1800 } = options

@@ -37,7 +37,7 @@ export function bytes(content: Content): string | Uint8Array {
   return reveal(content instanceof Late ? content.now() : content)
 }
 
-/** Whether one of its lines is `line`; `unknown` for late content. */
+/** Whether `content` contains `line`. Returns the last argument if the content is not known yet. */
 export function hasLine(content: Content, line: string, unknown: boolean): boolean {
   const value = known(content)
   return value === undefined ? unknown : Buffer.from(reveal(value)).toString().split('\n').includes(line)

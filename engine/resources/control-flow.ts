@@ -53,13 +53,13 @@ export function read(
     },
     warnings: current =>
       current.is === 'present' && current.state.includes('\uFFFD')
-        ? [`The output of the read ${id} is not UTF-8 text, so it arrives damaged. fetchFile copies bytes.`]
+        ? [`The output of the read ${id} is not UTF-8 text, so it is corrupted. Use fetchFile for binary data.`]
         : [],
     apply: neverApplied,
   }
 }
 
-/** Returns the resources that the function of a read declares, which has received `outputs`. */
+/** Returns the resources that a read's callback declares. `outputs` are the values passed to that callback. */
 export function resourcesWithin(
   id: string,
   outputs: readonly unknown[],
@@ -70,7 +70,7 @@ export function resourcesWithin(
     throw new AndamioError({
       code: 'playbook-invalid',
       message: `A resource within the read ${id} would write "undefined" to the host`,
-      next: 'Check the variables that it uses. If the word is meant, give the content as a Buffer.',
+      next: 'Check the variables that it uses. If "undefined" is intended, pass the content as a Buffer.',
     })
   return flatResources([result], `the read ${id}`)
 }
@@ -89,7 +89,7 @@ export function attempt(resources: ResourceList, { rescue = [] }: AttemptOptions
   const mark = (list: ResourceList, isFallback: boolean) =>
     flatResources([list], 'attempt').map(resource => {
       if (resource.attempt) throw new TypeError('attempts cannot be nested')
-      if (resource.around) throw new TypeError('an attempt cannot contain an around: put the attempt inside it')
+      if (resource.around) throw new TypeError('an attempt cannot contain an around: put attempt inside around')
       return { ...resource, attempt: { block, isFallback } }
     })
   return [...mark(resources, false), ...mark(rescue, true)]

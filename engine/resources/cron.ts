@@ -9,7 +9,7 @@ import type { PathState } from './path-state.ts'
 import { combine } from './template.ts'
 
 export interface CronJobOptions {
-  /** Of its file in /etc/cron.d: letters, digits, `_` and `-`. */
+  /** The job's file name in /etc/cron.d: letters, digits, `_` and `-`. */
   readonly name: string
   /** As in crontab(5), in the host's time zone: `30 2 * * mon-fri`, `@daily`, `@reboot`. */
   readonly schedule: string
@@ -54,10 +54,10 @@ function escapeCommand(run: unknown): string {
 
 function renderVariable([name, value]: readonly [string, unknown]): string {
   checkName('variable name', name, /^[A-Za-z_]\w*$/)
-  if (typeof value !== 'string') throw new TypeError(`the variable ${name} must be a text`)
+  if (typeof value !== 'string') throw new TypeError(`the variable ${name} must be a string`)
   if (/\s$|^(["']).*\1$|".*'|'.*"/.test(value))
     throw new TypeError(
-      `cron would alter ${name}: it ends with a space, is enclosed in quotes, or has both kinds of them`,
+      `cron would alter ${name}: it ends with a space, is enclosed in quotes, or has both kinds of quotes`,
     )
   return checkLine(`the variable ${name}`, value.includes('"') ? `${name}='${value}'` : `${name}="${value}"`)
 }

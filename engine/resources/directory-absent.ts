@@ -15,9 +15,9 @@ export interface DirectoryAbsentOptions {
 }
 
 export type TreeState = PathState & {
-  /** Number of entries in it: at all levels for a recursive removal. */
+  /** Number of directory entries, including nested ones for a recursive removal. */
   readonly entries?: number
-  /** The first names in it. */
+  /** Names of the first 100 entries. */
   readonly children?: readonly string[]
   readonly mounts?: readonly string[]
 }

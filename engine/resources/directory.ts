@@ -38,7 +38,7 @@ function directoryOf(options: DirectoryOptions): Resource<PathState> {
     },
     refuse: (current, will) => {
       const found = stateOf(current)
-      // Its parents are created with it, and stay as they are if it exists.
+      // Missing parents are created, and the parent need not be writable if the directory exists.
       const lacks = (current.lacks ?? []).filter(({ kind }) => kind !== 'directory' && !(found && kind === 'writable'))
       return (
         (follow && found?.target

@@ -24,14 +24,14 @@ export interface DownloadOptions extends Download, PreserveOption {
   readonly backup?: boolean
 }
 
-/** These files may have gigabytes, and the probe hashes them. */
+/** These files may be gigabytes in size, and the probe hashes them. */
 const timeoutSeconds = 300
 
 const typeChange = (current: Present<PathState> | Absent) =>
   compare({ type: 'file' }, { type: stateOf(current)?.type ?? 'file' })
 
 /**
- * A file that the host downloads. It replaces the old one only if it has the checksum. Its directory must exist.
+ * A file that the host downloads. It replaces the old one only if the checksum matches. Its directory must exist.
  * `--check` cannot promise that the server will answer.
  */
 export const download = (options: DownloadOptions): Resource<PathState> => adaptToHost(options, downloadOf)
@@ -71,7 +71,7 @@ export interface CopyOptions extends PreserveOption {
   /** A file on the same host, or a link to one. */
   readonly from: string
   readonly path: string
-  /** Default: that of `from` whenever it is copied. */
+  /** Default: the mode of `from` at the time of each copy. */
   readonly mode?: string
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number

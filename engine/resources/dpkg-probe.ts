@@ -12,7 +12,7 @@ export type PackageState = {
    * installation of a desired package would remove this one.
    */
   readonly status: string
-  /** It was installed as a dependency, so autoremove may take it. */
+  /** It was installed as a dependency, so autoremove may remove it. */
   readonly automatic?: true
 }
 /** By name; without packages that are not installed or have only configuration left. */
@@ -63,7 +63,7 @@ export const installProbe = (names: readonly string[], mayBeVirtual: readonly st
   },
 })
 
-/** apt has a mark for each architecture. A plain name is safe from autoremove if one of them is manual. */
+/** apt has a mark for each architecture. A name without an architecture counts as manual if any mark is manual. */
 function isAutomatic(lines: readonly string[], name: string): boolean {
   const [plain, architecture] = name.split(':')
   const marks = lines.filter(
@@ -133,8 +133,8 @@ interface Replacing {
 
 /**
  * Like `dpkgProbe`; for each package of `replacing` that is not installed, it also finds the packages that its
- * installation would remove. The replaced names are given, because the host does not know the package before its
- * repository exists.
+ * installation would remove. The caller supplies the replaced names, because the host does not know the package before
+ * its repository exists.
  */
 export const replacingProbe = (
   names: readonly string[],
@@ -198,7 +198,7 @@ function relation(text: string): Relation {
   return { name, versioned: versioned !== undefined }
 }
 
-/** Returns the packages with a replaced name, and those that depend on them, by name. */
+/** Returns the packages with a replaced name, and those that depend on them, sorted by name. */
 function findRemovedPackages(replaces: readonly string[], table: readonly Installed[]): readonly Installed[] {
   const has = ({ name, provides }: Installed, wanted: string): boolean => name === wanted || provides.includes(wanted)
   const removed = new Set(table.filter(one => replaces.some(name => has(one, name))))

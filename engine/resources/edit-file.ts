@@ -19,7 +19,7 @@ export interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string
   /** Applied in order: `{ line }`, `{ block }`, `{ section, key, value }`, `{ replace, with }` or `{ remove }`. */
   readonly edits: readonly Edit[]
-  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Other bytes stay in any case. */
+  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Unedited bytes are always kept. */
   readonly encoding?: 'latin1'
   /** Starts with an empty file if there is none. By default a missing file is an error. */
   readonly create?: boolean

@@ -17,7 +17,7 @@ export interface FetchFileOptions {
   readonly from: string
   /** A folder on this machine, created if it is missing. Give each host its own: `'fetched/' + host`. */
   readonly into: URL | string
-  /** Its path within that folder, which it must not leave. Default: the name that it has on the host. */
+  /** Path of the copy, relative to `into` and inside it. Default: the file's name on the host. */
   readonly name?: string
 }
 
@@ -33,7 +33,7 @@ export function fetchFile({ from, into, name = basename(from) }: FetchFileOption
   const folder = resolve(into instanceof URL ? fileURLToPath(into) : expandHome(into))
   const path = resolve(folder, name)
   if (!path.startsWith(join(folder, sep)))
-    throw new TypeError(`fetchFile: the name ${JSON.stringify(name)} leads out of ${folder}`)
+    throw new TypeError(`fetchFile: the name ${JSON.stringify(name)} points outside ${folder}`)
   const content = `copy of ${checkPath(from)}`
   return {
     kind: 'fetch',
@@ -63,7 +63,7 @@ export function fetchFile({ from, into, name = basename(from) }: FetchFileOption
       current.is === 'present' && !current.state.hasSource
         ? findMissingPrerequisite('fetchFile', [{ kind: 'file', id: from }], will)
         : undefined,
-    adviseOn: () => `${from} is still being written. Fetch a copy of it that stays as it is.`,
+    adviseOn: () => `${from} is still being written. Copy it on the host, and fetch the copy.`,
     apply: on => receive(on, from, path),
   }
 }

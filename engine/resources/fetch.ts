@@ -13,7 +13,7 @@ export interface Download {
   readonly sha256: string
 }
 
-/** Validates a download, and returns its checksum as probes report one. */
+/** Validates a download, and returns its checksum in the probes' format, `sha256:<hex>`. */
 export function checkDownload({ url, sha256 }: Download): string {
   if (url === undefined || known(url) !== undefined) checkUrl(String(known(url)))
   checkName('SHA-256 checksum of 64 hexadecimal digits', sha256, /^(sha256:)?[0-9a-fA-F]{64}$/)
@@ -43,7 +43,7 @@ const timeoutSeconds = 3600
 
 /**
  * Downloads to `$file` in a `$stage` near `folder`, then runs `script` and returns its output. Throws
- * `checksum-mismatch` without running it.
+ * `checksum-mismatch` without running `script`.
  */
 export async function fetchAndRun(on: HostWriter, download: Download, folder: string, script: string): Promise<string> {
   const [url, expected] = [checkUrl(String(bytes(download.url))), checkDownload(download)]

@@ -43,7 +43,7 @@ export const rootFile = (path: string, content: Content, mode = '0644'): FilePar
   owner: 'root:root',
 })
 
-/** Returns the current owner in the notation of the desired one: by number if that has a number. */
+/** Returns the current owner in the notation of the desired one: numeric where `desired` is numeric. */
 export function formatOwnerLike(desired: string, found: PathState): string {
   const [names, ids] = [found.names.split(':'), found.ids.split(':')]
   return desired
@@ -70,7 +70,8 @@ export function fileChanges(part: FilePart, found: PathState | null): readonly C
 }
 
 /**
- * Returns the file's changes as attributes of a larger resource: its content, and the others only if the file exists.
+ * Returns the file's changes as attributes of a larger resource: its content, and type, mode and owner only if the file
+ * exists.
  */
 export function partChanges(name: string, part: FilePart, found: PathState | null): readonly Change[] {
   const changes = fileChanges(part, found)
@@ -161,7 +162,7 @@ export function findTypeConflict(
     message: `${path} must be a ${desired}, but is a ${actual}`,
     next:
       found.type === 'symlink'
-        ? `It leads to ${found.target}. Declare that path, or give directory() the option follow.`
+        ? `It points to ${found.target}. Use that as the path, or pass follow: true to directory().`
         : 'Check its content; if it is not needed, remove it and run again.',
   }
 }
@@ -224,7 +225,7 @@ export const removalBlocker =
 interface BootFile<S> {
   readonly kind: string
   readonly id: string
-  /** The fragment that also reads the live state; without it, only the file is read. */
+  /** The resource kind's probe script. It gets only `path` as its key, so it reads only the file. */
   readonly script: (keys: readonly string[]) => string
   readonly path: string
   /** A second file that is removed with it. */

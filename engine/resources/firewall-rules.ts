@@ -11,7 +11,7 @@ export interface FirewallRule {
   readonly protocol?: 'tcp' | 'udp'
   /** IPv4 or IPv6 addresses or networks: `'10.0.0.0/8'`, `lab.addressOf('web')`. */
   readonly from?: Eventual<string | readonly string[]>
-  /** The network interface on which it arrives. */
+  /** The network interface on which the traffic arrives. */
   readonly interface?: string
 }
 
@@ -25,7 +25,7 @@ export type Inbound = { readonly from: string; readonly port: number; readonly i
 
 export const table = 'inet andamio'
 
-/** Returns a script for `nft -f` that replaces our table in one transaction; undefined while an address is late. */
+/** Returns a script for `nft -f` that replaces our table in one transaction; undefined while an address is unknown. */
 export function renderRules({ allow, deny }: Rules): string | undefined {
   const [drops, accepts] = [deny.flatMap(rule => render(rule, 'drop')), allow.flatMap(rule => render(rule, 'accept'))]
   if ([...allow, ...deny].some(({ from }) => from !== undefined && known(from) === undefined)) return undefined

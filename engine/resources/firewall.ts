@@ -11,7 +11,7 @@ import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 import { replaceFile } from './replace-file.ts'
 
 export interface FirewallOptions {
-  /** What may come in: `[{ port: 22 }, { port: 5432, from: '10.0.0.0/8' }]`. */
+  /** Allowed incoming traffic: `[{ port: 22 }, { port: 5432, from: '10.0.0.0/8' }]`. */
   readonly allow: readonly FirewallRule[]
   /** Exceptions to `allow`. */
   readonly deny?: readonly FirewallRule[]
@@ -33,7 +33,7 @@ const unit = 'andamio-firewall.service'
 const unitPath = `/etc/systemd/system/${unit}`
 const unitLink = `/etc/systemd/system/sysinit.target.wants/${unit}`
 
-/** Follows nftables.service, which deletes all tables when it starts. */
+/** Restarts and reloads with nftables.service, which deletes all tables when it starts. */
 const unitText = `[Unit]
 Description=Firewall rules declared with andamio
 DefaultDependencies=no
@@ -119,7 +119,7 @@ const lockout = ({ from, port }: Inbound): Failure => ({
   code: 'firewall-lockout',
   message: 'The firewall would lock out this SSH connection',
   cause: `its rules do not let ${from} reach port ${port}`,
-  next: `The host keeps its rules. Allow { port: ${port} } or { port: ${port}, from: '${from}' }, and do not deny it.`,
+  next: `No rules were changed. Allow { port: ${port} } or { port: ${port}, from: '${from}' }, and do not deny it.`,
 })
 
 /** sudo drops SSH_CONNECTION, so it is looked up in the ancestors of this shell. */

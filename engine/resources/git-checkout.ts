@@ -29,7 +29,7 @@ export interface GitCheckoutOptions {
 export type CheckoutState = {
   readonly commit: string | null
   readonly origin: string | null
-  /** Work that exists only on the host: modified files, commits, or files in a directory that is no checkout. */
+  /** Work that exists only on the host: modified files, commits, or files in a directory that is not a checkout. */
   readonly local: string | null
 }
 
@@ -111,7 +111,7 @@ elif [ -e ${path} ]; then
 fi
 printf '%s\n' '%% commit' "$commit" '%% origin' "$origin" '%% local' "$changes" | head -n 10`
 
-/** In git's own order. `^{}` is the commit of an annotated tag. */
+/** The full names that `ref` may stand for, in git's lookup order. `^{}` is the commit of an annotated tag. */
 const candidatesOf = (ref: string): readonly string[] =>
   [ref, `refs/tags/${ref}`, `refs/heads/${ref}`].flatMap(name => [`${name}^{}`, name])
 
@@ -130,5 +130,5 @@ const localChanges = (path: string, cause: string): Failure => ({
 const unknownRef = (repository: string, ref: string): Failure => ({
   code: 'git-ref-unknown',
   message: `${repository} has no branch or tag ${ref}`,
-  next: 'Name a branch, a tag, or a commit by all of its 40 digits.',
+  next: 'Set ref to a branch, a tag or a full 40-digit commit ID.',
 })

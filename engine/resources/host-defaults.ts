@@ -10,7 +10,7 @@ export interface PreserveOption {
 }
 
 export interface FollowOption {
-  /** If the path is a symbolic link, this applies to its target, which must exist. The link stays. */
+  /** If the path is a symbolic link, the resource manages its target, which must exist. The link stays. */
   readonly follow?: boolean
 }
 
@@ -61,7 +61,7 @@ function findLinkBlocker(
   return {
     code: 'path-occupied',
     message: `${path} is a link to ${target}, so it has no mode to preserve`,
-    next: 'Declare the path that it leads to, or give file() the option follow. With a mode, a file replaces the link.',
+    next: 'Set path to the link target, or pass follow: true to file(). To replace the link with a file, set mode.',
   }
 }
 
@@ -96,7 +96,7 @@ export function defaultPermissionWarnings(
   if (current.is === 'absent')
     return 'folderGroup' in current && options.owner === undefined
       ? [
-          `${path} gets the default group root, although its folder passes on ${current.folderGroup}. Declare its owner.`,
+          `${path} gets the default group root, but its setgid directory has ${current.folderGroup}. Set its owner.`,
         ]
       : []
   if (options.mode !== undefined || mode === undefined || current.state.type === 'symlink') return []

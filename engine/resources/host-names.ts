@@ -9,7 +9,7 @@ export const hostsFile = '/etc/hosts'
 interface HostNames {
   readonly lab: string
   readonly names: readonly string[]
-  /** Each name gets all of them: many programs try the next one if the first does not answer. */
+  /** Each name maps to all addresses: many programs try the next one if the first does not answer. */
   readonly addresses: Late<readonly string[]>
   /** Whether to keep the lab's existing names. */
   readonly keep: boolean
@@ -19,8 +19,8 @@ interface HostNames {
 type Lines = { readonly lines: readonly string[]; readonly writable: boolean }
 
 /**
- * Names of a lab in this machine's /etc/hosts, between two comments; every other byte of the file stays. If this user
- * may not write the file, nothing changes.
+ * A lab's host names in this machine's /etc/hosts, between two comments; every other byte of the file stays. If this
+ * user may not write the file, nothing changes.
  */
 export function hostNames({ lab, names, addresses, keep, path = hostsFile }: HostNames): Resource<Lines, undefined> {
   const desired = (found: readonly string[]): Late<readonly string[]> => {
@@ -77,8 +77,8 @@ async function read(path: string, lab: string): Promise<Lines> {
 }
 
 /**
- * Writes in place, because the file is a mount in many containers. The lines go first: the file may lack a final
- * newline, so appended lines could not be removed without a trace.
+ * Writes in place, because the file is a mount in many containers. The lab's lines go at the top: the file may lack a
+ * final newline, so appended lines could not be removed without a trace.
  */
 async function write(path: string, lab: string, lines: readonly string[]): Promise<void> {
   const file = await open(path, 'r+')

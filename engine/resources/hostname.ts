@@ -45,7 +45,7 @@ export function hostname(name: string): Resource<HostnameState> {
       // In containers /proc/sys is read-only, and only the system call may set the name.
       const script = sh`read -r live </proc/sys/kernel/hostname
 [ "$live" = ${name} ] || hostname ${name}`
-      await on.run(script, { what: `name the host ${name}`, ...withFile(file, found) })
+      await on.run(script, { what: `set the hostname to ${name}`, ...withFile(file, found) })
     },
   }
 }
@@ -57,7 +57,7 @@ const path = '/etc/hosts'
 /** `rewritten`: cloud-init writes the file again at boot. */
 type HostsState = PathState & { readonly rewritten?: true }
 
-/** The complete /etc/hosts, now and after a boot: the host itself, then the entries in their order. */
+/** The complete /etc/hosts, now and after a boot: localhost, then the entries in their order. */
 export function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource<PathState> {
   const content = entries instanceof Late ? entries.map(render) : render(entries)
   const hosts = file({ path, content })

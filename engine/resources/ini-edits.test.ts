@@ -36,7 +36,7 @@ test.each<[string, Partial<IniEdit>, string]>([
   ['', { value: 'x\n[b]' }, 'one line'],
   ['', { section: '[a]' }, 'without brackets'],
   ['', { key: 'k=' }, 'not a key'],
-  ['', { value: undefined as never }, 'must be a text'],
+  ['', { value: undefined as never }, 'must be a string'],
 ])('%j is refused with %j', (text, given, why) => {
   expect(() => edit(text, given)).toThrow(why)
 })

@@ -35,7 +35,7 @@ export function completeIniEdit(edit: IniEdit, path: string): IniEdit {
   checkName('syntax (ini, systemd or samba)', syntax, /^(ini|systemd|samba)$/)
   const isScalar = (item: unknown) => typeof item === 'string' || Number.isFinite(item)
   if (!(value instanceof Late || value instanceof Secret || [value].flat().every(isScalar)))
-    throw new TypeError(`the value of ${key} must be a text, a number or a list of texts; [] removes the key`)
+    throw new TypeError(`the value of ${key} must be a string, a number or a list of strings; [] removes the key`)
   return { ...edit, syntax }
 }
 
@@ -132,7 +132,7 @@ function replaceValues(body: readonly string[], values: readonly string[], edit:
   const pattern = keyPattern(edit)
   const indexes = body.flatMap((line, index) => (pattern.test(line) ? index : []))
   if (indexes.length > 1 && !Array.isArray(edit.value))
-    throw new EditError(`${key} is set ${indexes.length} times in its section; a list as its value replaces them all`)
+    throw new EditError(`${key} is set ${indexes.length} times in its section; pass a list to replace them all`)
   return body.flatMap((line, index) => {
     const number = indexes.indexOf(index)
     if (number < 0) return line
@@ -155,7 +155,7 @@ function replaceValues(body: readonly string[], values: readonly string[], edit:
 const commentOf = (value: string): string =>
   [...value.matchAll(/"[^"]*"|'[^']*'|(^; .*|[ \t]+[;#].*)/g)].find(match => match[1])?.[1] ?? ''
 
-/** An example below a commented-out header belongs to that section. */
+/** Ignores commented-out keys below a commented-out section header: they belong to that other section. */
 function findInsertionIndex(body: readonly string[], pattern: RegExp): number {
   const uncommented = body.map(line => line.replace(commentMark, ''))
   const commentedHeader = uncommented.findIndex(line => header.test(line))

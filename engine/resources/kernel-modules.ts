@@ -13,7 +13,7 @@ export type ModulesState = {
 }
 
 const checkModule = (name: string): string => checkName('kernel module', name, /^[A-Za-z0-9_-]+$/)
-/** The kernel's own spelling; `modprobe` and files on disk use both. */
+/** The kernel spells module names with `_`; `modprobe` and files on disk use both `_` and `-`. */
 const kernelName = (module: string): string => module.replaceAll('-', '_')
 const confFile = (name: string): string =>
   `/etc/modules-load.d/${checkName('name of a set of modules', name, /^[a-z0-9][a-z0-9_-]*$/)}.conf`
@@ -62,7 +62,7 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
   }
 }
 
-/** No longer loads the modules at boot. Loaded modules stay until then, because something may be using them. */
+/** No longer loads the modules at boot. Loaded modules stay until a reboot, because something may be using them. */
 export const kernelModulesAbsent = (name: string): Resource<ModulesState> =>
   bootFileAbsent({
     kind: 'kernel-modules',
@@ -73,8 +73,8 @@ export const kernelModulesAbsent = (name: string): Resource<ModulesState> =>
   })
 
 /**
- * Built-in modules with neither parameters nor version are not in /sys/module. Some are detected by their feature; the
- * others are in modules.builtin, if the machine has it.
+ * Built-in modules with neither parameters nor version are not in /sys/module. Some are detected by their entries in
+ * /proc; the others are in modules.builtin, if the machine has it.
  */
 function modulesScript(keys: readonly string[]): string {
   const names = keys.filter(key => !key.startsWith('/'))

@@ -14,7 +14,7 @@ export type OtherClients =
   | 'removed'
   /** They keep access, because they are still working. */
   | 'kept'
-  /** An earlier list of this run kept their access; now they lose it. */
+  /** An earlier play of this run kept their access; now they lose it. */
   | 'kept until now'
 
 export interface NfsExportOptions {
@@ -23,7 +23,7 @@ export interface NfsExportOptions {
   readonly to: Eventual<readonly string[]>
   /** As in exports(5): `rw`, `sync`, `all_squash` ... */
   readonly options: readonly string[]
-  /** Default `removed`, also while it is unknown. */
+  /** Default `removed`, which also applies while a late value is unknown. */
   readonly others?: Eventual<OtherClients>
 }
 

@@ -23,30 +23,30 @@ export const obstacles: Readonly<Record<string, (subject: string, lack: MissingP
   }),
   'trusted-path': (subject, { id, detail }) => ({
     code: 'link-untrusted',
-    message: `${subject} is not changed, because a user's symbolic link decides where ${id} is`,
+    message: `${subject} is not changed, because a user's symbolic link redirects ${id}`,
     cause: `${detail}, who does not own its target`,
-    next: 'If the link is right, declare the path that it leads to, or give it to root with chown -h.',
+    next: 'If you trust the link, use its target as the path, or make root own the link with chown -h.',
   }),
   'free-id': (subject, { id, detail }) => ({
     code: 'account-conflict',
     message: `${subject} cannot have the ${id}, which belongs to ${detail}`,
-    next: 'Choose another number, or leave it out.',
+    next: 'Choose another ID, or omit it to let the host choose.',
   }),
   'idle-user': (subject, { id, detail }) => ({
     code: 'account-conflict',
     message: `${subject} has processes, so it cannot be removed or get another uid or home`,
     cause: `${detail} runs as ${id}`,
-    next: `Before it, stop their service with systemdUnit({ running: false }), or log ${id} out.`,
+    next: `Earlier in the role, stop their service with systemdUnit({ running: false }), or log ${id} out.`,
   }),
   'unused-group': (subject, { detail }) => ({
     code: 'account-conflict',
     message: `${subject} cannot be removed, because it is the primary group of ${detail}`,
-    next: 'Before it, remove that user or declare another group for it.',
+    next: 'Earlier in the role, remove that user or give the user another primary group.',
   }),
 }
 
 /**
- * Prints `? trusted-path $path` if a link on the way to `$path` belongs neither to root nor to the owner of its target:
+ * Prints `? trusted-path $path` if a symlink in `$path` belongs neither to root nor to the owner of its target:
  * with such a link, a user could make root write anywhere. Starts no process for a path without links.
  */
 export const untrustedLinkScript: string = sh`link=$path

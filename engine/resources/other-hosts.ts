@@ -27,7 +27,7 @@ export interface ReadFromOptions<IsSecret extends boolean = boolean> {
   /** Default `root`. */
   readonly user?: string
   /**
-   * Resources of the other host that may change the value. Default: all of its earlier plays. If one will change, check
+   * Resources of the other host that may change the value. Default: all in its earlier plays. If one will change, check
    * mode says unknown.
    */
   readonly after?: Refs
@@ -104,7 +104,7 @@ export function readFrom<Hosts extends string | readonly string[], IsSecret exte
       const declare = () => {
         const list = then(output)
         if (list === undefined)
-          throw roleError('the function of readFrom returns nothing', 'Return a list of resources.')
+          throw roleError('the callback of readFrom returns nothing', 'Return a list of resources.')
         return list
       }
       return rejectSharedResources(resourcesWithin(id, Object.values(values), declare), 'readFrom')
@@ -166,14 +166,14 @@ export interface AroundOptions {
   readonly on: string | readonly string[]
   /** Applied just before the first of the resources changes, and not at all if none does. */
   readonly before: ResourceList
-  /** Undoes `before`. It must hold in every run in which the resources succeed, also if none has changed. */
+  /** Undoes `before`. Converged in every run in which the resources succeed, even if none has changed. */
   readonly afterwards: ResourceList
 }
 
 /**
- * Resources whose changes another host surrounds, as a load balancer drains a server and enables it again. After a
+ * Acts on another host before and after these resources change, e.g. to drain a server at a load balancer. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
- * A role that has it on several hosts needs `serial`.
+ * A role that uses `around` on several hosts needs `serial`.
  */
 export function around(resources: ResourceList, { on, before, afterwards }: AroundOptions): AnyResource[] {
   const listOf = (list: ResourceList) => flatResources([list], 'around')
@@ -186,7 +186,7 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
     throw new TypeError('before and afterwards cannot contain another around')
   if (surround.on.length === 0)
     throw roleError(
-      'around has no host in on, so nothing would be drained',
+      'around: the option on lists no host, so nothing would be drained',
       'Check the name of the group, and its hosts in the inventory. Where there is none, list the resources without around.',
     )
   for (const list of [surround.before, surround.afterwards]) rejectRunOnceCommands(list)
@@ -199,15 +199,18 @@ function rejectRunOnceCommands(list: readonly AnyResource[]): void {
   const once = list.find(({ kind, watches }) => kind === 'command' && watches && !watches.some(isListed))
   if (once)
     throw roleError(
-      `around: the command ${once.id} would run only once, because its freshAfter names nothing of its own list`,
+      `around: the command ${once.id} would run only once, because its freshAfter names no resource in the same list`,
       'Guard it with done, or with get and want.',
     )
 }
 
-/** Here a firewall would not be joined with those of other roles, and would close their ports. */
+/**
+ * Inside `readFrom`, `before` or `afterwards`, a firewall would not be joined with those of other roles, and would
+ * close their ports.
+ */
 function rejectSharedResources(list: readonly AnyResource[], where: string): readonly AnyResource[] {
   const joined = list.find(resource => resource.joinsAcrossPlays)
-  if (joined) throw new TypeError(`${where} cannot contain a ${joined.kind}: it would replace that of other roles`)
+  if (joined) throw new TypeError(`${where} cannot contain a ${joined.kind}: it would replace other roles' rules`)
   return list
 }
 
