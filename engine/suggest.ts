@@ -27,7 +27,7 @@ export function didYouMean(word: string, candidates: Iterable<string>, listLabel
   const known = [...candidates]
   const meant = closest(word, known)
   if (meant !== undefined) return `did you mean ${meant}?`
-  return known.length === 0 ? `there is none: ${listLabel}` : `${listLabel}: ${known.join(', ')}`
+  return known.length === 0 ? `${listLabel}: none` : `${listLabel}: ${known.join(', ')}`
 }
 
 const digitsOf = (word: string): string => word.replaceAll(/\D/g, '')

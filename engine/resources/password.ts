@@ -3,7 +3,7 @@ import { Secret, secretDigest } from '../shell/secret.ts'
 
 /** The password of an account, which is compared with and stored as a hash in /etc/shadow. */
 export interface Password {
-  /** For reports. */
+  /** Stands for the password in reports. */
   digest(): string
   matches(stored: string): boolean
   hash(): Secret
@@ -12,7 +12,7 @@ export interface Password {
 /** Loaded on demand. Debian 11 and Ubuntu 20.04 and later accept bcrypt hashes. */
 const bcrypt = (): typeof import('bcryptjs') => createRequire(import.meta.url)('bcryptjs')
 
-/** Compared here, with the stored salt, so that the password itself never reaches the host. */
+/** Compared on this machine, with the stored salt, so that the password itself never reaches the host. */
 export function plainPassword(password: Secret): Password {
   if (!(password instanceof Secret)) throw new TypeError('a password must be a Secret: use secretFile() or askSecret()')
   // A file that holds a password usually ends with a newline, which nobody can type at a prompt.

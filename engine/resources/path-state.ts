@@ -7,7 +7,7 @@ export type PathState = {
   readonly type: 'file' | 'directory' | 'symlink' | 'other'
   /** Four octal digits. */
   readonly mode: string
-  /** By number and by name, because either may be declared. */
+  /** The owner, as `uid:gid` here and as `user:group` in `names`, because either may be declared. */
   readonly ids: string
   readonly names: string
   /** `sha256:<hex>` of a regular file. */
@@ -109,7 +109,7 @@ interface Index {
   readonly flags: Map<string, string>
   /** Bind mounts. The source is a path within its file system. */
   readonly mounts: { readonly source: string; readonly point: string }[]
-  /** Lines with one fact, and the detail that follows it after a tab. */
+  /** Maps marker lines, such as `? user web`, to the detail that follows after a tab. */
   readonly marks: Map<string, string>
   readonly errors: { missing: number; other?: string }
 }
@@ -187,7 +187,7 @@ function describe(
     const hash = hashes.get(path)
     if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
     const mountedAt = mounts.find(({ source, point }) => point !== path && path.endsWith(source))?.point
-    // The others are set by the file system, or inherited from the folder.
+    // Other chattr flags are set by the file system, or inherited from the folder.
     const ownFlags = flags.get(path)?.replace(/[^AdSsu]/g, '')
     return {
       ...common,
@@ -205,20 +205,20 @@ function describe(
   return { ...common, target }
 }
 
-/** For a name with a backslash, sha256sum puts one in front of the line and doubles those in the name. */
+/** For a name with a backslash, sha256sum starts the line with a backslash and doubles those in the name. */
 function hashOf(line: string): [path: string, hash: string] {
   const plain = line.startsWith('\\') ? line.slice(1).replaceAll('\\\\', '\\') : line
   return [plain.slice(66), plain.slice(0, 64)]
 }
 
-/** Starts a part of one fragment's output with a heading. */
+/** Returns the command that starts a named section in a probe's output. */
 export const heading = (name: string): string => `echo '%% ${name}'`
 
 /** Returns the lines under a heading, joined; throws if the heading is missing. */
 export function section(output: string, name: string): string {
   const lines = output.split('\n')
   const start = lines.indexOf(`%% ${name}`)
-  if (start < 0) throw new Error(`the part "${name}" is missing`)
+  if (start < 0) throw new Error(`the probe output has no section "${name}"`)
   const end = lines.findIndex((line, index) => index > start && line.startsWith('%% '))
   return lines.slice(start + 1, end < 0 ? undefined : end).join('\n')
 }

@@ -75,7 +75,7 @@ function permissionsOf(options: PermissionsOptions): Resource<PermissionsState> 
       const files = current.is === 'present' && current.state.setid?.entries
       const where = recursive ? `${counted(files || 0, 'file')} in ${path}` : path
       return files
-        ? [`The new owner clears the setuid and setgid bits of ${where}. To keep them, declare the mode.`]
+        ? [`Changing the owner clears the setuid and setgid bits of ${where}. To keep them, declare the mode.`]
         : []
     },
     unsure: (current, will) =>

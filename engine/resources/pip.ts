@@ -90,7 +90,7 @@ const normalize = (name: string): string => name.toLowerCase().replace(/[-_.]+/g
 
 function parseRequirement(text: string): Requirement {
   const [, name, version] = /^([a-z\d][\w.-]*)(?:==(\d[\w.!+]*))?$/i.exec(text) ?? []
-  if (name === undefined) throw new TypeError(`not a Python package as name or name==version: ${JSON.stringify(text)}`)
+  if (name === undefined) throw new TypeError(`not a Python package (name or name==version): ${JSON.stringify(text)}`)
   return { text, name: normalize(name), version }
 }
 

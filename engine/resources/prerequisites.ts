@@ -98,9 +98,9 @@ const descriptions: Readonly<Record<string, { readonly name: string; readonly ne
   program: { name: 'program', next: id => `aptPackages(['${packageOf[id] ?? id}'])` },
   user: { name: 'user', next: id => `user({ name: '${id}' })` },
   group: { name: 'group', next: id => `group({ name: '${id}' })` },
-  'kernel-setting': { name: 'kernel setting', next: id => `the kernel module that has ${id}` },
-  'kernel-module': { name: 'kernel module', next: id => `the package that has ${id}` },
-  'systemd-unit': { name: 'unit', next: id => `the package that has ${id}` },
+  'kernel-setting': { name: 'kernel setting', next: id => `the kernel module that provides ${id}` },
+  'kernel-module': { name: 'kernel module', next: id => `the package that provides ${id}` },
+  'systemd-unit': { name: 'unit', next: id => `the package that provides ${id}` },
 }
 
 /**
@@ -126,7 +126,7 @@ export function findMissingPrerequisite(
   }
 }
 
-/** Converts a probe's lines about missing things: `! /srv/site` is a folder, `? user web` an account. */
+/** Parses a probe's lines about missing prerequisites: `! /srv/site` is a folder, `? user web` an account. */
 export function parseMissing(output: string, lines: readonly string[]): readonly MissingPrerequisite[] {
   return lines.flatMap(line => {
     const detail = readMark(output, line)
@@ -138,7 +138,7 @@ export function parseMissing(output: string, lines: readonly string[]): readonly
 
 const refOf = (key: string): Ref => ({ kind: key.slice(0, key.indexOf(' ')), id: key.slice(key.indexOf(' ') + 1) })
 
-/** Returns the probe keys for the accounts in `owner`, a pair: `user www-data`. Numbers need no account. */
+/** Returns the probe keys for the accounts in `owner` (`user:group`), e.g. `user www-data`. Skips numeric IDs. */
 export function accountsOf(owner: string): readonly string[] {
   const [user, group] = owner.split(':')
   return [`user ${user}`, `group ${group}`].filter(key => !/ (\d+|root)$/.test(key))
@@ -146,7 +146,7 @@ export function accountsOf(owner: string): readonly string[] {
 
 /**
  * Prints `? KEY` for each of `user NAME`, `group NAME`, `program NAME` and `file PATH` that the host does not have.
- * Accounts of directory services count, too. `writable PATH` and `trusted-path PATH` ask for obstacles.
+ * Accounts of directory services count, too. `writable PATH` and `trusted-path PATH` check for `obstacles`.
  */
 export const prerequisitesScript = (keys: readonly string[]): string => keys.map(checkScript).join('\n')
 

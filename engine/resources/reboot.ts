@@ -31,7 +31,7 @@ const requiredFile = '/run/reboot-required'
 /** Records the boot id before andamio's last reboot, and the checksums of the inputs at that time. */
 const marker = '/var/lib/andamio/rebooted'
 
-/** Sets `$boot`. A system container keeps the kernel's boot id, so the start of process 1 is a part of it. */
+/** Sets `$boot`. A system container keeps the kernel's boot id, so the start time of PID 1 is included. */
 const identifyBoot = sh`started=$(cut -d' ' -f22 /proc/1/stat); boot="$(cat /proc/sys/kernel/random/boot_id)/$started"`
 
 /** Reboots a host after certain changes. Waits until it is back, and then reads its facts again. */
@@ -69,7 +69,7 @@ export function reboot({
         ? {
             code: 'reboot-impossible',
             message: `This host is a ${current.state.container} container, which would stop instead of rebooting`,
-            next: 'Leave the reboot out for containers, with a variable of the role, or use virtual machines.',
+            next: 'Use a role variable to skip the reboot in containers, or use virtual machines.',
           }
         : undefined,
     async apply(on) {

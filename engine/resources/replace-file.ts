@@ -79,7 +79,7 @@ if [ -f ${path} ] && [ ! -L ${path} ]; then
   exit 0
 fi`
 
-/** Puts `$file`, which is in a private folder, in the place of `path`. Without `mode`, it keeps its own. */
+/** Puts `$file`, which is in a private folder, in the place of `path`. Without `mode`, its mode is unchanged. */
 export const installScript = (path: string, owner: string, mode: string | undefined, backup = false): string => sh`
 ${raw(keepAttributes)}
 mode=${mode ?? raw('$(stat -c %a -- "$file")')}
@@ -109,5 +109,5 @@ export const concurrentEditError = ({ host }: HostWriter, path: string): Andamio
   new AndamioError({
     code: 'file-changed',
     message: `Another program changed ${path} on ${host} after it was read`,
-    next: 'Its version was kept. Run again to edit that one.',
+    next: 'Those changes were kept. Run the command again to edit the new version.',
   })

@@ -56,7 +56,7 @@ const exemptServices = ['open-iscsi.service']
 
 function readSwap(output: string): SwapState {
   const lines = output.split('\n').filter(line => line !== '' && !line.startsWith('Filename'))
-  // A line of /proc/swaps has columns; one of grep is only a path.
+  // A line of /proc/swaps has columns; a line from grep is only a path.
   const callers = new Set(lines.filter(line => /^\/\S*$/.test(line)))
   const started = lines.filter(line => line.startsWith('starts ')).map(line => line.split(' '))
   const services = started

@@ -140,7 +140,7 @@ for folder in ${bootFolders}; do for file in "$folder"/*.conf; do if [ -e "$file
   ].join('\n')
 }
 
-/** Folders of systemd-sysctl, see sysctl.d(5): of files with the same name, the one in the first folder counts. */
+/** Folders of systemd-sysctl, see sysctl.d(5): if files have the same name, the earliest folder wins. */
 const bootFolders = ['/etc/sysctl.d', '/run/sysctl.d', '/usr/local/lib/sysctl.d', '/usr/lib/sysctl.d']
 
 /** Returns the declared settings that a later file sets to another value: `0 in /etc/sysctl.d/99-hardened.conf`. */
@@ -164,7 +164,7 @@ function overrides(output: string, ownPath: string, desired: Readonly<Record<str
   )
 }
 
-/** If the first separator is a slash, dots are part of a name; otherwise they are swapped. */
+/** If the first separator is a slash, dots are part of a name; otherwise dots and slashes are swapped. */
 const bootPath = (key: string): string =>
   /^[^./]*\//.test(key) ? `/proc/sys/${key}` : `/proc/sys/${key.replace(/[./]/g, char => (char === '.' ? '/' : '.'))}`
 

@@ -122,8 +122,8 @@ done`,
 }
 
 /**
- * systemd does not say whether a SysV script (`generated`) starts at boot, or the units that an `indirect` one names in
- * `Also=`. Prints `STATE UNIT enabled|disabled` for each script and each such name.
+ * systemd reports neither whether a SysV script (`generated`) starts at boot, nor whether the units in the `Also=` of
+ * an `indirect` unit do. Prints `STATE UNIT enabled|disabled` for each script and each such name.
  */
 const bootScript = (units: readonly string[]): string => sh`report() {
   label=$1; shift
@@ -142,7 +142,7 @@ done`
 
 /**
  * systemd calls a unit enabled if it has any link, even one from an older version of its file. Prints `unlinked UNIT`
- * for each target in the section Install of a file in /etc that has no link to the unit.
+ * for each target in the [Install] section of a file in /etc that has no link to the unit.
  */
 export const missingLinksScript = (units: readonly string[]): string => sh`for unit in ${units}; do
   file=/etc/systemd/system/$unit section=
@@ -166,7 +166,7 @@ function readEnabled(output: string, unit: string, state: string): string {
 
 type Properties = Readonly<Record<string, string>>
 
-/** The block with the unit's name, which may be an alias. */
+/** Finds the block of `unit`, which may be an alias, in the output of `systemctl show`. */
 function readUnit(output: string, unit: string): Properties {
   for (const block of output.split(/\n\n+/)) {
     const properties = Object.fromEntries(
@@ -245,7 +245,7 @@ for path in ${paths}; do if [ -f "$path" ]; then set -- "$@" "$path"; fi; done
 /** Runs before the unit starts, and hashes what it is about to read. The unit has not read any later change. */
 export const hashInputsScript = (inputs: readonly string[]): string => `sums=$( ${checksumScript(inputs)} ) || :`
 
-/** Runs after it has started, and writes the marker atomically. */
+/** Runs after the unit has started, and writes the marker atomically. */
 export function writeMarker(unit: string): string {
   return sh`
 invocation=$(systemctl show --property=InvocationID --value -- ${unit})

@@ -18,7 +18,7 @@ test.each(['<%= missing %>', '<%= it.missing %>', '<%= a.missing %>', '<%= a.b.c
 })
 
 test('an object is not printed as [object Object], nor a list with commas', () => {
-  for (const value of [{}, [1, 2]]) expect(() => render('<%= value %>', { value })).toThrow('name its parts')
+  for (const value of [{}, [1, 2]]) expect(() => render('<%= value %>', { value })).toThrow('fields or items')
 })
 
 test('late values anywhere in the data make the text late, and are named once', () => {

@@ -12,18 +12,18 @@ import type { Content } from './content.ts'
 export type TemplateData = { readonly [name: string]: unknown }
 
 const eta = new Eta({
-  // These are configuration files, not HTML. Missing variables cause an error in the engine itself.
+  // These are configuration files, not HTML. Missing variables cause an error in Eta itself.
   autoEscape: false,
   useWith: true,
   autoFilter: true,
-  // Only `-%>` and `<%-` remove a newline: a line that ends with an output tag keeps its end.
+  // Only `-%>` and `<%-` remove a newline: a line that ends with an output tag keeps its newline.
   autoTrim: false,
   filterFunction: print,
 })
 
 function print(value: unknown): string {
-  if (value === undefined || value === null) throw new TypeError('a value in it is undefined')
-  if (typeof value === 'object') throw new TypeError('an object or a list cannot be printed: name its parts')
+  if (value === undefined || value === null) throw new TypeError('a value to insert is undefined')
+  if (typeof value === 'object') throw new TypeError('an object or a list cannot be printed: use its fields or items')
   return String(value)
 }
 

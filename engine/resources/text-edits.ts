@@ -95,7 +95,10 @@ function describeText(text: Eventual<string | Secret>, summarize = (value: strin
   return value instanceof Secret ? secretDigest(value.reveal()) : summarize(value)
 }
 
-/** Keeps the file's byte order mark and line ends, and a missing final newline unless a line is appended. Throws `EditError`. */
+/**
+ * Keeps the file's byte order mark and line endings. A missing final newline is added only if a line is appended.
+ * Throws `EditError`.
+ */
 export function applyEdit(text: string, edit: Edit): string {
   if (text.startsWith('\ufeff')) return `\ufeff${applyEdit(text.slice(1), edit)}`
   const isCrlf = text.includes('\r\n') && !/(?<!\r)\n/.test(text)
@@ -109,7 +112,7 @@ function editText(text: string, edit: Edit): string {
     const pattern = new RegExp(edit.replace, `${edit.replace.flags.replace(/[gm]/g, '')}gm`)
     return known(edit.with) instanceof Secret ? text.replace(pattern, () => written) : text.replace(pattern, written)
   }
-  // Each line with its end.
+  // Each line keeps its newline.
   const lines = text.match(/[^\n]*\n|[^\n]+/g) ?? []
   if ('remove' in edit) return lines.filter(line => !matches(line, edit.remove)).join('')
   if ('key' in edit) return setKey(lines, Array.isArray(edit.value) ? edit.value.map(String) : [written], edit).join('')
@@ -119,7 +122,7 @@ function editText(text: string, edit: Edit): string {
 const withoutEnd = (line: string): string =>
   line.endsWith('\n') ? line.slice(0, line.endsWith('\r\n') ? -2 : -1) : line
 
-/** Uses `search`, which ignores the position that a global pattern remembers. */
+/** Uses `search`, which ignores the `lastIndex` of a global pattern. */
 function matches(line: string, pattern: string | RegExp | undefined): boolean {
   return pattern instanceof RegExp ? withoutEnd(line).search(pattern) >= 0 : withoutEnd(line) === pattern
 }
@@ -134,7 +137,7 @@ function setLine(lines: readonly string[], desired: string, edit: LineEdit): rea
   return edit.unique ? edited.filter((line, index) => index === at || !isCandidate(line)) : edited
 }
 
-/** Warns if an edit of `text` leaves an earlier setting in force, or keeps only that of a later section. */
+/** Warns if an edit of `text` leaves an earlier setting in force, or keeps the setting only in a later section. */
 export function findEarlierMatch(path: string, text: string, edit: Edit): readonly string[] {
   if (!('line' in edit) || !edit.match || edit.first !== undefined || known(edit.line) === undefined) return []
   const desired = String(bytes(edit.line))
@@ -145,7 +148,7 @@ export function findEarlierMatch(path: string, text: string, edit: Edit): readon
   if (active < 0 || active === last) return []
   const [place, advice] = [
     `${path}:${active + 1}`,
-    'To change the first match, set first: true; to keep this, first: false.',
+    'To change the first match, set first: true; to keep changing the last match, set first: false.',
   ]
   if (!edit.unique)
     return lines[active] === desired ? [] : [`${place} also matches ${edit.match}, and stays as it is. ${advice}`]
@@ -169,7 +172,7 @@ function setBlock(lines: readonly string[], body: string, edit: BlockEdit): read
 }
 
 function markersOf({ name = 'andamio', comment = '# {}' }: BlockEdit): readonly [begin: string, end: string] {
-  checkName('comment of one line with {}', comment, /^.*\{\}.*$/)
+  checkName('single-line comment containing {}', comment, /^.*\{\}.*$/)
   return [comment.replace('{}', () => `BEGIN ${name}`), comment.replace('{}', () => `END ${name}`)]
 }
 

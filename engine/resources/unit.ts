@@ -100,10 +100,10 @@ export async function applyUnit(
   const state = current.is === 'present' ? current.state : undefined
   const changes = unitChanges(desired, current, unseen)
   const differs = (attribute: string) => changes.some(change => change.attribute.split(' ')[0] === attribute)
-  // systemctl does not enable an alias, and removes one when it disables its unit.
+  // systemctl does not enable an alias, and disabling a unit removes its aliases.
   const unit = desired.file ? desired.unit : (state?.id ?? desired.unit)
   const steps = ['export LC_ALL=C']
-  // A permanent mask and one until the next boot are independent, and both may exist.
+  // A permanent mask and a runtime mask are independent, and both may exist.
   if (state?.load === 'masked' && (desired.enabled || desired.running))
     steps.push(sh`systemctl unmask --no-reload -- ${unit}; systemctl unmask --runtime -- ${unit}`)
   if (desired.enabled && linkedStates.has(state?.enabled ?? '') && (differs('enabled') || differs('file')))
@@ -266,7 +266,8 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
 
 /** `systemctl start` succeeds for a simple service before its program has run. */
 const adviseOnExit = (unit: string): string =>
-  `It has ended: \`journalctl -u ${unit}\` on the host says why. A service of Type=oneshot counts as running only with RemainAfterExit=yes.`
+  `The unit has exited: see \`journalctl -u ${unit}\` on the host. ` +
+  'A service of Type=oneshot counts as running only with RemainAfterExit=yes.'
 
 function unitHealth(unit: string): Health<UnitState> {
   return {

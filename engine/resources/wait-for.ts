@@ -25,7 +25,7 @@ export function waitFor(options: WaitForOptions): Resource<{ readonly met: boole
 case $? in (0) printf 'met\\n%s\\n' "$detail" ;; (1) printf 'not yet\\n%s\\n' "$detail" ;; (*) exit 2 ;; esac`
   const read = (output: string) => {
     const [status, ...detail] = output.split('\n')
-    if (status !== 'met' && status !== 'not yet') throw new Error(`neither met nor not yet: ${status}`)
+    if (status !== 'met' && status !== 'not yet') throw new Error(`expected "met" or "not yet", got: ${status}`)
     return { met: status === 'met', detail: detail.join(' ').trim() }
   }
   return {

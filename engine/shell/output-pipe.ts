@@ -7,9 +7,9 @@ const [endLine, endPattern] = ['andamio: end of output $$', String.raw`andamio:[
  * Shell text that runs `script` in a subshell and exits with its status. It prints the script's output and errors in
  * their order, followed by one more newline.
  *
- * It returns when the script exits, even if a background process remains. That would keep the SSH session open, or
- * write into the output of later commands, and be killed by SIGPIPE in the end. So the script writes to a pipe of its
- * own, which `cat` empties from then on, for as long as anything has it open.
+ * It returns when the script exits, even if a background process remains. Such a process would keep the SSH session
+ * open, or write into the output of later commands, and eventually be killed by SIGPIPE. So the script writes to its
+ * own pipe, which `cat` drains after the script exits, for as long as any process has the pipe open.
  */
 export const withOutputPipe = (script: string): string => `(
 andamio_options=$-; set +e; exec 4>&1

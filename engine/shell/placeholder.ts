@@ -34,5 +34,5 @@ export function refusePlaceholders(text: string): void {
 
 const conversionError = (text: string, what: string): TypeError =>
   Object.assign(new TypeError(`${what} was converted to a string, so the host would get ${text}`), {
-    next: `Join it with the tag text, as in text\`password=\${value}\`, or pass it to a template or to the env of a command.`,
+    next: `Use the tagged template text\`password=\${value}\`, or pass the value to a template or a command's env.`,
   })

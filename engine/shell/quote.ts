@@ -1,4 +1,4 @@
-/** Words that need no quotes. Without `=`, which assigns, and not only digits, which are a descriptor before `>`. */
+/** Words that need no quotes. Excludes `=` (an assignment) and plain numbers (a file descriptor before `>`). */
 const plainWord = /^(?![0-9]+$)[A-Za-z0-9_/.,:@%+-]+$/
 const reserved = new Set('if then else elif fi do done case esac while until for in function select time'.split(' '))
 

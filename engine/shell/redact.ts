@@ -75,7 +75,7 @@ function indexByPrefix(secrets: Iterable<string>): Forms {
 }
 
 function formsOf(secret: string): readonly string[] {
-  // A key of several lines is printed line by line; its armour is not secret.
+  // A key of several lines is printed line by line; its BEGIN and END lines are not secret.
   const lines = secret.split('\n').filter(line => line.length >= 16 && !line.startsWith('-----'))
   return [...new Set([secret.trim(), ...lines])].flatMap(encodings).filter(form => form.length >= minSecretLength)
 }

@@ -66,6 +66,6 @@ const keyId = (): string => createHmac('sha256', digestKey).update('id').digest(
 export const secretDigest = (value: string): string =>
   `hmac-sha256:${keyId()}:${createHmac('sha256', digestKey).update(value).digest('hex')}`
 
-/** Returns the key's name in a digest of `secretDigest`; undefined for any other text. */
+/** Returns the key ID in a digest of `secretDigest`; undefined for any other text. */
 export const keyOfDigest = (text: string): string | undefined =>
   /^hmac-sha256:([\da-f]{8}):[\da-f]{64}$/.exec(text)?.[1]

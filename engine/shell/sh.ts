@@ -31,7 +31,7 @@ export function sh(strings: TemplateStringsArray, ...values: readonly ShValue[])
     const text = part.replaceAll('\\${', '${').replaceAll('\\`', '`')
     state.read(text)
     if (index > 0 && /^[<>]/.test(text))
-      throw new TypeError(`a value before ${text.charAt(0)}: separate them by a space`)
+      throw new TypeError(`an interpolated value is directly before ${text.charAt(0)}: separate them by a space`)
     script += text
     if (index < values.length) script += render(values[index] as ShValue, state, script)
   })
@@ -43,7 +43,7 @@ function render(value: ShValue, state: QuoteState, before: string): string {
     state.read(value.text)
     return value.text
   }
-  if (state.quoted) throw new TypeError(`a value inside quotes, after: ${before.slice(-60)}`)
+  if (state.quoted) throw new TypeError(`an interpolated value must not be inside quotes, after: ${before.slice(-60)}`)
   const words = Array.isArray(value) ? value : [value]
   state.read('x')
   return words.map(word).join(' ')

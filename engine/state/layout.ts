@@ -8,7 +8,7 @@ export interface LabLayout {
   /** The operator's login key. */
   readonly loginKey: string
   readonly hosts: string
-  /** Records of the namespaces and the uplink of a lab without root. */
+  /** Rootless labs only: records of the namespaces and the uplink. */
   readonly uplink: string
   host(name: string): HostLayout
 }
@@ -61,7 +61,7 @@ export function foldersIn(path: string): string[] {
   }
 }
 
-/** Hosts of the inventory, then those that have left it: `down` also removes partly created hosts. */
+/** Hosts of the inventory, then any others with a state folder: `down` also removes partly created hosts. */
 export const everyHost = ({ hosts }: LabLayout, names: readonly string[]): readonly string[] => [
   ...new Set([...names, ...foldersIn(hosts)]),
 ]
@@ -76,11 +76,11 @@ export const formatGiB = (bytes: number): string => `${(bytes / 2 ** 30).toFixed
 /** The identity record: it says which lab this state folder belongs to. */
 export const identityFileName = 'identity.json'
 
-/** The entries of a state folder, without its lock and its record. */
+/** The entries of a state folder, without its lock and its identity file. */
 export const listContents = (folder: string): readonly string[] =>
   foldersIn(folder).filter(entry => !entry.startsWith('lock') && entry !== identityFileName)
 
-/** The record is removed last, so that the folder can still be identified after an interrupted `down`. */
+/** The identity file is removed last, so that the folder can still be identified after an interrupted `down`. */
 export function removeUnusedIdentityFile(folder: string): void {
   if (listContents(folder).length === 0) rmSync(join(folder, identityFileName), { force: true })
 }

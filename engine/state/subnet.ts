@@ -110,7 +110,7 @@ export async function subnetsOfOtherLabs(file: string): Promise<string[]> {
     .flatMap(({ name }) => readRecord(join(dirname(own), name, basename(file)))?.subnet ?? [])
 }
 
-/** A lab whose inventory names no subnet keeps the one that it has. */
+/** A lab whose inventory sets no subnet keeps its current subnet. */
 export const diffSubnet = (subnet: Cidr, desired: Cidr | undefined): readonly Change[] =>
   subnet === '' || desired === undefined || desired === subnet
     ? []

@@ -1,4 +1,4 @@
-/** Runs before each file of tests: stubbed variables, spies and fake timers end with their test. */
+/** Runs before each test file, so that stubbed variables, spies and fake timers are restored after every test. */
 import { isDeepStrictEqual } from 'node:util'
 import { beforeEach, vi } from 'vitest'
 

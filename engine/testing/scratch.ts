@@ -1,4 +1,4 @@
-/** Temporary folders. Their paths are short, because that of a Unix socket has at most 107 characters. */
+/** Temporary folders. Their paths are short, because a Unix socket's path has at most 107 characters. */
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,7 +1,7 @@
 /**
  * Shell text that replaces a host's repositories by two in /srv/debs. `stable` has demo-lib and demo-tool in versions 1
- * and 2, and demo-extra, which demo-tool 2 needs; `backports` has demo-lib 3. demo-port has version 1 in the first and
- * 2 in the second; demo-app and demo-unused are in neither.
+ * and 2, and demo-extra, which demo-tool 2 needs; `backports` has demo-lib 3. demo-port has version 1 in `stable` and
+ * 2 in `backports`; demo-app and demo-unused are in neither.
  */
 export const demoRepositories = `
 rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/* /srv/debs

@@ -89,8 +89,8 @@ async function factsOf(connection: Connection): Promise<HostWriter['facts']> {
 }
 
 /**
- * The tmpfs is mounted only inside the namespace: when that ends, everything written is gone. The namespace ends with
- * its input, so it cannot outlive its creator.
+ * The tmpfs is mounted only inside the namespace: when that ends, everything written is gone. The process that holds
+ * the namespace exits when its stdin closes, so it cannot outlive its creator.
  */
 const setup = `set -eu; scratch=$1
 ${tmpfsOverlayScript}

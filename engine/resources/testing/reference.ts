@@ -74,7 +74,7 @@ function parseDeclarations(source: string): readonly Declaration[] {
 function lookUp(name: string, source?: string): Declaration | undefined {
   const named = declarations.filter(declaration => declaration.name === name)
   const first = named.find(declaration => declaration.source === source) ?? named.find(({ isExported }) => isExported)
-  // Of overloads, the first has the comment and the last has all parameters.
+  // For an overloaded function, the first signature has the comment and the last has all parameters.
   const last = named.findLast(declaration => declaration.source === first?.source)
   return first && last && { ...last, comment: first.comment }
 }

@@ -13,7 +13,7 @@ export const anyCharacter = fc
   .map(
     number => String.fromCodePoint(number),
     text => {
-      if (typeof text !== 'string' || [...text].length !== 1) throw new Error('it is not one character')
+      if (typeof text !== 'string' || [...text].length !== 1) throw new Error('expected a single character')
       return text.codePointAt(0) ?? 0
     },
   )

@@ -48,7 +48,7 @@ const denyLongOptions =
 /** Variables that change the meaning of later commands. */
 export const unsafeVariables = /^(PATH|ENV|BASH_ENV|LD_\w+)$/
 
-/** Sets only variables with known names, and none of those above. */
+/** Sets only variables with known names, and none of `unsafeVariables`. */
 const setsVariables: ReadOnlyRule = args =>
   args.every(({ text, head }) => {
     const [, variable = '', assigned] = /^([A-Za-z_]\w*)(=|$)/.exec(text ?? head) ?? []
@@ -274,8 +274,8 @@ function isHarmlessSed(program: string): boolean {
 }
 
 /**
- * A string, or a pattern at a position where only a pattern is possible; read from the left, so that neither hides the
- * other.
+ * An awk string, or a regex at a position where a slash cannot be a division. Matched in one pass from the left, so
+ * that a quote in a regex, or a slash in a string, is not misread.
  */
 const awkLiteral = /"(?:[^"\\]|\\.)*"|(?<=(?:^|[~(,!&|{};\n])\s*)\/(?:[^/\\\n]|\\.)*\//g
 

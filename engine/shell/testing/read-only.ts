@@ -50,6 +50,6 @@ function problemOfWords(words: readonly Word[], functions: ReadonlySet<string>):
     return 'script' in inner ? problemOf(inner.script) : problemOfWords(inner.words, functions)
   }
   const verb = readOnlyCommands.get(name)
-  if (!verb) return `${name} is not known to only read`
+  if (!verb) return `${name} is not known to be read-only`
   return verb(args) ? undefined : `${[name, ...args.map(arg => arg.source)].join(' ')} may change something`
 }

@@ -19,7 +19,7 @@ abstract class ScriptReader {
     this.source = source
   }
 
-  /** Reads commands up to the closing `)`, without it, or to the end of the text. */
+  /** Reads commands up to, but not including, the closing `)`, or to the end of the text. */
   protected abstract substitution(): void
   /** Parses the text between backquotes. */
   protected abstract nested(source: string): void
@@ -42,7 +42,7 @@ abstract class ScriptReader {
     if (!this.take(text)) this.fail(`a missing ${JSON.stringify(text)}`)
   }
 
-  /** Returns the match of a sticky pattern and moves behind it. */
+  /** Returns the match of a sticky pattern and advances past it. */
   match(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.at
     const found = pattern.exec(this.source)?.[0]
@@ -88,7 +88,7 @@ abstract class ScriptReader {
 
   #doubleQuoted(value: WordValue): void {
     while (!this.take('"')) {
-      if (this.at >= this.source.length) this.fail('a double quote without its end')
+      if (this.at >= this.source.length) this.fail('an unterminated double quote')
       const char = this.source.charAt(this.at++)
       if (char === '$' || char === '`') this.#expansion(char, value, true)
       else if (char !== '\\') value.literal(char)
@@ -119,7 +119,7 @@ abstract class ScriptReader {
 
   #arithmetic(): void {
     for (let depth = 0; depth > 0 || !this.take('))'); ) {
-      if (this.at >= this.source.length) this.fail('an arithmetic expansion without its end')
+      if (this.at >= this.source.length) this.fail('an unterminated arithmetic expansion')
       const char = this.source.charAt(this.at++)
       if (char === '(') depth++
       else if (char === ')' && --depth < 0) this.fail('$((, which shells read differently,')
@@ -129,7 +129,7 @@ abstract class ScriptReader {
 
   #parameter(quoted: boolean): void {
     while (!this.take('}')) {
-      if (this.at >= this.source.length) this.fail('a parameter expansion without its end')
+      if (this.at >= this.source.length) this.fail('an unterminated parameter expansion')
       const char = this.source.charAt(this.at++)
       if (char === '\\') this.at++
       else if (char === "'" && !quoted) {
@@ -217,7 +217,7 @@ class ScriptParser extends ScriptReader {
     new ScriptParser(source, this.#found).parseAll()
   }
 
-  /** Reads commands up to a word or character that closes the surrounding one. */
+  /** Reads commands up to a word or character that closes the enclosing construct. */
   #list(): void {
     for (;;) {
       this.#skipLines()

@@ -44,8 +44,8 @@ test('in plain text, verifies no server and needs no credentials', () => {
 })
 
 test.each([
-  ['no lab', {}, {}, 'there are no credentials of a lab', 70],
-  ['several labs, none with this address', two, {}, 'x is not known as a node of a lab', 64],
+  ['no lab', {}, {}, 'there are no credentials for any lab', 70],
+  ['several labs, none with this address', two, {}, 'x is not a node of any known lab', 64],
   ['a lab that does not exist', two, { lab: 'c' }, 'cannot be read', 70],
   ['a name that is a path', two, { lab: '../a' }, 'is not a valid lab name', 64],
 ])('reports a missing or ambiguous lab: %s', (_, there, options, message, exit) => {
@@ -56,7 +56,7 @@ test.each([
 
 test('lists the labs to choose from, and warns about a file that others can read', () => {
   expect(() => findAccess('x', {}, labs(two), silent)).toThrow(
-    expect.objectContaining({ next: 'Say which lab it is: --lab a or --lab b.' }),
+    expect.objectContaining({ next: 'Select the lab: --lab a or --lab b.' }),
   )
   const env = labs({ a: [] })
   const file = join(env.XDG_CONFIG_HOME ?? '', 'andamio', 'a', 'file-manager.json')

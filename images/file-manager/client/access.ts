@@ -30,7 +30,7 @@ type StoredCredentials = z.infer<typeof credentialsSchema>
 
 const fileName = 'file-manager.json'
 const credentialsHint =
-  'Build the lab with up on this machine, which writes them, or name a copy of that file: --config FILE.'
+  'Run up on this machine to write the credentials file, or pass a copy of the file with --config FILE.'
 
 /** Folder in which labs store the credentials for this user's programs. */
 export const configFolder = (environment: NodeJS.ProcessEnv): string =>
@@ -54,10 +54,10 @@ export function findAccess(
   const found = stored.find(({ nodes }) => nodes.includes(host)) ?? (stored.length === 1 ? stored[0] : undefined)
   if (found !== undefined) return accessOf(found, options)
   if (options.plainText) return { authority: undefined, token: undefined }
-  if (labs.length === 0) throw new Problem(`there are no credentials of a lab in ${folder}`, credentialsHint)
+  if (labs.length === 0) throw new Problem(`there are no credentials for any lab in ${folder}`, credentialsHint)
   throw usageProblem(
-    `${host} is not known as a node of a lab`,
-    `Say which lab it is: --lab ${labs.join(' or --lab ')}.`,
+    `${host} is not a node of any known lab`,
+    `Select the lab: --lab ${labs.join(' or --lab ')}.`,
   )
 }
 
@@ -82,14 +82,14 @@ function labsIn(folder: string): string[] {
 
 function checkLab(lab: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(lab)) return lab
-  throw usageProblem(`${JSON.stringify(lab)} is not a valid lab name`, 'It has letters, digits, dots and dashes.')
+  throw usageProblem(`${JSON.stringify(lab)} is not a valid lab name`, 'Use letters, digits, dots and dashes.')
 }
 
 function read(path: string, warn: (line: string) => void): StoredCredentials {
   let text: string
   try {
     if ((statSync(path).mode & 0o077) !== 0 && process.platform !== 'win32')
-      warn(`others can read ${path}, which holds a token: chmod 600 makes it yours alone`)
+      warn(`others can read ${path}, which holds a token: restrict it with chmod 600`)
     text = readFileSync(path, 'utf8')
   } catch (error) {
     throw new Problem(`the credentials ${path} cannot be read: ${(error as Error).message}`, credentialsHint, 70, {

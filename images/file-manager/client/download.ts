@@ -13,7 +13,7 @@ import type { TransferProgress, TransferResult } from './upload.ts'
 export interface Destination {
   readonly folder: string
   readonly leftovers: PartialDownloads
-  /** Whether another file may be replaced. */
+  /** Whether an existing file may be replaced. */
   readonly replace: boolean
 }
 
@@ -24,7 +24,7 @@ export interface Downloaded extends TransferResult {
 
 /**
  * Downloads one file to a hidden file beside its destination, then renames it. Resumes an earlier attempt. Throws
- * `FileExistsError` if another file exists and may not be replaced.
+ * `FileExistsError` if a different file exists and may not be replaced.
  */
 export async function downloadFile(
   session: Session,
@@ -49,7 +49,7 @@ export async function downloadFile(
 
 type Claimed = ReturnType<PartialDownloads['claim']>
 
-/** Requests the data after the existing file's: none if the files are identical. */
+/** Compares by resuming a download at the end of the local file: the server sends no data if they are identical. */
 async function compare(
   session: Session,
   name: string,
@@ -188,13 +188,13 @@ function isAlive(pid: number): boolean {
 /** A different file with this name exists. */
 export class FileExistsError extends Problem {
   constructor(name: string) {
-    super(`${name} is here already, and is not the same`, 'Rename it, or replace it: download --force.')
+    super(`${name} already exists locally and differs`, 'Rename it, or replace it: download --force.')
     this.name = 'FileExistsError'
   }
 }
 
 const isFolderError = (name: string): Problem =>
-  new Problem(`${name} is a folder here`, 'Rename the folder, or go elsewhere.')
+  new Problem(`${name} is a folder here`, 'Rename the folder, or download into another folder.')
 
 /** Path in `folder` for a name from a server or a user, never outside it. Throws if the name is invalid. */
 export const targetOf = (folder: string, name: string): string => `${folder}/${checkName(name)}`
@@ -206,7 +206,7 @@ function fileTypeAt(path: string): 'nothing' | 'file' | 'folder' | 'other' {
   return stats.isFile() ? 'file' : stats.isDirectory() ? 'folder' : 'other'
 }
 
-/** Renames a finished download; replaces another file only on request. Throws `FileExistsError`. */
+/** Renames a finished download; replaces an existing file only on request. Throws `FileExistsError`. */
 export function commitDownload(partialPath: string, target: string, name: string, replace: boolean): void {
   if (!replace && tryLink(partialPath, target, name)) {
     unlinkSync(partialPath)

@@ -47,8 +47,9 @@ export type ClientEvent =
 export interface TransferStats {
   readonly direction: Direction
   readonly files: number
+  /** Start time, from `performance.now()`. */
   readonly began: number
-  /** Number of files: transferred, identical before, failed, and not tried. */
+  /** Number of files: transferred, already identical, failed, and not tried. */
   done: number
   same: number
   failed: number

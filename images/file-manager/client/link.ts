@@ -182,7 +182,7 @@ export async function listRemote(session: Session, signal: AbortSignal): Promise
     for (const file of listed.files) files.push(file)
     const endless = listed.next !== undefined && after !== undefined && listed.next <= after
     if (endless || files.length > maxListedFiles)
-      throw new FileManagerError('bad-message', 'the server lists files without an end')
+      throw new FileManagerError('bad-message', 'the server sent an endless file list')
     after = listed.next
   } while (after !== undefined)
   return files
@@ -199,6 +199,6 @@ export function createFileFinder(files: readonly FileEntry[]): (word: Word) => r
     const matches = isPattern(pattern) ? matcher(pattern) : () => false
     const found = isPattern(pattern) ? files.filter(({ name }) => matches(name)) : []
     if (found.length > 0) return found
-    throw new Problem(`${text}: there is no such file on the server`, 'lls lists what there is.')
+    throw new Problem(`${text}: there is no such file on the server`, 'lls lists the remote files.')
   }
 }

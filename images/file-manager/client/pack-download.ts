@@ -13,7 +13,7 @@ export interface PackDestination extends Omit<Destination, 'replace'> {
   readonly thread: FileThread
   readonly sync: FolderSync
   mayReplace(name: string): boolean
-  /** Existing files when the downloads started; they may have changed since. */
+  /** Whether the file existed when the downloads started; this may have changed since. */
   wasHere(name: string): boolean
 }
 
@@ -54,7 +54,7 @@ function precheck(name: string, { folder, mayReplace, wasHere }: PackDestination
   }
 }
 
-/** Writes all files to temporary ones and syncs them. After an error none is left. */
+/** Downloads into temporary files and syncs them. Removes them all if it throws. */
 async function fetchAll(
   session: Session,
   names: readonly string[],

@@ -15,7 +15,7 @@ interface TextReporterOptions {
   readonly out: Stream
   /** Everything else. */
   readonly err: Stream
-  /** Stream for the line about the connection. */
+  /** Stream for the "Connected to" line. */
   readonly connection?: 'out' | 'err'
   ask?(question: string, signal: AbortSignal): Promise<string>
   /** Whether no command is running. */
@@ -98,7 +98,7 @@ export function createTextReporter({ out, err, connection, ask, idle }: TextRepo
 }
 
 function formatConnected({ node, server, plainText }: ClientEvent & { type: 'connected' }): string {
-  const how = plainText ? ' in plain text: whoever is on the way can read all of it' : ''
+  const how = plainText ? ' in plain text: anyone on the network path can read the traffic' : ''
   return `Connected to ${node}, served by ${escapeControls(server)}${how}.`
 }
 
@@ -108,10 +108,10 @@ function formatLost({ server, why }: ClientEvent & { type: 'lost' }, idle: boole
 
 function formatTransfer(event: ClientEvent & { type: 'transfer.end'; outcome: 'done' | 'same' }): string {
   const { direction, name, outcome, size, seconds, resumed } = event
-  if (outcome === 'same') return `${escapeControls(name)} is here already, the same to the byte.`
+  if (outcome === 'same') return `${escapeControls(name)} already exists locally and is identical.`
   const rate =
     seconds > 1 && size > 2 ** 20 ? `, ${formatDuration(seconds)}, ${formatSize((size - resumed) / seconds)}/s` : ''
-  const from = resumed > 0 ? `, ${formatSize(resumed)} of it earlier` : ''
+  const from = resumed > 0 ? `, ${formatSize(resumed)} from an earlier attempt` : ''
   return `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${escapeControls(name)} (${formatSize(size)}${from}${rate}).`
 }
 
@@ -121,7 +121,7 @@ function* summary(tally: TransferStats): Generator<string> {
   const seconds = (performance.now() - began) / 1000
   const parts = [
     `${direction === 'upload' ? 'Uploaded' : 'Downloaded'} ${pluralize(done, 'file')} (${formatSize(moved)} in ${formatDuration(seconds)})`,
-    ...(same > 0 ? [`${same.toLocaleString('en')} the same already`] : []),
+    ...(same > 0 ? [`${same.toLocaleString('en')} already identical`] : []),
     ...(failed > 0 ? [`${failed.toLocaleString('en')} failed`] : []),
     ...(untried > 0 ? [`${untried.toLocaleString('en')} not finished`] : []),
   ]
@@ -152,7 +152,7 @@ const progressIntervalMs = 1_000
 /** JSON output, one object per line; messages for people go to `textReporter`. */
 export function createJsonReporter(out: Stream, textReporter: Reporter): Reporter & { end(exit: number): void } {
   let lines = ''
-  /** Writes lines in batches: a system call for each of thousands of lines would take longer than the files. */
+  /** Writes lines in batches: a system call for each of thousands of lines would take longer than the transfers. */
   const flush = (): void => {
     if (lines !== '') out.write(lines)
     lines = ''

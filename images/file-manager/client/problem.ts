@@ -25,11 +25,11 @@ export class Problem extends Error {
 export const usageProblem = (message: string, next: string): Problem => new Problem(message, next, exits.usage)
 
 export const interrupted = (): Problem =>
-  new Problem('interrupted', 'The same command goes on where it stopped.', exits.interrupted)
+  new Problem('interrupted', 'Run the same command again to resume.', exits.interrupted)
 
 const renewHint = 'Run up again on this machine: it renews the credentials of this lab.'
 const retryHint = 'Try again in a few seconds.'
-const serverLogHint = 'The log of the server says more.'
+const serverLogHint = 'See the server log for details.'
 
 const hintsByCode: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]>> = {
   'not-trusted': [`Is this a node of this lab? If it is: ${lowerFirst(renewHint)}`, exits.refused],
@@ -37,13 +37,13 @@ const hintsByCode: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]
   unreachable: ['Check the address; any node of the lab will do.', exits.unreachable],
   lost: [retryHint, exits.unreachable],
   idle: [retryHint, exits.unreachable],
-  slow: ['Try again when the network is faster; what has arrived is kept.', exits.unreachable],
+  slow: ['Try again when the network is faster; partial transfers are kept.', exits.unreachable],
   busy: [retryHint, exits.unreachable],
-  'not-ready': ['Its storage does not answer; try again in a minute.', exits.unreachable],
+  'not-ready': ["The server's storage is not responding; try again in a minute.", exits.unreachable],
   'shutting-down': [retryHint, exits.unreachable],
-  'no-server': ['Servers need some seconds after the start of the lab; try again then.', exits.unreachable],
-  'not-found': ['lls lists what there is.', exits.failed],
-  name: ['Names on the server are single names, without folders; lls lists them.', exits.failed],
+  'no-server': ['Servers need a few seconds after the lab starts; try again shortly.', exits.unreachable],
+  'not-found': ['lls lists the remote files.', exits.failed],
+  name: ['File names on the server cannot include folders; lls lists them.', exits.failed],
   'too-big': ['Split it into smaller files.', exits.failed],
   quota: ['Remove files from the storage first.', exits.failed],
   'no-space': ['Remove files from the storage first.', exits.failed],
@@ -66,20 +66,20 @@ export function problemOf(thrown: unknown, about?: string): Problem {
     return new Problem(start + thrown.message, next, exit, { cause: thrown })
   }
   const { code, message } = thrown as NodeJS.ErrnoException
-  const [what, next] = localErrors[code ?? ''] ?? [message, 'Nothing else is known about it.']
+  const [what, next] = localErrors[code ?? ''] ?? [message, 'No further details are available.']
   return new Problem(start + what, next, exits.failed, { cause: thrown })
 }
 
 /** Errors of this machine's file system. */
 const localErrors: Readonly<Record<string, readonly [what: string, next: string]>> = {
-  ENOENT: ['there is no such file here', 'ls lists what there is.'],
-  EACCES: ['you may not do this here', 'Look at the owner and mode of the file and its folder.'],
-  EPERM: ['you may not do this here', 'Look at the owner and mode of the file and its folder.'],
-  EISDIR: ['this is a folder', 'Only files travel.'],
-  ENOTDIR: ['a part of this path is not a folder', 'ls lists what there is.'],
-  ENOSPC: ['the disk of this machine is full', 'Make room; what has arrived is kept.'],
-  EDQUOT: ['your share of the disk of this machine is full', 'Make room; what has arrived is kept.'],
-  EROFS: ['nothing can be written here', 'Go to another folder.'],
+  ENOENT: ['there is no such file here', 'ls lists the local files.'],
+  EACCES: ['permission denied on this machine', 'Look at the owner and mode of the file and its folder.'],
+  EPERM: ['permission denied on this machine', 'Look at the owner and mode of the file and its folder.'],
+  EISDIR: ['this is a folder', 'Only files can be transferred.'],
+  ENOTDIR: ['a part of this path is not a folder', 'ls lists the local files.'],
+  ENOSPC: ['the disk of this machine is full', 'Free some space; partial transfers are kept.'],
+  EDQUOT: ['your disk quota on this machine is exceeded', 'Free some space; partial transfers are kept.'],
+  EROFS: ['the local file system is read-only', 'Go to another folder.'],
   ENAMETOOLONG: ['the name is too long for this file system', 'Rename the file, then try again.'],
   EMFILE: ['too many files are open', 'Raise the limit: ulimit -n 4096.'],
 }

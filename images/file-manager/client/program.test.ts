@@ -39,7 +39,7 @@ describe('the program', () => {
     expect(await run(['download', '*.txt'])).toMatchObject({ exit: 0, err: '' })
     expect(everythingIn(here)).toEqual(['a.txt', 'b.txt'])
     expect(await run(['ls'])).toEqual({ exit: 0, out: 'a.txt\nb.txt\n', err: '' })
-    const err = 'error: no.txt: there is no such file. lls lists what there is.\n'
+    const err = 'error: no.txt: there is no such file. lls lists the remote files.\n'
     expect(await run(['download', 'no.txt'])).toEqual({ exit: 70, out: '', err })
   })
 
@@ -62,8 +62,8 @@ describe('the program', () => {
     expect(out).toBe('Uploaded a b.txt (1 B).\na b.txt\n')
     expect(err.split('\n')).toEqual([
       'Connected to 127.0.0.1, served by one.',
-      'error: line 3: nothing.txt: there is no such file here. ls lists what there is.',
-      'error: line 4: there is no command nonsense. There are ls, lls, upload, download, help, exit.',
+      'error: line 3: nothing.txt: there is no such file here. ls lists the local files.',
+      'error: line 4: there is no command nonsense. Commands: ls, lls, upload, download, help, exit.',
       '',
     ])
     expect(everythingIn(data)).toEqual(['a b.txt'])
@@ -87,14 +87,14 @@ describe('the program', () => {
         type: 'transfer.end',
         name: 'none',
         outcome: 'failed',
-        problem: { exit: 70, next: 'ls lists what there is.' },
+        problem: { exit: 70, next: 'ls lists the local files.' },
       },
       { type: 'transfer.end', name: 'a', outcome: 'done', size: 7, resumed: 0, sha256: expect.any(String) },
       { type: 'transfers.end', files: 2, done: 1, failed: 1, moved: 7 },
       { type: 'run.end', exit: 70 },
     ])
     expect(exit).toBe(70)
-    expect(err).toBe('error: none: there is no such file here. ls lists what there is.\n')
+    expect(err).toBe('error: none: there is no such file here. ls lists the local files.\n')
   })
 
   test.each(['SIGINT', 'SIGTERM'] as const)('stops cleanly at %s, and resumes with the next command', async signal => {
@@ -106,9 +106,9 @@ describe('the program', () => {
       child.stderr.once('data', () => gate.release())
       child.kill(signal)
     })
-    expect(await ended).toMatchObject({ exit: 130, err: expect.stringContaining('goes on where it stopped') })
+    expect(await ended).toMatchObject({ exit: 130, err: expect.stringContaining('again to resume') })
     expect(shown(data)).toEqual([])
-    expect((await run(['upload', 'big'])).out).toContain('of it earlier')
+    expect((await run(['upload', 'big'])).out).toContain('from an earlier attempt')
   })
 
   test('leaves no visible file when it is killed, and resumes with the next command', async () => {
@@ -123,7 +123,7 @@ describe('the program', () => {
     expect((await ended).exit).toBe('SIGKILL')
     gate.release()
     expect(shown(here)).toEqual([])
-    expect((await run(['download', 'big'])).out).toContain('of it earlier')
+    expect((await run(['download', 'big'])).out).toContain('from an earlier attempt')
     expect(readFileSync(join(here, 'big')).equals(content)).toBe(true)
     expect(everythingIn(here)).toEqual(['big'])
   })
@@ -137,7 +137,7 @@ describe('exit status', () => {
     for (const [run, args, said] of [
       [byProcess, [], "missing required argument 'NODE_IP'"],
       [byProcess, ['10.0.0.1', '--forse'], "unknown option '--forse'"],
-      [within, ['10.0.0.1:99999'], '10.0.0.1:99999 is no address'],
+      [within, ['10.0.0.1:99999'], '10.0.0.1:99999 is not an address'],
       [within, ['10.0.0.1', 'put'], 'there is no command put'],
     ] as const) {
       const { exit, err } = await run(args)

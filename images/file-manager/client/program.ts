@@ -118,7 +118,7 @@ const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 function abortOnSignals(abort: AbortController, stderr: NodeJS.WritableStream): () => void {
   const stop = (): void => {
     if (abort.signal.aborted) process.exit(exits.interrupted)
-    stderr.write('\nInterrupted. The same command goes on where it stopped.\n')
+    stderr.write('\nInterrupted. Run the same command again to resume.\n')
     abort.abort()
   }
   for (const name of stopSignals) process.on(name, stop)
@@ -187,5 +187,5 @@ function createNonce(folder: string, file: string): string {
 function readAddress(text: string, defaultPort: number): Address {
   const address = parseAddress(text, defaultPort)
   if (address) return address
-  throw usageProblem(`${text} is no address`, 'Give the address of a node: clienteFileManager 10.55.0.11')
+  throw usageProblem(`${text} is not an address`, 'Give the address of a node: clienteFileManager 10.55.0.11')
 }

@@ -101,7 +101,7 @@ export class Prompt {
     const exit = await runCommand(words, { ...context, report: this.report }, abort.signal)
     process.off('SIGINT', stop)
     this.#stop = undefined
-    if (exit === exits.interrupted) this.#output.write('Interrupted. The same command goes on where it stopped.\n')
+    if (exit === exits.interrupted) this.#output.write('Interrupted. Run the same command again to resume.\n')
     this.#input.setRawMode(true)
     this.#reader?.resume()
   }
@@ -252,7 +252,7 @@ async function candidates(command: string | undefined, start: string, names: Nam
   return all.filter(name => name.startsWith(start))
 }
 
-/** Local names that begin with `start`. Hidden ones only if it has a dot; none with control characters. */
+/** Local names that begin with `start`. Omits names with control characters, and hidden ones until a dot is typed. */
 function localNames(folder: string, start: string): readonly string[] {
   const path = start.slice(0, start.lastIndexOf('/') + 1)
   const begin = start.slice(path.length)

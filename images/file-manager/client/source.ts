@@ -64,8 +64,8 @@ export async function openSource(path: string, nonce: string, shown = path): Pro
   })
   try {
     const before = await file.stat({ bigint: true })
-    if (before.isDirectory()) throw new Problem(`${shown} is a folder`, `Only files travel: upload ${shown}/*`)
-    if (!before.isFile()) throw new Problem(`${shown} is not a regular file`, 'Only files travel.')
+    if (before.isDirectory()) throw new Problem(`${shown} is a folder`, `To send its files: upload ${shown}/*`)
+    if (!before.isFile()) throw new Problem(`${shown} is not a regular file`, 'Only files can be transferred.')
     const name = remoteName(path, shown)
     const state = [nonce, name, realpathSync(path), before.size, before.mtimeNs, before.ino].join('\0')
     const checkUnchanged = async (): Promise<void> => {

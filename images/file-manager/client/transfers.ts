@@ -31,11 +31,11 @@ interface TransferOptions<T extends Transfer = Transfer> {
 
 /** Concurrent transfers: small files mostly wait for a disk, large ones fill the connection alone. */
 const concurrency = { small: 64, large: 2, unknown: 4 }
-/** The same for packs, which are kept in memory. */
+/** Concurrent packs, which are kept in memory. */
 const packConcurrency = { upload: packLimits.open, download: 8 }
 
 /**
- * Transfers all `files`, each again after a lost connection. Returns the exit status of the first failure, or `done`.
+ * Transfers all `files`, retrying each after a lost connection. Returns the first failure's exit status, or `done`.
  * Starts while the later files are still being listed.
  */
 export async function transferAll<T extends Transfer>(
@@ -185,7 +185,7 @@ function transferWithRetries(transfer: Transfer, tally: TransferStats, { link, s
     try {
       return await transfer.run(session, progress)
     } catch (error) {
-      // Count the bytes again: they are now either resumed or sent again.
+      // Subtract this attempt's bytes: the next attempt counts them again, as resumed or as sent.
       tally.moved -= moved
       tally.resumed -= resumed
       if (!signal.aborted && (await transfer.shouldRetry?.(error))) return attempt(session)
@@ -200,7 +200,7 @@ function initialStats(direction: Direction, files: number): TransferStats {
   return { direction, files, began: performance.now(), ...zeroCounts }
 }
 
-/** Decides which files are transferred together. */
+/** The fields that decide which files are transferred together. */
 interface Sized {
   /** Bytes, if known. */
   readonly size: number | undefined
@@ -208,7 +208,7 @@ interface Sized {
   readonly packable: boolean
 }
 
-/** Bytes of one pack, which are kept in memory. */
+/** Maximum size of a pack, which is kept in memory. */
 const packBytes = 2 ** 20
 
 const kindOf = ({ size }: Sized) => (size === undefined ? 'unknown' : size <= smallUpload ? 'small' : 'large')

@@ -12,7 +12,7 @@ export interface TransferProgress {
   readonly signal: AbortSignal
   /** Called with the number of bytes sent or received. */
   moved(bytes: number): void
-  /** Called with the number of bytes from an earlier attempt; with a smaller one if they cannot be used. */
+  /** Called with the number of bytes from an earlier attempt; with a negative number if they cannot be used. */
   resumed(bytes: number): void
 }
 
@@ -78,7 +78,7 @@ async function send(
       const sha256 = hash.digest('hex')
       const stored = await upload.finish(sha256)
       if (stored.size === size && stored.sha256 === sha256) return { size, sha256, resumed: offset }
-      throw new FileManagerError('checksum', 'the server says that it has stored something else than was sent')
+      throw new FileManagerError('checksum', 'the size or checksum of the stored file differs from what was sent')
     } catch (error) {
       progress.moved(-sent)
       progress.resumed(-offset)
@@ -102,7 +102,7 @@ export type PackResult = { readonly moved: TransferResult } | { readonly error: 
 /** Limit for the request's JSON: the size of a frame, less the fields around the files. */
 const maxRequestBytes = frameLimits.control - 256
 
-/** A regular file: its path, its name for the caller, and its state when it was found. */
+/** A regular file: its path, its name in messages, and its state when it was found. */
 export interface Packable {
   readonly path: string
   readonly shown: string
@@ -162,7 +162,7 @@ function outcomesOf({ failed }: ResponseOf<'pack'>, sent: readonly PackEntry[]):
   const results: PackResult[] = sent.map(({ size, sha256 }) => ({ moved: { size, sha256, resumed: 0 } }))
   for (const { file, code, message } of failed) {
     if (file >= sent.length)
-      throw new FileManagerError('bad-message', 'received the failure of a file that was not sent')
+      throw new FileManagerError('bad-message', 'the server reported an error for a file that was not sent')
     results[file] = { error: new FileManagerError(code, message) }
   }
   return results
@@ -172,7 +172,7 @@ type Upload = Pick<RequestOf<'upload'>, 'name' | 'upload' | 'attempt' | 'offset'
 type Replaces = Pick<RequestOf<'upload'>, 'replaces'>
 type Attempt = NonNullable<RequestOf<'upload'>['replaces']>[number]
 
-/** Limit of the server. */
+/** The server's limit for entries in `replaces`. */
 const maxReplacedAttempts = 8
 
 /** Errors after which it is unknown whether the upload will still take effect. */

@@ -3,12 +3,12 @@ import { usageProblem } from './problem.ts'
 /** One word of a command, without its quotes. */
 export interface Word {
   readonly text: string
-  /** The same with `\` before each quoted character: only unquoted ones are part of a pattern. */
+  /** `text` with `\` before each quoted glob character: only unquoted ones act as wildcards. */
   readonly pattern: string
 }
 
 interface Split {
-  /** Complete words; the last one, too, if only the end of the line ends it. */
+  /** All words, except a last word with an unclosed quote. */
   readonly words: readonly Word[]
   /** The last word if it may continue, i.e. if no blank follows it. */
   readonly open: { readonly quote: Quote; readonly raw: string; readonly text: string } | undefined
@@ -122,7 +122,7 @@ export function widthOf(text: string): number {
   return width
 }
 
-/** Shortens a text in its middle to so many columns, because the end of a name is as important as its beginning. */
+/** Shortens a text in its middle to fit `columns`, because the end of a name is as important as its beginning. */
 export function truncateMiddle(text: string, columns: number): string {
   if (widthOf(text) <= columns) return text
   const characters = [...text]

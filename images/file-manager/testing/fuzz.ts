@@ -14,7 +14,7 @@ const pong = controlFrame('pong', 0)
 const isPong = (chunk: Buffer): boolean => chunk.subarray(-pong.length).equals(pong)
 
 /**
- * Sends the frames of one connection, many of them mutated, over a connected socket, and returns how many were. Ends
+ * Sends one session's frames over a connected socket, many of them mutated, and returns the number mutated. Resolves
  * when the server has closed the connection; if it never does, the test times out.
  */
 export async function sendMutated(random: Random, socket: Socket, hello: object): Promise<number> {

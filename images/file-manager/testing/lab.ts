@@ -5,7 +5,7 @@ import { Relay } from './gate.ts'
 import { useServers } from './serving.ts'
 
 export interface Lab {
-  /** Folder of the servers. */
+  /** The servers' data folder. */
   readonly data: string
   readonly broker: Listening
   readonly server: Listening

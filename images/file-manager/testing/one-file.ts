@@ -13,7 +13,7 @@ const bundleOptions = {
   // The bundle is JavaScript: as on a Node that loads TypeScript itself, it needs no loader.
   define: { 'process.features': JSON.stringify({ typescript: 'transform' }) },
   external: ['tsx/esm/api'],
-  // CommonJS packages load Node's modules with this.
+  // CommonJS packages load Node's modules with this `require`.
   banner: {
     js: "import { createRequire as requireOf } from 'node:module'\nconst require = requireOf(import.meta.url)",
   },

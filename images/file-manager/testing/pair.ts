@@ -12,8 +12,8 @@ import { makeCredentials } from './credentials.ts'
 export type Answer = (exchange: AnyExchange, guest: Guest) => Promise<void>
 
 /**
- * Starts servers with a given `answer` and sessions with them, with real sockets and TLS; closed after each test of a
- * file.
+ * Starts servers that handle requests with `answer`, and opens sessions to them, over real sockets and TLS. All are
+ * closed after each test.
  */
 export function useConnections() {
   const scratch = mkdtempSync(join(tmpdir(), 'file-manager-'))

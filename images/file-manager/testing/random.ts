@@ -1,4 +1,4 @@
-/** Random numbers that can be repeated with their seed (mulberry32). A failing test prints it. */
+/** Random numbers that can be repeated with their seed (mulberry32). A failing test prints the seed. */
 export class Random {
   readonly seed: number
   #state: number

@@ -31,7 +31,7 @@ export function useServers() {
   return {
     made,
     lines,
-    /** Creates a folder for files. */
+    /** Creates a data folder for a server. */
     folder: (): string => mkdtempSync(join(scratch, 'data-')),
     server: async (data: string, options: Partial<ServerOptions> = {}): Promise<Listening> => {
       mkdirSync(data, { recursive: true })

@@ -8,12 +8,13 @@ import type { Word } from '../words.ts'
 export interface Context {
   readonly link: Link
   readonly report: Reporter
+  /** Uploads that ended without a response. */
   readonly cutOff: InterruptedUploads
   /** See `Identity`. */
   readonly nonce: string
   /** Folder for relative local names and for downloads. */
   readonly folder: string
-  /** From the command line: downloads may replace other files. */
+  /** From the command line: downloads may overwrite existing files. */
   readonly force: boolean
 }
 
@@ -23,9 +24,9 @@ export interface Command {
   readonly usage: string
   readonly summary: string
   readonly examples: readonly string[]
-  /** Kind of names for completion. */
+  /** What Tab completes in the command's arguments. */
   readonly completes: 'local' | 'remote' | 'commands' | 'nothing'
-  /** Returns the exit status that it would have as a program. Errors are converted to a `Problem`. */
+  /** Returns the command's exit status. Errors are converted to a `Problem`. */
   run(words: readonly Word[], context: Context, signal: AbortSignal): Promise<number>
 }
 
@@ -47,6 +48,6 @@ export function splitOptions(
 }
 
 function unknownOption(option: string, known: readonly string[]): Problem {
-  const hint = known.length === 0 ? 'It takes none.' : `It takes ${known.join(', ')}.`
-  return usageProblem(`this command has no option ${option}`, `${hint} A name that begins with a dash: ./${option}`)
+  const hint = known.length === 0 ? 'It takes no options.' : `It takes ${known.join(', ')}.`
+  return usageProblem(`this command has no option ${option}`, `${hint} For a file with this name, use ./${option}`)
 }

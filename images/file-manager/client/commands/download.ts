@@ -23,7 +23,7 @@ export const download: Command = {
   completes: 'remote',
   async run(words, context, signal) {
     const { options, rest } = splitOptions(words, ['-f', '--force'])
-    if (rest.length === 0) throw usageProblem('download which file?', 'lls lists what there is.')
+    if (rest.length === 0) throw usageProblem('download which file?', 'lls lists the remote files.')
     const [files, missing] = await resolveRemoteFiles(rest, context, signal)
     if (files.size === 0) return missing
     const force = context.force || options.size > 0
@@ -107,7 +107,7 @@ function createOverwritePolicy({ report }: Context, force: boolean, signal: Abor
       serially(async () => {
         if (all) return true
         if (report.ask === undefined || signal.aborted) return false
-        const question = `${escapeControls(name)} is here already, and is not the same. Replace it? [y/N/all] `
+        const question = `${escapeControls(name)} already exists locally and differs. Replace it? [y/N/all] `
         const answer = (await report.ask(question, signal)).trim().toLowerCase()
         if (answer === 'all' || answer === 'a') all = true
         if (all || answer === 'y' || answer === 'yes') allowed.add(name)

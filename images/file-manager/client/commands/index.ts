@@ -19,7 +19,7 @@ const help: Command = {
   },
 }
 
-/** Ends the program: the caller of commands checks for it. */
+/** Does nothing itself: the prompt and the script runner stop when they see this command. */
 const exit: Command = {
   name: 'exit',
   usage: '',
@@ -57,12 +57,12 @@ export function requireCommand(name: string): Command {
   const [similar] = commands.filter(command => command.name === (suggestions[name.toLowerCase()] ?? name.toLowerCase()))
   const next =
     similar === undefined
-      ? `There are ${commands.map(command => command.name).join(', ')}.`
+      ? `Commands: ${commands.map(command => command.name).join(', ')}.`
       : `${similar.name} ${similar.summary}.`
   throw usageProblem(`there is no command ${name}`, next)
 }
 
-/** Runs a command and returns the exit status that it would have as a program. Reports problems instead of throwing. */
+/** Runs a command and returns its exit status. Reports problems instead of throwing. */
 export async function runCommand(words: readonly Word[], context: Context, signal: AbortSignal): Promise<number> {
   const [first, ...rest] = words
   if (first === undefined) return exits.done

@@ -29,7 +29,7 @@ function expandArgument(word: Word, folder: string): string[] {
   const matches = findLocal(word, folder)
   const [only] = matches
   if (only === undefined || (!only.byPattern && statLocal(folder, only.path) === undefined))
-    throw new Problem(`${word.text}: there is no such file here`, 'ls lists what there is.')
+    throw new Problem(`${word.text}: there is no such file here`, 'ls lists the local files.')
   if (only.byPattern || !statLocal(folder, only.path)?.isDirectory()) return matches.map(({ path }) => path)
   return listVisible(only.path.endsWith('/') ? only.path : `${only.path}/`, folder)
 }

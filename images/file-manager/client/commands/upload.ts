@@ -48,7 +48,7 @@ function resolveLocalFiles(
     if (found.length > 0) return found.map(({ path }) => path)
     report.emit({
       type: 'problem',
-      problem: new Problem(`${word.text}: no file here matches`, 'ls lists what there is.'),
+      problem: new Problem(`${word.text}: no file here matches`, 'ls lists the local files.'),
     })
     missing = exits.failed
     return []
