@@ -18,7 +18,7 @@ interface ApiRequest {
   readonly accept?: string
   /** Default: 15. */
   readonly timeoutSeconds?: number
-  /** For a request whose first response is final, as a 429 to an eviction is. */
+  /** The first response is final, such as a 429 for an eviction. */
   readonly noRetry?: boolean
 }
 

@@ -64,7 +64,7 @@ export const cluster: ApiTarget<ClusterReader, ClusterWriter> = {
 
 export interface AdminAccess {
   readonly conf: AdminConf
-  /** The control plane that it is from. */
+  /** The control plane that `conf` was read from. */
   readonly host: string
   /** Address and port at which the operator reaches that host's API server. */
   readonly address: string

@@ -23,7 +23,7 @@ export async function diagnoseControlPlane(reader: ClusterReader): Promise<strin
   return diagnoseControlPlanePods(pods, now)
 }
 
-/** The same for a given list of pods with kubeadm's label. */
+/** Like `diagnoseControlPlane`, for a given list of pods labelled `tier=control-plane`. */
 export function diagnoseControlPlanePods(pods: readonly Pod[], now: Date): string | undefined {
   const found = pods.map(pod => ({ name: componentOf(pod), problem: describePodProblem(pod, now) }))
   const missing = requiredComponents.filter(name => !found.some(pod => pod.name === name))

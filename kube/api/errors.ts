@@ -25,7 +25,7 @@ export class ApiRefusal extends AndamioError {
       code: 'api-refused',
       message: `The cluster's API refused ${request}`,
       cause: `${status} ${body.reason ?? ''}: ${body.message ?? 'it gave no reason'}`.replace(' :', ':'),
-      next: 'Fix what the API names, then run again.',
+      next: 'Fix the error that the API reports, then run again.',
     })
     this.status = isSchemaError(status, body.message ?? '') ? 422 : status
     this.reason = body.reason ?? ''
@@ -79,7 +79,7 @@ export const isPortTaken = (error: unknown): error is ApiRefusal =>
 
 export const mentionsPortConflict = (cause: string): boolean => cause.includes('provided port is already allocated')
 
-/** Whether another Service in this list has one of the NodePorts that this one wants. */
+/** Whether another Service in this list has one of the NodePorts of `desired`. */
 export function hasNodePortConflict(desired: AnyObject, services: readonly AnyObject[]): boolean {
   const ports = new Set(nodePortsOf(desired))
   const others = services.filter(

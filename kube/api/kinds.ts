@@ -50,7 +50,7 @@ export const builtInKinds: readonly ServedKind[] = [
   ...defineKinds('storage.k8s.io/v1', false, { CSIDriver: 'csidrivers', StorageClass: 'storageclasses' }),
 ]
 
-/** The other kinds of the core group that manifests have. Discovery under `/apis` does not list this group. */
+/** Less common core kinds that appear in manifests. Discovery under `/apis` does not list this group. */
 export const rareCoreKinds: readonly ServedKind[] = defineKinds('v1', true, {
   Endpoints: 'endpoints',
   PodTemplate: 'podtemplates',
@@ -64,7 +64,7 @@ const builtInGroups: ReadonlySet<string> = new Set([
 
 export const isCustom = (kind: KindRef): boolean => !builtInGroups.has(groupOf(kind))
 
-/** The name of a built-in kind. A custom resource may be called Service or Job, too: its name here is `custom`. */
+/** The name of a built-in kind. A custom resource may be called Service or Job, too, so it maps to `custom`. */
 export const kindOf = (kind: KindRef): string => (isCustom(kind) ? 'custom' : kind.kind)
 
 const keyOf = ({ apiVersion, kind }: KindRef): string => `${apiVersion} ${kind}`

@@ -36,7 +36,7 @@ interface PendingReads {
   readonly found: Promise<ReadonlyMap<string, AnyObject>>
 }
 
-/** Read access to the cluster. It includes dry runs, because the API stores nothing of them. */
+/** Read access to the cluster. It includes dry runs, because they persist nothing. */
 export class ClusterReader {
   protected readonly client: ApiClient
   readonly #pending = new Map<string, PendingReads>()
@@ -156,7 +156,7 @@ export class ClusterReader {
   }
 
   /**
-   * Kinds that are not built in here and whose objects a manifest may have created: everything that the API lists and
+   * Kinds outside `builtInKinds` whose objects a manifest may have created: everything that the API lists and
    * deletes. One request finds them, because CustomResourceDefinitions come and go, in groups of any name.
    */
   async otherKinds(): Promise<readonly ServedKind[]> {
@@ -236,7 +236,7 @@ export class ClusterReader {
     return this.client.stream(`/api/v1/namespaces/${namespace}/pods/${name}/log`, query)
   }
 
-  /** A token of a ServiceAccount. The API stores nothing of it, and may shorten its life. */
+  /** A token of a ServiceAccount. The API does not store the token, and may shorten its lifetime. */
   async createToken(
     { namespace, name }: { readonly namespace: string; readonly name: string },
     expirationSeconds: number,
@@ -277,7 +277,7 @@ interface DiscoveredGroup {
   }[]
 }
 
-/** Kinds that only the cluster creates, and often many of. */
+/** Kinds that only the cluster creates, often in large numbers. */
 const neverInManifests = new Set(['events.k8s.io Event', 'apps ControllerRevision', 'storage.k8s.io CSINode'])
 
 /** The preferred version comes first; the others show the same objects. */

@@ -36,7 +36,7 @@ export interface TransportResponse {
   readonly body: string
 }
 
-/** Responses are kept in memory. A list of 5,000 pods has about half of this. */
+/** Responses are kept in memory. A list of 5,000 pods is about half this size. */
 const maxResponseBytes = 100e6
 
 export class ResponseTooLarge extends Error {
@@ -155,7 +155,7 @@ export class Transport {
       .then(stream => {
         if (!this.#closed) return this.#open(stream)
         stream.destroy()
-        throw new Error('it was closed by us')
+        throw new Error('andamio closed the connection')
       })
       .finally(() => {
         this.#opening = undefined

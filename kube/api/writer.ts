@@ -94,7 +94,7 @@ export class ClusterWriter extends ClusterReader {
     })
   }
 
-  /** Leaves an object of this name as it is: a request that is retried after a timeout finds its own result. */
+  /** Ignores AlreadyExists: an earlier attempt that timed out may have created the object. */
   async create(object: AnyObject): Promise<void> {
     const path = pathOf(await this.client.servedKind(object), { namespace: object.metadata.namespace })
     try {

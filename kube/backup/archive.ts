@@ -25,7 +25,7 @@ const index = z.object({
   lab: z.string(),
   /** When the backup began. */
   time: z.iso.datetime(),
-  /** The hosts whose clocks were behind then. Earlier releases did not record them. */
+  /** The hosts whose clocks were behind at `time`. Earlier releases did not record them. */
   secondsBehind: z.record(z.string(), z.number()).optional(),
   kubernetesVersion: z.string(),
   /** The cluster's CA, PEM. */
@@ -34,7 +34,7 @@ const index = z.object({
   encryptionFile: z.string().optional(),
   /** Earlier releases did not record it, and had the default. */
   serviceSubnet: z.cidrv4().optional(),
-  /** Address of the NFS server, which volumes name. Its export is the last of `volumes`. */
+  /** Address of the NFS server, as PersistentVolumes refer to it. Its export is the last of `volumes`. */
   storageAddress: z.string().optional(),
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),
   /** The volumes that changed while they were read. Earlier releases did not record them. */
@@ -63,7 +63,7 @@ export interface Backup extends Index {
   readonly encryption: Secret | undefined
 }
 
-/** The file gets its name only after it has been read back. */
+/** Writes `FILE.partial`, and renames it only after it has been read back. */
 export async function writeBackup(file: string, key: BackupKey, contents: Contents): Promise<void> {
   const { Encrypter } = await import('age-encryption')
   const encrypter = new Encrypter()
@@ -139,7 +139,7 @@ export async function* readSection({ file, key, sections }: Backup, name: string
     position += chunk.length
     if (position >= end) return
   }
-  throw damagedBackupError(file, `it ends within ${name}`)
+  throw damagedBackupError(file, `it is truncated in ${name}`)
 }
 
 async function* decrypt(file: string, key: BackupKey): AsyncGenerator<Buffer> {
@@ -176,5 +176,5 @@ const wrongKeyError = (file: string, key: BackupKey): AndamioError =>
     code: 'backup-key-wrong',
     message: `${file} was not encrypted for the key ${key.file}`,
     place: file,
-    next: 'Name the key of the machine that made the backup: --key FILE.',
+    next: 'Pass the key of the machine that made the backup: --key FILE.',
   })

@@ -11,7 +11,7 @@ const recordBytes = 64 * 1024
 const endMarker = Buffer.alloc(2 * blockBytes)
 const tar = `LC_ALL=C tar --blocking-factor ${recordBytes / blockBytes} --numeric-owner --acls --xattrs --xattrs-include='*'`
 
-/** The output of a script, as fast as it is read. Ends with the script's error. */
+/** Streams a script's output, with backpressure. Throws if the script fails. */
 async function* outputOf(
   on: HostShell,
   script: string,
@@ -119,7 +119,7 @@ export async function copyOutput(from: HostShell, command: string, to: HostShell
 }
 
 export interface Usage {
-  /** On the file system that has the folder, or would get it. */
+  /** Free space on the file system of the folder, or of its nearest existing parent. */
   readonly freeBytes: number
   /** Undefined if there is no such folder. */
   readonly diskBytes: number | undefined

@@ -36,7 +36,7 @@ export async function readKey(file: string): Promise<BackupKey> {
       code: 'backup-key-wrong',
       message: `${file} is not an age key`,
       place: file,
-      next: 'Name a file with a line AGE-SECRET-KEY-..., as age-keygen writes it.',
+      next: 'Use a file with a line AGE-SECRET-KEY-..., as age-keygen writes it.',
     })
   }
 }

@@ -21,7 +21,7 @@ export async function moveNfsVolume(api: ClusterWriter, volume: PersistentVolume
   await api.create({ apiVersion, kind, metadata, spec: { ...spec, nfs: { ...spec.nfs, server } } } as AnyObject)
 }
 
-/** Its files stay: a provisioner deletes only those of a volume whose claim is gone. */
+/** The volume's files are kept: a provisioner deletes files only when the claim is gone. */
 async function deleteVolume(api: ClusterWriter, volume: PersistentVolume): Promise<void> {
   await api.delete(refOf(volume), volume.metadata.uid)
   await api.until(`PersistentVolume ${volume.metadata.name} to be deleted`, 60, async () => {

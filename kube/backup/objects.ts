@@ -70,7 +70,7 @@ interface Times {
   }[]
 }
 
-/** Objects that were created or edited since `time`, as `Secret shop/db`. Without those of Kubernetes itself. */
+/** Objects that were created or edited since `time`, as `Secret shop/db`. Skips those that Kubernetes manages. */
 export async function listEditedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
   const kinds = [...builtInKinds, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
   const objects = await Promise.all(kinds.map(kind => api.listMetadata(kind, {})))

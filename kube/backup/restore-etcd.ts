@@ -58,8 +58,8 @@ const stageBackup = (on: HostShell, backup: Backup): Promise<void> =>
   unpackFolder(on, stagingDir, controlPlaneSection, () => readSection(backup, controlPlaneSection))
 
 /**
- * Prepares the data of a cluster with one member beside that of the running one, which is not disturbed. `snapshot`
- * replaces the one in the backup.
+ * Restores the data of a single-member etcd into a staging folder, without disturbing the running etcd. `snapshot`
+ * replaces the backup's snapshot.
  */
 export async function stageEtcd(
   on: HostShell,

@@ -112,7 +112,7 @@ interface EncryptionConfiguration {
   }[]
 }
 
-/** The keys with which an EncryptionConfiguration can read: `key1 (secretbox)`, `identity`. */
+/** The names of the decryption keys in an EncryptionConfiguration: `key1 (secretbox)`, `identity`. */
 export function encryptionKeyNames(config: string): readonly string[] {
   const { resources = [] } = (parseMapping(config) ?? {}) as EncryptionConfiguration
   return resources
@@ -127,6 +127,6 @@ export function encryptionKeyNames(config: string): readonly string[] {
 export const unusableSnapshot = (
   name: string,
   cause: string,
-  next = 'Name another one, or leave --snapshot out.',
+  next = 'Choose another snapshot, or omit --snapshot.',
 ): AndamioError =>
   new AndamioError({ code: 'backup-mismatch', message: `The snapshot ${name} cannot be restored`, cause, next })

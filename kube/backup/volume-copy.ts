@@ -104,7 +104,7 @@ export async function copyVolume(
     for (const pause of pauses) if (pause.status === 'rejected') throw pause.reason
     output = await call('refresh_copy last; list_changes')
   } finally {
-    // A node that does not answer resumes them by itself.
+    // A node that does not answer resumes its pods when its timer expires.
     await Promise.allSettled(
       writers.map(({ node }) => node.run(resumeScript(record), { what: `resume the writers of ${folder}` })),
     )

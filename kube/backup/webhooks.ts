@@ -60,7 +60,7 @@ const listSuspended = async (reader: ClusterReader): Promise<readonly WebhookCon
     webhooks?.some(({ matchConditions }) => matchConditions?.some(isExemption)),
   )
 
-/** Undoes `suspendWebhooks`, also that of a run which was killed. */
+/** Undoes `suspendWebhooks`, even if an earlier, killed run called it. */
 export const webhooksResumed = (lab: string): Resource<readonly string[], ClusterWriter> => ({
   kind: 'webhooks',
   id: lab,

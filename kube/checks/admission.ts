@@ -7,7 +7,7 @@ import { images } from '../versions.ts'
 
 export interface FailingWebhook {
   readonly name: string
-  /** The configuration that has it. */
+  /** The configuration that defines the webhook. */
   readonly configuration: ObjectRef
   readonly why: string
 }

@@ -38,7 +38,7 @@ export const nodeAddresses = (run: Run): ReadonlyMap<string, string> => {
 /** A request got no response. This fails a check, unless the check is waiting for something. */
 export class NoResponse extends CheckFailed {}
 
-/** What a wait needs of a run. */
+/** The parts of `Run` that `until` uses. */
 export interface WaitingRun extends Pick<Run, 'signal'> {
   reach(): Pick<Reach, 'waiting'>
 }
@@ -103,7 +103,7 @@ export async function expectVolumeBound(
   ])
   expect(
     volume !== undefined && claim !== undefined,
-    `volume ${volume ? 'there' : 'missing'}, claim ${claim ? 'there' : 'missing'}`,
+    `volume ${volume ? 'exists' : 'missing'}, claim ${claim ? 'exists' : 'missing'}`,
   )
   expect(
     volume.status.phase === 'Bound' && claim.status.phase === 'Bound',

@@ -6,7 +6,7 @@ import { openWithTimeout } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback, type Ports } from '../../engine/play/ports.ts'
 
-/** Asks a name server of the lab for a name's IPv4 addresses. SSH carries no UDP, so there the query uses TCP. */
+/** Asks a name server of the lab for a name's IPv4 addresses. SSH carries no UDP, so a tunnelled query uses TCP. */
 export async function resolveAt(ports: Ports, server: string, name: string, port = 53): Promise<readonly string[]> {
   const resolve = (address: string) => {
     const resolver = new Resolver({ timeout: 5000, tries: 3 })
@@ -65,7 +65,7 @@ export async function queryClusterDns(connect: () => Promise<Duplex>, seconds: n
   return { is: 'unresolved', why: `it answers ${responseCodes[code] ?? `with code ${code}`}` }
 }
 
-/** Over TCP, each message follows its length (RFC 1035, 4.2.2). */
+/** Over TCP, each message is prefixed with its length (RFC 1035, 4.2.2). */
 async function queryByTcp(stream: Duplex, query: Buffer): Promise<Buffer> {
   stream.write(Buffer.concat([Buffer.of(query.length >> 8, query.length & 0xff), query]))
   let received = Buffer.of()

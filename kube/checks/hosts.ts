@@ -63,7 +63,7 @@ export async function writeDuringPowerFailure(
 /** Reboots hosts, all at once, and waits for them. */
 export async function rebootHosts(run: Run, names: readonly string[]): Promise<void> {
   const before = await readBootInfos(run, names)
-  // A container ends instead of rebooting.
+  // A container exits instead of rebooting.
   const inContainers = run.provider.name === 'docker'
   await Promise.all(
     names.map(host => (inContainers ? stopHost : runAndDisconnect)(run, host, 'systemctl reboot --force')),

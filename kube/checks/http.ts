@@ -67,7 +67,7 @@ export async function requestText(
   return { status: response.statusCode ?? 0, text: Buffer.concat(await response.toArray()).toString() }
 }
 
-/** Throws unless a NodePort responds, with any status. The path is none that an application behind it would act on. */
+/** Throws unless a NodePort responds, with any status. Requests a path that no application would act on. */
 export async function requestNodePort(run: Run, node: string, port: number): Promise<void> {
   const url = `http://${run.ports.addressOf(node)}:${port}/.andamio`
   const response = await sendRequest('GET', url, { limitMs: 10_000, run })
@@ -91,7 +91,7 @@ export function describeRequestError(error: unknown, timeout?: AbortSignal): str
 /** Seconds until every node forwards a new NodePort: busy nodes take a while to apply the rules of a new Service. */
 export const settleSeconds = 60
 
-/** The check fails with the last error if a node has not answered successfully by then. */
+/** The check fails with the last error if a node has not answered successfully within `limitSeconds`. */
 export async function untilAllRespond(
   run: WaitingRun & Pick<Run, 'ports'>,
   urls: readonly string[],

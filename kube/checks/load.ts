@@ -31,7 +31,7 @@ export interface Load {
 
 /**
  * Sends requests from this machine until the action has ended, each on a new connection, as new users do.
- * `https://name.lab.test` needs `address`, that of a worker, and `ca`.
+ * `https://name.lab.test` needs `ca`, and a worker's IP address as `address`.
  */
 export async function underLoad(run: Run, request: Request, action: () => Promise<unknown>): Promise<Load> {
   const { rate = 10, concurrency = Infinity } = request
@@ -94,7 +94,7 @@ export async function writeDuringFault(
   return { ...load, acknowledged }
 }
 
-/** Describes the writes. The check fails unless each acknowledged one is among those that were kept. */
+/** Describes the writes. The check fails unless `kept` has the id of every acknowledged write. */
 export function expectNoLostWrites(writes: Writes, kept: readonly string[]): string {
   const unclaimed = new Set(kept)
   // A database that has lost a row may give its number to a later one.
@@ -104,7 +104,7 @@ export function expectNoLostWrites(writes: Writes, kept: readonly string[]): str
   return summary
 }
 
-/** Describes the load. The check fails unless requests were served, without a longer pause than this. */
+/** Describes the load. The check fails unless requests were served, with no pause above `maxPauseSeconds`. */
 export function expectServed(load: Load, maxPauseSeconds: number): string {
   const summary = describeLoad(load)
   expect(load.failed < load.requests, summary)

@@ -66,7 +66,7 @@ export class Namespace {
     return nodeName
   }
 
-  /** Output of a command in a pod, or in one of a workload: `deployment/api`. */
+  /** Output of a command in a pod, or in any pod of a workload: `deployment/api`. */
   exec(run: Run, pod: string, ...command: readonly string[]): Promise<string> {
     return runKubectl(run, ['-n', this.name, 'exec', pod, '--', ...command], limitSeconds)
   }
@@ -110,10 +110,10 @@ export class Namespace {
   ): Promise<string> {
     let [before, after, seconds] = [0, 0, 0]
     // Earlier load may have added replicas, which stay for five minutes.
-    await until(run, `the autoscaler of ${app} to have room`, 600, async () => {
+    await until(run, `the autoscaler of ${app} to be below maxReplicas`, 600, async () => {
       const { spec, status } = await this.get<HorizontalPodAutoscaler>(run, 'HorizontalPodAutoscaler', app)
       before = status.desiredReplicas
-      return before > 0 && before < spec.maxReplicas ? true : `it wants ${before} of at most ${spec.maxReplicas}`
+      return before > 0 && before < spec.maxReplicas ? true : `${before} of ${spec.maxReplicas} replicas desired`
     })
     // An autoscaler needs busy pods. A fixed rate beyond what the hosts can serve would only pile up timeouts.
     const load = await underLoad(run, { concurrency: 4, ...request }, async () => {
@@ -140,7 +140,7 @@ export class Namespace {
       await until(run, name, limitSeconds, async () => {
         const { status } = await this.get<Job>(run, 'Job', name)
         if (status?.failed) expect(false, `${name} has failed: ${await log()}`)
-        return status?.succeeded ? true : 'it runs'
+        return status?.succeeded ? true : 'it is still running'
       })
       const [pod] = await writer.list<Pod>(kindOf('Pod'), { namespace, labelSelector: `job-name=${name}` })
       return { log: await log(), restarts: pod?.status.containerStatuses?.[0]?.restartCount ?? 0 }

@@ -33,7 +33,7 @@ export interface NetworkState {
   readonly faults: readonly NodeFault[]
   /** Why cluster names do not resolve, although the network works. */
   readonly dns?: string | undefined
-  /** Nodes that were not tested, because they, their Flannel or their kube-proxy are not ready. */
+  /** Nodes that were not tested, because the node, its Flannel pod or its kube-proxy pod is not ready. */
   readonly unready: readonly string[]
   /** Nodes that sent no request because of their sshd's settings, if there are any. */
   readonly withoutForwarding?: readonly string[]

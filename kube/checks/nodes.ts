@@ -70,7 +70,7 @@ export function findUnready(
     const why = boot && findStaleStatus(boot, node, own)
     return why ? [`${name}: ${why}`] : []
   })
-  if (stale.length > 0) return `no new report yet: ${stale.join('; ')}`
+  if (stale.length > 0) return `status not updated since boot: ${stale.join('; ')}`
   const notRunning = pods
     .map(pod => ({ name: `${pod.metadata.namespace}/${pod.metadata.name}`, ...podReadiness(pod) }))
     .filter(({ ready }) => !ready)

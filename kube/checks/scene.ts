@@ -25,7 +25,7 @@ export const withCommands = (check: Check, after: () => Promise<void>, before?: 
   },
 })
 
-/** Shows and runs a command of kubectl on the control plane. */
+/** Shows and runs a kubectl command on the control plane. */
 export const showKubectl = async (run: Run, args: string): Promise<void> => {
   const host = pickControlPlane(run)
   showCommand(run, `kubectl ${args}`, host)
@@ -38,7 +38,7 @@ export async function showHostCommand(run: Run, host: string, command: string): 
   showOutput(run, await outputOf(run, host, command))
 }
 
-/** Output of a command of kubectl on the control plane, also after an interrupt; the check fails if the command does. */
+/** Output of a kubectl command on the control plane, also after an interrupt; the check fails if the command does. */
 export const kubectl = (run: Run, args: string): Promise<string> =>
   outputOf(run, pickControlPlane(run), kubectlScript(args))
 

@@ -58,7 +58,7 @@ export function credentialsOf({ isEtcdHost, etcdServers }: NodeSettings): readon
 }
 
 /**
- * Issues a credential again. kubeadm keeps one that exists, even if its SANs or server URL differ, and uses etcd's CA
+ * Issues a credential again. kubeadm keeps an existing one, even if its SANs or server URL differ, and uses etcd's CA
  * only if its configuration names no external etcd.
  */
 export function issueScript(credential: Credential, settings: NodeSettings, paths: NodePaths): string {

@@ -131,10 +131,10 @@ export function fixData(actual: ConfigMap, desired: ConfigMap): Fix {
 type Container = { readonly [field: string]: Json }
 type Workload = { readonly template: { readonly spec: { readonly containers: readonly Container[] } } }
 
-/** Marks a workload from the change of its ConfigMap until its pods are replaced, for the run after a killed one. */
+/** Set on a workload from its ConfigMap's change until its pods are replaced, so a killed run can be resumed. */
 const restartPending = 'andamio.dev/restart-pending'
 
-/** The API server adds defaults to a workload, so only what it runs is compared. */
+/** The API server adds defaults to a workload, so only the image, command and args are compared. */
 export function fixContainer(actual: AnyObject, desired: AnyObject): Fix {
   const containersOf = ({ spec }: AnyObject) => (spec as Workload).template.spec.containers
   const program = ({ image = null, command = null, args = null }: Container = {}) => ({ image, command, args })
@@ -219,5 +219,5 @@ const rolledBack = (name: string, cause: string): AndamioError =>
     code: 'setting-rolled-back',
     message: `${name} does not start with the new settings, which were rolled back`,
     cause,
-    next: 'Correct the variables of addons in the inventory, then run again.',
+    next: 'Correct vars.addons in the inventory, then run again.',
   })

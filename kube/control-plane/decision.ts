@@ -112,7 +112,7 @@ export function switchesEndpoint(observed: Observed): boolean {
   )
 }
 
-/** Which hosts to ask for etcd's members. Stacked etcd is asked only if it has, or will have, several. */
+/** Which hosts to ask for etcd's members. Stacked etcd is asked only if it has, or will have, several members. */
 export function planEtcdQuery(observed: Observed): {
   readonly hosts: readonly string[]
   readonly needsQuorum: boolean
@@ -154,7 +154,7 @@ function findMovedData(lab: Observed['lab'], hostStates: HostStates): Failure | 
   }
 }
 
-/** No cluster is initialized while `nodes` of the lab's earlier one are left, unless `--take-over` names them all. */
+/** Blocks `kubeadm init` while `nodes` of the lab's previous cluster remain, unless `--take-over` lists them all. */
 export function findOrphanedNodes(
   lab: Observed['lab'],
   controlPlanes: readonly string[],

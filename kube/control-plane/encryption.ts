@@ -93,7 +93,9 @@ async function readKeys(nodes: NodesWriter, host: string): Promise<readonly Key[
     code: 'encryption-edited',
     message: `${paths.encryption} on ${host} was edited, so its keys were left as they are`,
     place: host,
-    next: 'Undo the edit. To keep it, copy the file on every control plane, and name the copy in apiServerFlags and its folder in apiServerMounts.',
+    next:
+      'Undo the edit. To keep it, copy the file on every control plane, ' +
+      "set the copy's path in apiServerFlags, and add its folder to apiServerMounts.",
   })
 }
 
@@ -107,7 +109,7 @@ async function installKeys(nodes: NodesWriter, host: string, keys: readonly Key[
   })
 }
 
-/** The API server stores an object again, even for an empty patch, if another key than its first has decrypted it. */
+/** Even an empty patch makes the API server rewrite an object that is not encrypted with the first key. */
 async function rewriteSecrets(nodes: NodesWriter, host: string, name: string): Promise<void> {
   const api = await nodes.apiWriter()
   const on = await nodes.shell(await findEtcdHost(nodes, host))
@@ -118,7 +120,7 @@ async function rewriteSecrets(nodes: NodesWriter, host: string, name: string): P
     for (const rewrite of await Promise.allSettled(rewrites))
       if (rewrite.status === 'rejected' && !isNotFound(rewrite.reason)) throw rewrite.reason
     const left = await on.run(countOthersScript(name), { what: 'check the Secrets in etcd' })
-    return left === '0' || `${left} are not`
+    return left === '0' || `${left} remaining`
   })
   // Earlier revisions of the Secrets stay in etcd's file, and so in snapshots, until it is compacted and rewritten.
   await on.run(`${compactScript}\ncompact`, { what: 'compact and defragment etcd', timeoutSeconds: 600 })

@@ -10,7 +10,7 @@ import { type Files, filesScript } from '../nodes/target.ts'
 export interface EtcdData {
   /** /var/lib/etcd contains data. */
   readonly hasData: boolean
-  /** That data has no object of kubeadm, as after etcd has started on an empty folder. */
+  /** The data contains none of kubeadm's objects, as after etcd has started on an empty folder. */
   readonly isEmpty: boolean
   /** Another folder that etcd's manifest names or, without a valid manifest, that has newer data. */
   readonly otherFolder: string | undefined
@@ -46,7 +46,7 @@ type PodSpec = {
   volumes: { name: string; hostPath?: { path: string } }[]
 }
 
-/** The folder of the host behind `--data-dir`. Undefined if there is none, or if the manifest is not valid. */
+/** The host folder mounted at `--data-dir`. Undefined if there is none, or if the manifest is not valid. */
 function dataFolderOf(manifest: string): string | undefined {
   try {
     const { containers, volumes } = (parseMapping(manifest) as { spec: PodSpec }).spec
@@ -97,6 +97,6 @@ export function adviseOnMovedData(lab: AdviceContext, host: string, otherFolder:
   return [
     `Run one of these, then ${command(lab, 'up')}. Each moves the other data to /var/backups/andamio.`,
     `To keep the data of ${otherFolder}: ${command(lab, 'exec', host, '--', keep)}`,
-    `To go back to that of ${dirname(nodePaths().etcdMember)}: ${command(lab, 'exec', host, '--', revert)}`,
+    `To go back to the data of ${dirname(nodePaths().etcdMember)}: ${command(lab, 'exec', host, '--', revert)}`,
   ].join('\n')
 }

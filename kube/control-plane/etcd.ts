@@ -47,7 +47,7 @@ export const etcdctlScript = `etcdctl() {
 export type EtcdMember = {
   /** In hex. */
   readonly id: string
-  /** Its host. Empty if it has never started. */
+  /** The host's name. Empty if the member has never started. */
   readonly name: string
   readonly address: string
   readonly isLearner: boolean
@@ -164,7 +164,7 @@ export async function updatePeerUrl(nodes: NodesReader, on: HostShell, address: 
     await changeMembers(on, ['update', self.id, '--peer-urls', peerUrl(address)], sh`grep -qF ${peerUrl(address)}`)
 }
 
-/** Announces a new member through the etcd of another host. Returns its id, and its value of `--initial-cluster`. */
+/** Adds a learner by running etcdctl on an existing member. Returns its id, and its value of `--initial-cluster`. */
 export async function addLearner(
   nodes: NodesReader,
   on: HostShell,

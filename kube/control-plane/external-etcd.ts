@@ -127,7 +127,7 @@ ${raw(startKubeletScript)}`
 /** Waits until the member is healthy. Only then does a survey count it. */
 async function finish(nodes: NodesWriter, host: string): Promise<void> {
   await restartComponents(nodes, { host, manifests: new Map(), prepare: '' })
-  await (await nodes.shell(host)).run(sh`rm ${paths.joinMarker}`, { what: 'end the join' })
+  await (await nodes.shell(host)).run(sh`rm ${paths.joinMarker}`, { what: 'remove the join marker' })
 }
 
 /** Gives the first control plane etcd's CA and a client certificate, which `kubeadm init` expects to find. */

@@ -125,7 +125,7 @@ export function compareKubelet(
     ...compareYaml('config.yaml', files.get(paths.kubeletConfig), rendered.get('config.yaml') ?? ''),
     ...compareFields(flagsFile, flagsOf(files.get(`${paths.kubelet}/${flagsFile}`)), flagsOf(rendered.get(flagsFile))),
     ...compareServer('kubelet.conf', files.get(paths.kubeletConf), desired.server.now()),
-    // The kubelet rotates its client certificate until that has expired, and never its serving certificate.
+    // The kubelet cannot rotate an expired client certificate, and never rotates its serving certificate.
     ...(client ? [] : [{ attribute: clientCertificate, before: null, after: 'issued' }]),
     ...(client && new Date(client.validTo) < now ? [renewalChange(clientCertificate, client)] : []),
     ...(serving && isDueForRenewal(serving, now) ? [renewalChange(servingCertificate, serving)] : []),
@@ -198,6 +198,6 @@ function explain(error: unknown, host: string): unknown {
     message: `The kubelet does not start on ${host} with the new settings, which were rolled back`,
     place: host,
     stderr: error.failure.stderr.filter(line => line !== rolledBack),
-    next: 'Correct the variable config of kubelet in the inventory, then run again.',
+    next: 'Correct vars.kubelet.config in the inventory, then run again.',
   })
 }

@@ -162,7 +162,7 @@ const withEtcdMembership = (
   },
 })
 
-/** CoreDNS's pods start when the cluster has one node, and nothing moves them. A new one prefers another node. */
+/** CoreDNS's pods start when the cluster has one node, and nothing moves them. A new pod prefers another node. */
 async function spreadDns(api: ClusterWriter): Promise<void> {
   const { workload, selector } = addons.CoreDNS
   const where = { namespace: workload.namespace, labelSelector: selector }

@@ -91,7 +91,7 @@ healthy() {
   esac
 }`
 
-/** etcd also fails this if its certificates have expired, because no API server can use it then. */
+/** Also false if etcd's certificates have expired, because no API server can use etcd then. */
 async function isServing(on: HostShell): Promise<boolean> {
   const script = `${getScript}\nif healthy etcd && healthy kube-apiserver; then echo yes; fi`
   return (await on.run(script, { what: 'check the health of the control plane' })) === 'yes'
@@ -145,7 +145,7 @@ function explain(error: AndamioError, host: string): AndamioError {
       line => !line.startsWith('[control-plane]') && !/ does not start$/.test(line) && line !== rolledBack,
     ),
     next: wasChanged
-      ? 'Correct the variables of control-plane in the inventory, then run again.'
+      ? 'Correct vars.control-plane in the inventory, then run again.'
       : `Check journalctl -u kubelet and /var/log/pods on ${host}, fix the cause and run again.`,
   })
 }

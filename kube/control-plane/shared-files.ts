@@ -7,7 +7,7 @@ import { expectPresent, filesScript, type NodesReader, parseFiles } from '../nod
 
 const { kubernetes, encryption, manifests } = nodePaths()
 
-/** Files that are equal on all control planes, and that cannot be made again. The last exists only with encryption. */
+/** Files that are identical on all control planes and cannot be regenerated. The last exists only with encryption. */
 export const sharedFiles: readonly string[] = [
   ...['ca', 'front-proxy-ca', 'etcd/ca'].flatMap(name => [`${name}.crt`, `${name}.key`]),
   ...['sa.key', 'sa.pub'],

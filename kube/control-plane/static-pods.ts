@@ -91,7 +91,7 @@ export function staticPods(
       // On a slow host, a new controller exits until the API server answers, and the kubelet starts it again.
       if (current.is === 'present')
         return current.state.changes.filter(change => kind === 'member' || !isStopped(change))
-      // A join writes this flag itself, and an init cannot have it.
+      // A join writes this flag itself, and `kubeadm init` cannot run with it.
       return isHighlyAvailable && kind === 'first' && !desired.etcdServers
         ? [{ attribute: 'etcd --initial-cluster-state', before: null, after: 'existing' }]
         : []
@@ -174,7 +174,7 @@ export function planRepair(
     ...pods.flatMap(({ name, changes }) => (changes.length > 0 ? [name] : [])),
     ...invalid.flatMap(({ usedBy }) => usedBy ?? []),
   ])
-  // A component that is only not running is waited for, unless it may be waiting for this repair.
+  // A stopped but unchanged component is restarted only if something else is repaired, which may unblock it.
   const isRepaired = changed.size + fetch.length + strays.length > 0
   return {
     changes: [
@@ -218,7 +218,7 @@ export function findDroppedEncryption(host: string, changes: readonly Difference
   if (typeof file !== 'string') return undefined
   return {
     code: 'encryption-dropped',
-    message: `The API server on ${host} encrypts Secrets with ${file}, which the inventory does not name`,
+    message: `The API server on ${host} encrypts Secrets with ${file}, which is not set in the inventory`,
     place: host,
     cause: 'Without that file, the Secrets could no longer be read.',
     next: `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${file} } }, and add its folder to apiServerMounts. To use another file, make it an exact copy first.`,

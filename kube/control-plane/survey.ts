@@ -94,7 +94,7 @@ export interface Survey extends Members {
   /** Absent if there is no cluster yet. */
   readonly ca: Answer<string>
   readonly version: string | undefined
-  /** No host has data of etcd. */
+  /** No host has etcd data. */
   readonly isNew: boolean
   readonly encrypts: boolean
   /** Names of the encryption keys on each member that answers. */
@@ -184,7 +184,7 @@ export function findMembershipBlocker(
   return hasQuorum(staying) ? undefined : quorumLost(survey.leavers, staying)
 }
 
-/** Returns a failure if a file that cannot be made again is on no member. */
+/** Returns a failure if a shared file, which cannot be regenerated, is missing on every member. */
 export function findLostKeys({ members, holders, encrypts, keys }: Survey): Failure | undefined {
   const needed = sharedFiles.filter(path => encrypts || path !== nodePaths().encryption)
   const lost = needed.filter(path => holders[path] === undefined)
@@ -194,7 +194,7 @@ export function findLostKeys({ members, holders, encrypts, keys }: Survey): Fail
 
 export const twoClustersFailure = (host: string, other: string): Failure => ({
   code: 'foreign-cluster',
-  message: `${host} has another cluster than ${other}`,
+  message: `${host} belongs to a different cluster than ${other}`,
   place: host,
   next: 'Decide which cluster to keep. On the hosts of the other, copy /var/lib/etcd away and run kubeadm reset, which deletes it; up then joins them.',
 })
@@ -203,7 +203,7 @@ export const lostKeysFailure = (hosts: readonly string[], paths: readonly string
   code: 'cluster-keys-lost',
   message: `No control plane has ${paths.join(', ')}`,
   place: hosts.join(', '),
-  cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
+  cause: 'New keys would lock out the nodes, or make the Secrets unreadable.',
   next: 'Put the files back, or restore a backup with --no-volumes.',
 })
 
@@ -217,8 +217,8 @@ const noQuorum = (cause: string): Failure => ({
 const quorumLost = (leavers: readonly EtcdMember[], staying: readonly EtcdMember[]): Failure => ({
   code: 'quorum-at-risk',
   message: `etcd would lose its quorum without ${leavers.map(nameOf).join(', ')}`,
-  cause: `Of those that stay, ${describeHealth(staying)}.`,
-  next: 'Repair those first, with the previous inventory.',
+  cause: `After the removal, only ${describeHealth(staying)}.`,
+  next: 'Repair the unhealthy members first, with the previous inventory.',
 })
 
 const duplicateMember = ({ name, address }: EtcdMember): Failure => ({

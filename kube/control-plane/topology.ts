@@ -54,7 +54,7 @@ export function findMissingEtcd(hostStates: HostStates): Failure | undefined {
     code: 'etcd-left',
     message: `${user.host} uses an external etcd, which the inventory no longer has`,
     place: user.host,
-    next: `Put its hosts back into the group etcd, which must contain no node. ${howToMove}`,
+    next: `Put the etcd hosts back into the group etcd, which must contain no Kubernetes node. ${howToMove}`,
   }
 }
 
@@ -74,8 +74,9 @@ export function findForeignMember(lab: string, hostStates: HostStates): Failure 
 }
 
 /**
- * Returns a failure if only one group has its half of the cluster. A new etcd would show a running cluster as empty, and its
- * kubelets would stop all pods; new keys cannot decrypt the Secrets. `controlPlanes` are those of `withMembershipByKeys`.
+ * Returns a failure if only etcd's data or only the keys remain. A new etcd would show a running cluster as empty,
+ * and its kubelets would stop all pods; new keys cannot decrypt the Secrets.
+ * `controlPlanes` is the result of `withMembershipByKeys`.
  */
 export function findSplitState(lab: string, controlPlanes: HostStates, etcdHosts: HostStates): Failure | undefined {
   const { members, isNew } = summarize(lab, controlPlanes)
@@ -94,7 +95,7 @@ export function findSplitState(lab: string, controlPlanes: HostStates, etcdHosts
     code: 'cluster-keys-lost',
     message: 'etcd has the objects of a cluster, but no control plane has its keys',
     place: withData.join(', '),
-    cause: 'New ones would lock out the nodes, or make the Secrets unreadable.',
+    cause: 'New keys would lock out the nodes, or make the Secrets unreadable.',
     next: 'Keep one of the previous control planes in the group until the new ones have joined. If all are lost, restore a backup with --no-volumes.',
   }
 }

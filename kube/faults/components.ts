@@ -1,4 +1,4 @@
-// Stops and starts the parts of a cluster, for drills and for checks that disturb it. No data is touched.
+// Stops and starts the components of a cluster, for drills and for checks that disturb it. No data is touched.
 
 import { request } from 'node:http'
 import { connect } from 'node:tls'
@@ -51,7 +51,7 @@ fi
 mv ${aside} ${manifest}`
 }
 
-/** Runs a script on every part's host, and waits for all of them before it throws the first failure. */
+/** Runs a script on every component's host, and waits for all of them before it throws the first failure. */
 async function runOnAll(
   run: Run,
   parts: readonly HostComponent[],
@@ -68,7 +68,7 @@ async function runOnAll(
 export const stopComponents = (run: Run, parts: readonly HostComponent[]): Promise<void> =>
   runOnAll(run, parts, 'stop', stopScript)
 
-/** Does not wait; see `untilHealthy`. Starting a part that runs changes nothing. */
+/** Does not wait; see `untilHealthy`. Starting a running component changes nothing. */
 export const startComponents = (run: Run, parts: readonly HostComponent[]): Promise<void> =>
   runOnAll(run, parts, 'start', startScript)
 
@@ -82,7 +82,7 @@ export const untilHealthy = (run: Run, parts: readonly HostComponent[], limitSec
     return (await Promise.all(problems)).flat().join('; ') || true
   })
 
-/** Stops the parts during `work`. They are started again in any case, also after an interrupt, and then awaited. */
+/** Stops the components during `work`. Always restarts them and, unless interrupted, waits until they are healthy. */
 export async function whileStopped<T>(run: Run, parts: readonly HostComponent[], work: () => Promise<T>): Promise<T> {
   try {
     await stopComponents(run, parts)

@@ -112,7 +112,7 @@ async function findStaleMirrorPods(run: Run): Promise<string | undefined> {
       .filter(name => !pods.some(pod => pod.metadata.name === name && isCurrent(pod)))
   })
   const names = (await Promise.all(stale)).flat()
-  return names.length === 0 ? undefined : `no current report of ${names.join(', ')}`
+  return names.length === 0 ? undefined : `missing or stale pod status for ${names.join(', ')}`
 }
 
 async function untilComponentWorks(run: Run, part: HostComponent, limitSeconds: number): Promise<void> {

@@ -1,4 +1,4 @@
-/** Reads the archives of `docker save`. Those of all versions, and those of Podman and Jib, have a manifest.json. */
+/** Reads the archives of `docker save`. All Docker versions, Podman and Jib write a manifest.json. */
 import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname, join, normalize } from 'node:path'

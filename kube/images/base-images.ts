@@ -24,7 +24,7 @@ export interface MirrorBaseImage {
   readonly args: Readonly<Record<string, string>>
 }
 
-/** Go in base images for Dockerfiles. */
+/** The Go version of the `golang` base images. */
 export const goToolchain = '1.26.8'
 
 type Recipe = Omit<MirrorBaseImage, 'name' | 'reference'>
@@ -37,7 +37,7 @@ const defineImage = (recipe: Recipe): MirrorBaseImage => {
   return { ...recipe, name: `${recipe.kind}-${tag}`, reference: `${repositoryOf(recipe.kind)}:${tag}` }
 }
 
-/** Python of each Debian release. */
+/** The Python version of each Debian release. */
 const pythons = { bookworm: '3.11', trixie: '3.13' } as const
 
 /** `24`, `24.16`, `24.16.0`. */

@@ -5,7 +5,7 @@ const timeoutMilliseconds = 90_000
 /** Escape sequences that move the cursor or set a mode. */
 const escapeSequences = /\x1b\[[0-9;?]*[A-Za-z]/g
 
-/** Runs the client, or another program for Node, on a terminal of its own. */
+/** Runs the client, or another Node.js program, in its own pseudo-terminal. */
 export class Terminal {
   readonly #child: ChildProcess
   readonly #ended: Promise<unknown>

@@ -46,6 +46,6 @@ export async function get(session: Session, name: string, more: Partial<RequestO
   const all: Buffer[] = []
   for (let pieces = await download.read(); pieces !== undefined; pieces = await download.read()) all.push(...pieces)
   const content = Buffer.concat(all)
-  if (download.offset === 0 && sha256(content) !== download.sha256) throw new Error(`${name} has another checksum`)
+  if (download.offset === 0 && sha256(content) !== download.sha256) throw new Error(`${name} has a wrong checksum`)
   return content
 }

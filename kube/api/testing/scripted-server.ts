@@ -23,7 +23,7 @@ export const refusal = (code: number, reason: string, message = 'no') => {
 
 /** An API server with real TLS and a fixed list of requests. It cuts off unexpected requests, and records them. */
 export class ScriptedServer {
-  /** Expected requests; of equal ones, the first is answered first. */
+  /** Expected requests; identical requests are answered in order. */
   readonly script: Exchange[] = []
   readonly unexpected: string[] = []
   readonly #server: Http2SecureServer
