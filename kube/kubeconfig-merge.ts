@@ -36,7 +36,7 @@ export class MergedContext {
   readonly #name: string
   readonly #source: string
   readonly #record: string
-  /** Name of its cluster and user. They identify the context, so the user may rename it. */
+  /** Name of the cluster and user entries. These identify the context, so the context itself may be renamed. */
   readonly #id: string
   #files: readonly string[]
 
@@ -53,7 +53,10 @@ export class MergedContext {
     return this.#files
   }
 
-  /** Adds it to the first file that kubectl reads, and makes it current. Throws `kubeconfig-unusable` and `kubeconfig-not-ours`. */
+  /**
+   * Adds the context to the first file that kubectl reads, and makes it the current context. Throws
+   * `kubeconfig-unusable` and `kubeconfig-not-ours`.
+   */
   async add(): Promise<{ readonly file: string; readonly name: string; readonly previous: string | undefined }> {
     const paths = searchPath()
     const configs = paths.map(path => ({ path, config: read(path).config }))
@@ -217,7 +220,7 @@ async function edit(path: string, change: (document: Document, config: Config) =
     if (text.startsWith('# Written by andamio'))
       throw unusableKubeconfigError(
         path,
-        new Error('it belongs to one lab, and is overwritten'),
+        new Error('it belongs to one lab, and andamio regenerates it'),
         'Run `unset KUBECONFIG` first.',
       )
     const restoreKeys = hideRepeatedKeys(document)
@@ -240,7 +243,7 @@ async function edit(path: string, change: (document: Document, config: Config) =
 const unusableKubeconfigError = (
   path: string,
   error: unknown,
-  next = 'Repair it, or name another file in KUBECONFIG.',
+  next = 'Repair it, or set KUBECONFIG to another file.',
 ): AndamioError =>
   usageError({
     code: 'kubeconfig-unusable',

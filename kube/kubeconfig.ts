@@ -8,7 +8,7 @@ import { parseCertificate } from '../engine/pki/renewal.ts'
 import type { Reach } from '../engine/resource/probe.ts'
 import { type AdminAccess, fetchAdminConf, serverName } from './api/cluster.ts'
 
-/** First line of every kubeconfig of ours: a file with it may be overwritten. */
+/** First line of every kubeconfig that andamio writes: a file with this line may be overwritten. */
 const marker = (lab: string): string => `# Written by andamio for the lab "${lab}"; written anew without a question.`
 
 export const serverOf = ({ address, port }: AdminAccess): string =>
@@ -20,7 +20,7 @@ export async function readServer(path: string, lab: string): Promise<string | un
   return text?.startsWith(marker(lab)) ? /^ +server: (\S+)$/m.exec(text)?.[1] : undefined
 }
 
-/** The client certificate in that file, if it has one. */
+/** The client certificate in a kubeconfig, if it has one. */
 export async function readCertificate(path: string): Promise<X509Certificate | undefined> {
   const [, data = ''] = /^ +client-certificate-data: (\S+)$/m.exec((await readIfExists(path)) ?? '') ?? []
   return parseCertificate(Buffer.from(data, 'base64').toString())
@@ -93,7 +93,7 @@ function describeFile(text: string): string {
     : 'That file exists and is not a kubeconfig'
 }
 
-/** There is no cluster, or, with a cause, its control plane cannot be read. */
+/** Error for a lab without a cluster. With `cause`, the control plane could not be read. */
 export const noCluster = (lab: string, next: string, cause?: string): AndamioError =>
   new AndamioError(
     {

@@ -20,7 +20,7 @@ import { runTool, tryTool } from './tool.ts'
 
 /** Settings shared by all builds of a run. */
 export interface BuildEnvironment {
-  /** Folder of a base image, if the mirror has made it. Without this function, any builder will do. */
+  /** Folder of a base image, if the mirror has built it. If this is set, builds with base images need buildah. */
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
   readonly cache?: ImageCache
@@ -67,7 +67,7 @@ async function buildImage(context: ImageContext, folder: string, environment: Bu
   return readImage(into, context.platform)
 }
 
-/** Only buildah runs in our sandbox, and takes base images from folders without a change of this machine's own images. */
+/** Only buildah runs in our sandbox, and reads base images from folders without changing this machine's own images. */
 const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment): readonly Builder[] =>
   (bases.length > 0 && baseFolder) || areBuildsUntrusted() ? buildahOnly : builders
 
@@ -82,7 +82,7 @@ async function buildFromBaseImages(
   }
   const text = await readFile(request.dockerfile, 'utf8')
   const isShipped = bundledFolders.some(folder => request.dockerfile.startsWith(folder))
-  // buildah forgets a SHELL between the layers of an OCI image.
+  // buildah loses the SHELL setting between the layers of an OCI image.
   const keepsLayers = layerFolder !== undefined && !isShipped && !/^\s*SHELL\b/im.test(text)
   const layerCache = keepsLayers ? { folder: await rotateLayerStore(layerFolder), tag: request.tag } : undefined
   await withProgress(emit, request.name, onStep =>
@@ -97,7 +97,7 @@ async function buildFromBaseImages(
 /** Users do not edit the bundled images, so their layers are not worth the disk space. */
 const bundledFolders = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
 
-/** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images grow old. */
+/** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images become outdated. */
 async function rotateLayerStore(folder: string): Promise<string> {
   const week = String(Math.floor(Date.now() / (7 * 24 * 3600 * 1000)))
   await mkdir(folder, { recursive: true, mode: 0o700 })
@@ -110,7 +110,7 @@ async function rotateLayerStore(folder: string): Promise<string> {
 export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
   context.program?.runtime ? [buildContext(context.program.runtime, context.platform), context] : [context]
 
-/** Throws if this machine lacks something that it needs to build those images that are not in the cache. Reads only. */
+/** Throws if this machine lacks a tool that is needed to build the uncached images. Changes nothing. */
 export async function requireBuildTools(
   contexts: readonly ImageContext[],
   environment: BuildEnvironment = {},
@@ -209,7 +209,7 @@ const docker: Builder = {
     const result = await tryTool('docker', ['version', '--format', '{{.Server.Version}}'], shortTimeout)
     if (result.code !== 0) return lastLine(result.stderr)
     const major = Number.parseInt(result.stdout, 10)
-    return major >= 25 ? undefined : `version ${result.stdout.trim()} cannot save an OCI layout, 25 can`
+    return major >= 25 ? undefined : `version ${result.stdout.trim()} cannot save an OCI layout (needs 25 or newer)`
   },
   async build(request) {
     const { name, tag, scratch, into } = request
@@ -254,7 +254,7 @@ const buildah: Builder = {
     const store = await openStore(request, (program, args, options) =>
       runTool(program, args, { ...longTimeout, ...options }),
     )
-    // One layer per instruction, as with the others, so that similar images share their first layers. No --quiet: with
+    // One layer per instruction, as in docker and podman, so similar images share their first layers. No --quiet: with
     // it, buildah and podman discard the output of RUN, even if it explains the failure.
     const options = ['--layers', '--ignorefile', '/dev/null', ...optionsOf({ ...request, dockerfile }, image)]
     await store.buildah(['bud', ...options], { visiblePaths: [context, dockerfile], env })

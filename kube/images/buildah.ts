@@ -31,7 +31,7 @@ interface Source {
   readonly context: string
   /** For builds with a layer cache: changes with every file of the context. */
   readonly cacheKey?: string | undefined
-  /** Other names for the base images of the `FROM` instructions on these lines. */
+  /** Replacement names for base images, by the line number of their `FROM`. */
   readonly aliases?: readonly { readonly line: number; readonly alias: string }[]
 }
 
@@ -90,7 +90,7 @@ function withoutNewOptions(name: string, text: string): string {
 }
 
 /**
- * The same instruction without heredocs, which buildah only knows since 1.33 (Debian 12 has 1.28): a script becomes the
+ * The same instruction without heredocs, which buildah supports since 1.33 (Debian 12 has 1.28): a script becomes the
  * argument of the shell, and the text of a `COPY` a file of the context.
  */
 async function withoutHeredocs(
@@ -125,7 +125,7 @@ const heredocVariableError = (file: string, line: number, name: string): Andamio
   invalidDockerfile(
     file,
     line,
-    `the text after <<${name} has variables, which this builder does not replace; write <<'${name}' to copy it as it is`,
+    `the text after <<${name} has variables, which this builder does not expand; write <<'${name}' to copy it as it is`,
   )
 
 export async function writeFileWithParents(path: string, content: string): Promise<void> {
@@ -188,12 +188,13 @@ export function followBuild(file: string, stages: Stages, onStep: (step: BuildSt
       const { name, text = '', line } = current?.instruction ?? {}
       const downloads =
         name === 'RUN' && /\b(?:apk|apt|apt-get|pip|pip3|npm|npx|yarn|micromamba|go|curl|wget|git)\b/.test(text)
+      const advice = downloads ? ` If it could not download packages: ${packageAdvice}` : ''
       return new AndamioError({
         code: 'image-build-failed',
         message: `${current?.detail ?? 'buildah'} failed`,
         place: line === undefined ? file : `${file}:${line}`,
         stderr: lines,
-        next: `Fix the error above and run up again.${downloads ? ` If it could not load packages: ${packageAdvice}` : ''}`,
+        next: `Fix the error above and run up again.${advice}`,
       })
     },
   }

@@ -30,8 +30,8 @@ async function readLayout(folder: string) {
 type SharedLayers = ReadonlyMap<string, { readonly layer: Descriptor; readonly file: string }>
 
 /**
- * Compressed layers of the base images, by the digests of their contents. buildah has the contents only, and would
- * compress them again for each image. It skips a layer whose digest is a file in the layout that it writes: an empty
+ * Compressed layers of the base images, by diff ID. buildah stores only the uncompressed layers, and would
+ * compress them again for each image. It skips a layer whose blob file already exists in the output layout: an empty
  * file is enough, and `finalizeLayout` puts the compressed layer in its place.
  */
 export async function readBaseLayers(bases: ReadonlyMap<string, string>): Promise<SharedLayers> {

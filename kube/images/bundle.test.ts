@@ -61,7 +61,7 @@ test('the bundle runs without packages, and is reproducible', async () => {
 test('refuses a source that is not found through imports, because the tag would not depend on it', async () => {
   write('images/demo/shared/greeting.ts', ['export { greeting } from "./schema.ts"'])
   await expect(bundle({ root, entry }, join(root, 'out.mjs'))).rejects.toThrow(
-    'holds zod, images/demo/shared/schema.ts, which its tag leaves out',
+    'contains zod, images/demo/shared/schema.ts, which the image tag does not cover',
   )
 })
 

@@ -47,7 +47,8 @@ export async function bundle({ root, entry }: Bundle, outfile: string): Promise<
 }
 
 /**
- * The image's tag is a hash of the files found through imports. A file that only the bundler found would not change it.
+ * The image's tag is a hash of the files found through imports. If the bundler used any other file, edits to that file
+ * would not change the tag.
  */
 function assertAllInputsHashed({ root, entry }: Bundle, inputs: readonly string[]): void {
   const { files, packages } = sourcesOf(root, entry)
@@ -56,7 +57,7 @@ function assertAllInputsHashed({ root, entry }: Bundle, inputs: readonly string[
   const unhashed = parts.filter(({ input, name }) => (name === undefined ? !files.includes(input) : !names.has(name)))
   const missing = [...new Set(unhashed.map(({ input, name }) => name ?? input))]
   if (missing.length > 0)
-    throw new Error(`the bundle of ${entry} holds ${missing.join(', ')}, which its tag leaves out`)
+    throw new Error(`the bundle of ${entry} contains ${missing.join(', ')}, which the image tag does not cover`)
 }
 
 /** Name of the package that a file belongs to, by the last node_modules in its path. */

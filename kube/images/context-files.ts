@@ -7,7 +7,7 @@ import { usageError } from '../../engine/errors.ts'
 const maxEntries = 200_000
 
 /**
- * Lists the files, symbolic links and empty folders of a build context that its ignore file leaves in, sorted by bytes.
+ * Lists the files, symbolic links and empty folders of a build context that are not ignored, sorted by bytes.
  * `sources`, the patterns of `COPY` instructions, narrow it further. Sockets and devices are left out.
  */
 export function listContext(
@@ -34,14 +34,14 @@ export function listContext(
       return !ignored && (entry.isFile() || entry.isSymbolicLink()) ? [path] : []
     })
   const files = walk('')
-  // A source that is a link may lead anywhere in the context.
+  // A source that is a link may point anywhere in the context.
   if (followsLink && !roots.includes('')) return listContext({ folder, dockerfile })
   return files.toSorted((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)))
 }
 
 export const isPattern = (source: string): boolean => /[*?[]/.test(source)
 
-/** Whether a source of `COPY` names anything in a folder. `**` and classes such as `[a-z]` are matched generously. */
+/** Whether a source of `COPY` matches anything in a folder. `**` and classes such as `[a-z]` may match too much. */
 export function hasSource(folder: string, source: string): boolean {
   const [first = '', ...rest] = normalize(`/${source}`).slice(1).split('/')
   if (first === '' || first === '**') return existsSync(folder)
@@ -75,7 +75,7 @@ function readIgnoreFile(folder: string, dockerfile: string) {
       : readFileSync(file, 'utf8')
           .replace(/^\ufeff/, '')
           .split(/\r?\n/)
-  // The library leaves these characters to a regular expression; Docker takes them literally.
+  // The library treats these characters as regular expression syntax; Docker takes them literally.
   const patterns = lines.map(line => line.replace(/(?<!\\)[+()|{}]/g, '\\$&'))
   const matcher = dockerignore.default({ ignorecase: false }).add(patterns)
   return {
@@ -101,5 +101,5 @@ const tooLarge = (folder: string) =>
     code: 'image-folder',
     message: `A build context has more than ${maxEntries} files and folders`,
     place: folder,
-    next: 'Name a smaller context, or list what the image does not need in its .dockerignore.',
+    next: 'Use a smaller context, or list what the image does not need in its .dockerignore.',
   })

@@ -51,7 +51,7 @@ export function imageContext(path: string, platform: string, folder = join(image
   const { bases, sources } = readBuild(build, platform)
   const files = listContext(build)
   const program = programOf(folder, files)
-  // With a base image, the Dockerfile usually compiles the program itself, unless it copies one that is not there yet.
+  // With a base image, the Dockerfile usually compiles the program itself, unless it copies our build's output.
   const copiesProgram = (result: string) => sources.includes(result) && !isFolder(join(folder, result))
   if (!program || (bases.length > 0 && !copiesProgram(program.outputName(folder))))
     return addTag({ ...build, platform, bases, files }, [])
@@ -108,7 +108,7 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
   }
 }
 
-/** Absolute paths of all that the tag of a build depends on; only its Dockerfile while the build cannot be read. */
+/** Absolute paths of the files that a build's tag depends on; only the Dockerfile if the build cannot be read. */
 export function listInputs(build: AppImage): readonly string[] {
   if ('archive' in build) return [build.archive]
   try {

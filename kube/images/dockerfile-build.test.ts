@@ -59,7 +59,7 @@ test('an error has the line of the instruction and the end of its output, withou
     message: 'RUN apt-get install nothing failed',
     place: '/notes/Dockerfile:6',
     stderr: ['asked https://me:***@pip.example.org', 'E: Unable to locate package nothing'],
-    next: expect.stringContaining('load packages'),
+    next: expect.stringContaining('download packages'),
   })
   expect(steps.at(-1)).toMatchObject({ count: { done: 2, total: 4 }, detail: 'RUN apt-get install nothing' })
   expect(commands.join('\n')).not.toContain('open-sesame')

@@ -23,7 +23,7 @@ export interface DockerfileBuildOptions extends StoreOptions {
   /** Values for `ARG`. */
   readonly args?: Readonly<Record<string, string>> | undefined
   readonly target?: string | undefined
-  /** Folders of base images (OCI image layouts) by their complete names. The others are pulled. */
+  /** Folders of base images (OCI image layouts) by their fully qualified names. The others are pulled. */
   readonly bases?: ReadonlyMap<string, string>
 }
 
@@ -60,8 +60,8 @@ const nameInStore = ({ layerCache }: DockerfileBuildOptions): string =>
   `localhost/andamio-build/image:${layerCache?.tag ?? 'latest'}`
 
 /**
- * Brings the base images into buildah's store, under their complete names. The build then never pulls: it would
- * complete a short name in another way than Docker does. A persistent store gets each of them once, as Docker's does.
+ * Imports the base images into buildah's store, under fully qualified names. The build then never pulls: it would
+ * resolve a short name differently from Docker. A persistent store imports each image once, as Docker's does.
  */
 async function importBases(store: Store, images: readonly BaseImage[], request: DockerfileBuildOptions): Promise<void> {
   for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
@@ -146,7 +146,7 @@ async function build(
   const onLine = (line: string) => log.onLine(maskSecrets(line, sources))
   const visiblePaths = [context, dockerfile, settings]
   await store.buildah(['bud', ...options, context], { visiblePaths, env: sources.proxies, onLine }).catch(() => {
-    throw log.failure('it uses the same sources as this machine, so check that the same command loads them here.')
+    throw log.failure('the build uses the package sources of this machine, so check that the command works here.')
   })
 }
 

@@ -93,11 +93,11 @@ test('bad input is refused with its line', () => {
   expect(refusal('')).toBe('dockerfile-invalid Dockerfile:1 it has no FROM')
   expect(refusal('FROM')).toBe('dockerfile-invalid Dockerfile:1 FROM names no image')
   expect(refusal('\nRUN a\nFROM b')).toBe('dockerfile-invalid Dockerfile:2 RUN comes before the first FROM')
-  expect(refusal('FROM debian:12 build')).toContain('Dockerfile:1 FROM takes an image and perhaps `AS stage`')
+  expect(refusal('FROM debian:12 build')).toContain('Dockerfile:1 FROM takes an image and an optional `AS stage`')
   expect(refusal('FROM debian:12\nRUM true')).toBe('dockerfile-invalid Dockerfile:2 RUM is not an instruction')
-  expect(refusal('FROM debian:12\nRUN <<EOF\na\n')).toContain('Dockerfile:2 the text after <<EOF has no end')
+  expect(refusal('FROM debian:12\nRUN <<EOF\na\n')).toContain('Dockerfile:2 the heredoc <<EOF has no closing')
   for (const name of ['debian:', 'debian:a:b', '/debian', 'deb!an', 'http://debian:12'])
-    expect(refusal(`FROM ${name}`)).toBe(`dockerfile-invalid Dockerfile:1 ${name} is not the name of an image`)
+    expect(refusal(`FROM ${name}`)).toBe(`dockerfile-invalid Dockerfile:1 ${name} is not a valid image name`)
 })
 
 test('quotes and nested variables are read as Docker reads them', () => {

@@ -37,7 +37,7 @@ export interface Heredoc {
 
 /** An image that a Dockerfile takes from a registry. */
 export interface BaseImage {
-  /** Complete name: `docker.io/library/debian:12`. */
+  /** Fully qualified name: `docker.io/library/debian:12`. */
   readonly reference: string
   /** As the file names it, with its variables replaced: `debian:12`. */
   readonly written: string
@@ -89,7 +89,7 @@ function readHeredocs(instruction: Instruction, lines: readonly string[], file: 
     const rest = lines.slice(last).map(line => (dash ? line.replace(/^\t+/, '') : line))
     const end = rest.indexOf(name)
     if (end < 0)
-      throw invalidDockerfile(file, instruction.line, `the text after <<${name} has no end: no line is ${name}`)
+      throw invalidDockerfile(file, instruction.line, `the heredoc <<${name} has no closing ${name} line`)
     heredocs.push({ name, quoted: quote !== '', text: [...rest.slice(0, end), ''].join('\n') })
     last += end + 1
   }
@@ -158,7 +158,7 @@ export function readFrom({ text, line }: Instruction, file: string): { image: st
   const [image, as, stage, ...more] = splitFlags(text).rest.split(/\s+/)
   if (!image) throw invalidDockerfile(file, line, 'FROM names no image')
   if (more.length > 0 || (as !== undefined && (as.toUpperCase() !== 'AS' || stage === undefined)))
-    throw invalidDockerfile(file, line, `FROM takes an image and perhaps \`AS stage\`, not "${text}"`)
+    throw invalidDockerfile(file, line, `FROM takes an image and an optional \`AS stage\`, not "${text}"`)
   return { image, stage: stage?.toLowerCase() }
 }
 
@@ -176,7 +176,7 @@ function inputsOf(instruction: Instruction, file: string): readonly string[] {
   return splitFlags(instruction.text).flags.flatMap(flag => fromOf(flag) ?? [])
 }
 
-/** Paths and patterns that an instruction reads from the build context; `.` if only the build can tell. */
+/** Paths and patterns that an instruction reads from the build context; `.` if unknown until build time. */
 export function contextSources(instruction: Instruction): readonly string[] {
   const { name, text } = instruction
   const bindsContext = (flag: string) => /^--mount=(?!.*type=(cache|tmpfs|secret|ssh))/.test(flag) && !fromOf(flag)
@@ -197,7 +197,7 @@ function copySources({ name, text }: Instruction): readonly string[] {
 /** A `COPY` or an `ADD` from the build context. */
 export interface Copy {
   readonly line: number
-  /** With variables replaced; `.` if only the build can tell. */
+  /** With variables replaced; `.` if unknown until build time. */
   readonly sources: readonly string[]
 }
 
@@ -209,7 +209,7 @@ export interface BuildInputs {
   readonly values: ReadonlyMap<string, { readonly value: string; readonly line: number }>
 }
 
-/** Follows `ARG` and `ENV` through `stages`, which are some of those in `instructions`. */
+/** Follows `ARG` and `ENV` through `stages`, a subset of the stages in `instructions`. */
 export function traceInputs(
   instructions: readonly Instruction[],
   stages: readonly Stage[],
@@ -241,7 +241,7 @@ export function traceInputs(
   return { copies, unsetArgs, values }
 }
 
-/** A value is undefined if only the build can tell it. */
+/** A value is undefined if it is unknown until build time. */
 type Variables = Map<string, string | undefined>
 
 /** Undefined for a word with a variable that may come from the base image or the platform. */
@@ -297,11 +297,11 @@ function expand(word: string, variables: ReadonlyMap<string, string | undefined>
 
 function baseImage(written: string, file: string, line: number): BaseImage {
   const reference = normalizeImageName(written)
-  if (reference === undefined) throw invalidDockerfile(file, line, `${written} is not the name of an image`)
+  if (reference === undefined) throw invalidDockerfile(file, line, `${written} is not a valid image name`)
   return { reference, written, line }
 }
 
-/** `debian` -> `docker.io/library/debian:latest`, as Docker completes names; undefined for an invalid one. */
+/** `debian` -> `docker.io/library/debian:latest`, as Docker resolves short names; undefined for an invalid one. */
 export function normalizeImageName(written: string): string | undefined {
   const [, name = '', version = ''] = /^(.+?)((?::\w[\w.-]*)?(?:@sha256:[0-9a-f]{64})?)$/.exec(written) ?? []
   const [first = '', ...rest] = name.split('/')

@@ -10,8 +10,8 @@ import { fileChecksums, runTool, tryTool } from './tool.ts'
 export const goTags = ['netgo', 'osusergo']
 
 /**
- * Environment of every Go build, of images and of the mirror: Go's cache shares a compiled package only between builds with
- * the same flags.
+ * Environment of every Go build, of images and of the mirror: Go's cache shares a compiled package only between builds
+ * with the same flags.
  */
 export const goEnvironment = {
   // The linker drops debug information, so the compiler need not write it.
@@ -62,7 +62,7 @@ export async function compileGo(
   const [GOOS = '', GOARCH = ''] = platform.split('/')
   const options = { cwd: folder, timeoutSeconds: 1800, env: { ...goEnvironment, ...(await provideGo()), GOOS, GOARCH } }
   const target = [...reproducible, '-mod=readonly', toolIn(folder) ?? '.']
-  // The build reports whatever makes this fail.
+  // A failure of `go list` is ignored: `go build` reports the same error.
   const listing =
     emit && (await tryTool('go', ['list', '-deps', '-f', '{{if .Stale}}{{.ImportPath}}{{end}}', ...target], options))
   const stale = new Set(listing?.stdout.match(/\S+/g))
@@ -96,7 +96,7 @@ function describeCompiling(done: number, total: number, seconds: number): string
 const isPackage = (folder: string): boolean =>
   !existsSync(join(folder, 'go.mod')) && existsSync(join(dirname(folder), 'go.mod'))
 
-/** Package of another project that the go.mod in the folder above names for this folder. */
+/** The `tool` package in the parent folder's go.mod whose path ends with this folder's name. */
 const toolIn = (folder: string): string | undefined => {
   if (!isPackage(folder)) return undefined
   const tool = new RegExp(`^(?:tool )?\\s*([\\w.-]+/\\S+/${basename(folder)})$`, 'm')

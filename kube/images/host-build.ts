@@ -169,7 +169,7 @@ set -- --quiet ${login ? ['--authfile', `${secrets}/auth.json`] : []} ${ca ? ['-
   return on.run(`${loadEnvironment}${logIn}\n${script}`, { what: `transfer of ${reference}`, stdin, timeoutSeconds })
 }
 
-/** Pulls by the complete name, because buildah completes short names unlike Docker. Sends a login only if it must. */
+/** Pulls by the full name: buildah and Docker resolve short names differently. Sends credentials only if required. */
 async function pull(
   { on, onStep }: BuilderHost,
   base: BaseImage,
@@ -239,7 +239,7 @@ async function push({ on, onStep }: BuilderHost, image: ImageContext, to: Destin
   })
 }
 
-/** Returns the error, or a better one if the builder ran out of memory or disk space. A full disk is freed at once. */
+/** Returns a more specific error if the builder ran out of memory or disk space. A full disk is freed at once. */
 async function explainExhaustion(
   { on, memoryMiB }: BuilderHost,
   image: ImageContext,

@@ -70,7 +70,7 @@ export class ImageCache {
     }
   }
 
-  /** Creates the file as a whole or not at all. */
+  /** Readers never see a partly written file. */
   async #writeAtomically(file: string, write: (file: string) => Promise<void>): Promise<void> {
     const temporary = `${file}.${randomBytes(4).toString('hex')}`
     try {

@@ -9,14 +9,14 @@ import { type RegistryReader, type RegistryWriter, registry } from '../registry/
 import { type BuildEnvironment, withBuiltImage } from './build.ts'
 import type { ImageContext } from './context.ts'
 
-/** Digest of the image with the wanted tag. */
+/** The desired tag, which exists in the registry. */
 interface ImageState {
   readonly [attribute: string]: string
   readonly tag: string
 }
 
 /**
- * An image of ours in its registry. Its tag is the hash of its sources, so an existing tag needs no check. It is built
+ * An image in its registry. The tag is a hash of the sources, so an existing tag needs no check. The image is built
  * on this machine, unless `buildInLab` has built and pushed it.
  */
 export function image(
@@ -45,7 +45,7 @@ export function image(
   }
 }
 
-/** Throws `push-failed`, or the error that this run may no longer write. */
+/** Throws `push-failed`, or rethrows an `AndamioError`, such as the loss of the lab lock. */
 export async function push(
   on: RegistryWriter,
   { name, tag }: Pick<ImageContext, 'name' | 'tag'>,
@@ -88,7 +88,7 @@ export const labImageRegistry: ImageRegistry = {
 }
 
 /**
- * The lab's own registry if none is named. Throws `registry-access` if one is named without an account that may push.
+ * Defaults to the lab's own registry. Throws `registry-access` if an external registry has no account that may push.
  */
 export function selectImageRegistry(named: ExternalRegistry): ImageRegistry {
   if (named.registry === '') return labImageRegistry
@@ -103,7 +103,7 @@ export function selectImageRegistry(named: ExternalRegistry): ImageRegistry {
   }
 }
 
-/** Full name of an image of ours, for manifests: `registry.lab.internal/probe:0123456789abcdef`. */
+/** Full name of an image that we build, for manifests: `registry.lab.internal/probe:0123456789abcdef`. */
 export const imageReference = (
   { name, tag }: Pick<ImageContext, 'name' | 'tag'>,
   { prefix }: Pick<ImageRegistry, 'prefix'> = labImageRegistry,

@@ -10,13 +10,13 @@ import {
 import { tryTool } from './tool.ts'
 
 /**
- * Where this machine's apt, pip, npm and Go get packages, for the `RUN` instructions of a build. They find it in files
+ * Where this machine's apt, pip, npm and Go get packages, for the `RUN` instructions of a build. The settings are files
  * that exist only during the build, in a folder that every image has and leaves empty: `sourcesFolder`.
  */
 export interface PackageSources {
   /** Names and contents of the files. Some may contain passwords. */
   readonly files: Readonly<Record<string, string>>
-  /** Variables that name the files. They are in no image and contain no secret. */
+  /** Environment variables that point to the files. They are not stored in images and contain no secret. */
   readonly variables: Readonly<Record<string, string>>
   /** This machine's proxy variables, which buildah passes to `RUN`. */
   readonly proxies: Readonly<Record<string, string>>
@@ -83,7 +83,7 @@ export async function packageSources(
   }
 }
 
-/** The same sources, for a build that must learn no user name, password or token. */
+/** The same sources, for a build that must not see any user name, password or token. */
 export function withoutLogins(sources: PackageSources): PackageSources {
   const strip = (text: string) => text.replace(/(:\/\/|= |^)[^\s/"]+@/g, '$1').replace(/^\/\/.*:\w+=.*\n/gm, '')
   const stripAll = (texts: Readonly<Record<string, string>>) =>
@@ -96,7 +96,7 @@ export function withoutLogins(sources: PackageSources): PackageSources {
   }
 }
 
-/** Passwords in addresses, in npm's settings and in apt's logins. Very short ones would give false matches. */
+/** Passwords in URLs, in npm's settings and in apt's logins. Very short ones would give false matches. */
 export function secretsIn(text: string): readonly string[] {
   const patterns = [
     /:\/\/[^\s/:@"]*:([^\s/@"]+)@/g,
@@ -120,7 +120,7 @@ async function readCaBundle(environment: Environment): Promise<string> {
 /** Settings of pip that say where packages come from; the others concern this machine's own Python. */
 const pipKeys = /^(?:index-url|extra-index-url|find-links|trusted-host|proxy|(?:default-)?timeout|retries)$/
 
-/** In the order in which pip reads them: system, user, the file that is named, the environment. */
+/** In the order in which pip reads them: system, user, PIP_CONFIG_FILE, the environment. */
 async function pipSettings(environment: Environment, home: string): Promise<string> {
   const paths = ['/etc/pip.conf', join(home, '.pip/pip.conf'), join(home, '.config/pip/pip.conf')]
   const texts = await readExisting([...paths, environment.PIP_CONFIG_FILE || []].flat())
@@ -151,7 +151,7 @@ async function npmSettings(environment: Environment, home: string): Promise<stri
   const settings = new Map(lines.map(([, name = '', value = '']) => [name, value]))
   for (const [name, value] of Object.entries(environment))
     if (/^npm_config_/i.test(name) && value) settings.set(name.slice(11).toLowerCase().replaceAll('_', '-'), value)
-  // npm replaces variables in its files, and the build does not have them.
+  // npm expands environment variables in its files, but those variables are not set in the build.
   const expand = (value: string) => value.replace(/\$\{(\w+)\}/g, (whole, name) => environment[name] ?? whole)
   return [...settings].flatMap(([name, value]) => (npmKeys.test(name) ? `${name}=${expand(value)}\n` : [])).join('')
 }

@@ -29,9 +29,9 @@ export interface ImageProgram {
   outputName(folder: string): string
   /** Files of the folder that are left out of the build context. */
   excludes(path: string): boolean
-  /** Everything besides the files of the build context that affects the program, each as one text. Reads only. */
+  /** Everything besides the files of the build context that affects the program, as strings. Changes nothing. */
   hashInputs(folder: string): readonly string[]
-  /** Throws the errors of `build` if this machine lacks something that it needs. Reads only. */
+  /** Throws the same error as `build` would if this machine lacks a required tool. Changes nothing. */
   requireTools?(source: ImageSource, go?: GoToolchainSource): Promise<void>
   /** Builds the program into the build context `into`, which contains the folder's other files already. */
   build(source: ImageSource, into: string, go?: GoToolchainSource, emit?: Emit): Promise<void>

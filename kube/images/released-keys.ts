@@ -16,5 +16,5 @@ const releasedKeys: Readonly<Record<string, string>> = {
   e5abc69121071043: '73280b9229f554da', // probe linux/arm64
 }
 
-/** The key of a part of the mirror, or the tag of an image, for a hash of its inputs. */
+/** Maps a hash of build inputs to the cache key of a mirror part, or to an image tag. */
 export const keepReleasedKey = (hash: string): string => releasedKeys[hash] ?? hash

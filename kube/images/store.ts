@@ -14,7 +14,7 @@ interface RunOptions {
   readonly env?: Readonly<Record<string, string>>
 }
 
-/** Runs a program to its end, and throws if it fails. */
+/** Runs a program to completion, and throws if it fails. */
 export type RunBuilder = (program: string, args: readonly string[], options: RunOptions) => Promise<string>
 
 export interface StoreOptions {
@@ -124,7 +124,7 @@ function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]:
   }
 }
 
-/** Names buildah's command in a failure, in place of the programs that have started it. */
+/** Rewrites a failure to show the buildah command instead of its sandbox wrappers. */
 function toBuildahError(error: unknown, args: readonly string[]): unknown {
   if (!(error instanceof AndamioError) || error.failure.code !== 'image-build-failed') return error
   return new AndamioError({

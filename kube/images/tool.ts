@@ -13,7 +13,7 @@ export interface ToolOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Called with every complete line of its output, for progress. */
   readonly onLine?: (line: string) => void
-  /** Ends the program when aborted. */
+  /** Terminates the program when aborted. */
   readonly signal?: AbortSignal
 }
 

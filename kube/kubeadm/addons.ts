@@ -130,13 +130,13 @@ const initConfiguration = (advertiseAddress: string) => ({
 
 export interface AddonSettings {
   readonly proxyMode?: string
-  /** Replaces kubeadm's, unless it is empty. */
+  /** If not empty, replaces kubeadm's default Corefile. */
   readonly corefile?: string
 }
 
 /** The objects that `kubeadm init phase addon --print-manifest` has printed, with the inventory's Corefile. */
 export const parseAddon = (printed: string, { corefile }: AddonSettings): readonly AnyObject[] =>
-  // Lines of kubeadm's own, such as `[patches] Reading patches`, stand between the objects, and one `---` lacks its newline.
+  // kubeadm logs lines such as `[patches] Reading patches` between the objects, and one `---` lacks its newline.
   parseAllDocuments(printed.replace(/^(\[.*|---)/gm, '---\n'))
     .flatMap(document => (document.toJS() as AnyObject | null) ?? [])
     .map(object =>
@@ -157,7 +157,7 @@ export function kubeadmAddon(
   const { phase, objects, workload, selector } = addons[name]
   async function manifests(on: ClusterWriter): Promise<readonly AnyObject[]> {
     const own = (await on.get<ConfigMap>(initSettings))?.data?.ClusterConfiguration
-    // The previous play has restored it if it was missing.
+    // The previous play has restored the ConfigMap if it was missing.
     if (own === undefined) throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
     const config = `${stringify(initConfiguration(apiAddress.now()))}---\n${own}`
     const printed = await on.readOnControlPlane(
@@ -196,7 +196,7 @@ export function kubeadmAddon(
         const desired = new Map((await manifests(on)).map(object => [showRef(refOf(object)), object]))
         for (const ref of objects.map(showRef).filter(ref => missing.includes(ref))) {
           const object = desired.get(ref)
-          if (!object) throw new Error(`kubeadm prints no ${ref}`)
+          if (!object) throw new Error(`kubeadm did not print a manifest for ${ref}`)
           await on.create(withoutResourceVersion(object))
         }
       }
@@ -237,7 +237,7 @@ async function describeUnavailable(
   return `${available} of ${needed} pods are available`
 }
 
-/** True if the workload has enough working pods, else what its pods lack. */
+/** True if the workload has enough working pods, otherwise why its pods are not ready. */
 async function checkReady(on: ClusterReader, workload: ObjectRef, labelSelector: string): Promise<true | string> {
   const lacking = await describeUnavailable(on, await on.get(workload))
   if (lacking === undefined) return true

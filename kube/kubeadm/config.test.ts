@@ -68,8 +68,8 @@ test('refuses an address that the host does not have, before kubeadm waits for i
     code: 'address-not-own',
     message: '192.0.2.1 is not an address of cp',
     place: 'cp',
-    cause: 'it has 10.0.0.7, 10.244.0.1; a kubelet accepts no other',
-    next: 'Set `internal` in the inventory to the one that the other hosts reach.',
+    cause: 'it has 10.0.0.7, 10.244.0.1; a kubelet needs an address of its own host',
+    next: 'Set `internal` in the inventory to the address that the other hosts reach.',
   })
   const strange = { ...node('192.0.2.1', ['10.0.0.7']), lab: 'lab', takeOver: false }
   const cluster = { podSubnet: '10.244.0.0/16', kubernetesVersion: '1.36.3' }

@@ -22,13 +22,13 @@ export interface NodeSettings {
   readonly serviceSubnet?: string
   /** Version of the kubeadm that reads this: `1.36.3`. */
   readonly kubernetesVersion: string
-  /** Default: the one that belongs to that version. */
+  /** Default: the etcd version for `kubernetesVersion`. */
   readonly etcdVersion?: string | undefined
   /** Fields of this node's KubeletConfiguration. */
   readonly kubelet?: { readonly [field: string]: Json }
   /** Additional names and addresses in the API server's certificate. */
   readonly certSANs?: readonly string[]
-  /** kubeadm checks that may fail, by kubeadm's names. */
+  /** Names of the kubeadm preflight checks that may fail. */
   readonly ignorePreflightErrors?: readonly string[]
   /** There are several control planes. */
   readonly isHighlyAvailable?: boolean
@@ -39,7 +39,7 @@ export interface NodeSettings {
   readonly flags?: { readonly [component in 'apiServer' | 'controllerManager' | 'scheduler' | 'etcd']?: Flags }
   /** Folders of the host that the API server may read and write. */
   readonly apiServerMounts?: readonly string[]
-  /** The API server has an EncryptionConfiguration; this is its only provider if the file must be created. */
+  /** Set if the API server has an EncryptionConfiguration: the key name (or `identity`) to create a new file with. */
   readonly encryption?: string | undefined
   /** Default: iptables. */
   readonly proxyMode?: string
@@ -241,7 +241,7 @@ export function componentsOf(
   return settings.etcdServers ? components.filter(name => name !== 'etcd') : components
 }
 
-/** Starts the line of `initConfig` that lists the components of a host which does not run all. */
+/** Starts the line of `initConfig` that lists the components of a host that runs only some of them. */
 export const componentsPrefix = '# components:'
 
 const componentsComment = (settings: NodeSettings): string =>
@@ -322,8 +322,8 @@ export function findForeignAddress({ host, address, own }: NodeAddress): Failure
     code: 'address-not-own',
     message: `${known} is not an address of ${host}`,
     place: host,
-    cause: `it has ${addresses.join(', ') || 'none'}; a kubelet accepts no other`,
-    next: 'Set `internal` in the inventory to the one that the other hosts reach.',
+    cause: `it has ${addresses.join(', ') || 'none'}; a kubelet needs an address of its own host`,
+    next: 'Set `internal` in the inventory to the address that the other hosts reach.',
   }
 }
 

@@ -50,7 +50,7 @@ grep -aoF ${keys.flatMap(name => ['-e', name])} -- ${metadata}; [ $? -le 1 ]`,
         on.waiting(`image ${name}`, pullLimitSeconds, `${index + 1} of ${toPull.length}`)
         await on.run(pullScript(name), { what: `pull ${name}`, timeoutSeconds: pullLimitSeconds }).catch(explainPull)
       }
-      // As containerd does for the kubelet: see its configuration.
+      // containerd is configured to flush the kubelet's pulls in the same way.
       await on.run('sync -f /var/lib/containerd', { what: 'flush the images to disk', timeoutSeconds: 300 })
     },
   }
@@ -62,7 +62,7 @@ const pullLimitSeconds = 3300
 /** containerd's messages for registry errors that a retry would not fix. */
 const permanentError = ': not found|40[13] (Unauthorized|Forbidden)|429 Too Many|pull access denied'
 
-/** Tries five times, as the kubelet would go on trying. containerd keeps the layers that it has, also partial ones. */
+/** Tries five times, since the kubelet would retry too. containerd keeps downloaded layers, even partial ones. */
 export const pullScript = (image: string): string => sh`for pause in 1 2 4 8 last; do
   error=$(timeout 600 ctr --namespace k8s.io images pull --hosts-dir /etc/containerd/certs.d ${image} 2>&1 >/dev/null) && break
   if [ $pause = last ] || echo "$error" | tail -n 1 | grep -qE ${permanentError}; then echo "$error" >&2; exit 1; fi
@@ -72,7 +72,8 @@ done`
 function explainPull(error: unknown): never {
   if (!(error instanceof AndamioError) || error.failure.code !== 'command-failed') throw error
   const next = new RegExp(permanentError).test(error.failure.stderr?.at(-1) ?? '')
-    ? 'The registry lacks the image, or refuses this host. Give it a mirror or a login in upstream.registries (docs/guides/network.md).'
+    ? 'The registry lacks the image, or refuses this host. ' +
+      'Set a mirror or a login in upstream.registries (docs/guides/network.md).'
     : "Check the host's connection and free disk space, then run again. Behind a proxy, set upstream.proxy (docs/guides/network.md)."
   throw new AndamioError({ ...error.failure, next }, error.exit, { cause: error })
 }

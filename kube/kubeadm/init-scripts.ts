@@ -50,7 +50,7 @@ done
 if [ "$ignored" = none ]; then ls ${paths.kubernetes}/pki > ${paths.initMarker} 2>/dev/null || [ -e ${paths.initMarker} ]; fi
 ${raw(ignoreKernelCheckScript(paths))}`
 
-/** A playbook without the survey does not know of the encryption, and its init would drop it. */
+/** A playbook that skips the cluster survey does not detect encryption at rest, so its init would turn it off. */
 const exitIfEncryptedScript = ({ encryption, etcdMember, manifests }: NodePaths): string => sh`
 if [ -e ${etcdMember} ] && grep -qsF ${encryption} ${manifests}/kube-apiserver.yaml; then
   echo 'The Secrets of this cluster are encrypted: repair it with andamio up.' >&2; exit 1
@@ -77,7 +77,7 @@ export async function resetNode(on: HostShell, paths: NodePaths): Promise<void> 
   await on.run(resetScript(paths), { what: 'kubeadm reset', timeoutSeconds: 300 })
 }
 
-/** Copies the keys and etcd's data, as far as the host has them. */
+/** Copies the keys and etcd's data, if the host has them. */
 export const copyClusterScript = (paths: NodePaths): string => sh`
 aside=/var/backups/andamio/before-reset-$(date -u +%Y%m%dT%H%M%SZ)
 if [ -e ${paths.kubernetes}/pki/ca.key ]; then mkdir -p -m 0700 "$aside"; cp -a ${paths.kubernetes} "$aside"; fi
@@ -85,8 +85,8 @@ if [ -e ${paths.etcdMember} ]; then ${raw(snapshotScript(paths))}; fi`
 
 /**
  * Copies etcd's data and prints the path of the copy. A running etcd is stopped (SIGSTOP) during the copy, which is
- * then as consistent as after a power cut. It is always continued: SIGKILL runs no trap, so a separate process
- * continues etcd when the pipe to the copying process closes.
+ * then as consistent as after a power cut. etcd always gets SIGCONT: SIGKILL runs no trap, so a separate process
+ * sends the signal when the pipe to the copying process closes.
  */
 export const snapshotScript = (paths: NodePaths, folder = '/var/backups/andamio'): string => sh`
 umask 077

@@ -23,7 +23,7 @@ const clusterRoleBinding = (name: string): ObjectRef => objectRef('ClusterRoleBi
 
 /**
  * Objects that the phases of kubeadm 1.36's init write to the API, by purpose. Addons are not among them: an init would
- * overwrite the user's settings, so a resource of their own restores them.
+ * overwrite the user's settings, so `kubeadmAddon` restores them.
  */
 const initObjects: Readonly<Record<string, readonly ObjectRef[]>> = {
   'its configuration': [
@@ -44,7 +44,7 @@ const initObjects: Readonly<Record<string, readonly ObjectRef[]>> = {
 /** The key of kubeadm's label and taint. */
 export const controlPlaneRole = 'node-role.kubernetes.io/control-plane'
 
-/** Reads everything at once. */
+/** Sends all requests in parallel. */
 export async function readInitStatus(reader: ClusterReader, host: string): Promise<InitStatus> {
   const allExist = async (refs: readonly ObjectRef[]): Promise<boolean> =>
     (await Promise.all(refs.map(ref => reader.get(ref)))).every(object => object !== undefined)

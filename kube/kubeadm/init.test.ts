@@ -287,7 +287,7 @@ To see the stack trace of this error execute with --v=5 or higher`
 test('runs init again if the API disappears, and reports it', async () => {
   const { host, waits } = hostWithInits(refused, '')
   await run(host)
-  const again = 'kubeadm init: again, because the API server did not answer'
+  const again = 'kubeadm init: retrying, because the API server did not answer'
   expect(waits).toEqual(['kubeadm init', `kubeadm init: ${certs}`, again, `${again}; ${certs}`])
 })
 

@@ -36,12 +36,13 @@ interface KubeadmInit extends DesiredSettings {
   readonly prepare?: ((on: HostWriter) => Promise<void>) | undefined
   /** Called once the API server runs, and before kubeadm writes to it. */
   readonly prepareApi?: ((api: ClusterWriter) => Promise<void>) | undefined
-  /** Removes another cluster from this host, or ours if it does not start, after a copy of its data and keys. */
+  /** Removes another cluster from this host, or ours if it does not start, after backing up its data and keys. */
   readonly takeOver: boolean
 }
 
 export type ControlPlane = InitState & {
   readonly api: 'ready' | 'not ready' | 'down'
+  /** Descriptions of the API objects that an init creates and that are missing. */
   readonly lacking: readonly string[]
 }
 
@@ -202,7 +203,7 @@ const foreignControlPlane = (host: string, cluster: string | null): Failure => (
   next: `Choose another host; or, to remove that cluster from ${host} after a snapshot of its etcd, run again with --take-over ${host}.`,
 })
 
-/** For a playbook without the survey, which refuses this earlier. */
+/** Only reached by a playbook that skips the cluster survey, which reports lost data earlier. */
 const lostData = (host: string): Failure => ({
   code: 'etcd-data-lost',
   message: `The cluster's data is gone from /var/lib/etcd on ${host}`,
@@ -230,8 +231,8 @@ const limitSeconds = 1500
 const maxAttempts = 4
 
 /**
- * Runs `kubeadm init`, and again if the API disappeared during it: on an overloaded host its server may be restarted after
- * its first answer, and the next run completes the one before.
+ * Runs `kubeadm init`, and retries if the API became unreachable: on an overloaded host the API server may be
+ * restarted after its first response. Each attempt continues the previous one.
  */
 export async function runInit(
   on: HostWriter,
@@ -241,7 +242,7 @@ export async function runInit(
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const what = 'kubeadm init'
-    const again = attempt > 1 ? 'again, because the API server did not answer' : undefined
+    const again = attempt > 1 ? 'retrying, because the API server did not answer' : undefined
     const { onStderrLine } = reportProgress(on, what, limitSeconds, again)
     try {
       await on.run(script(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
@@ -252,7 +253,7 @@ export async function runInit(
   }
 }
 
-/** Errors of kubeadm's client if a server that has answered before no longer does. */
+/** Matches kubeadm's errors for an API server that has stopped responding. */
 const hasLostApi = (stderr: readonly string[] = []): boolean =>
   /:6443.*(connection refused|connection reset|EOF|TLS handshake timeout|deadline exceeded)|etcdserver: (request timed out|leader changed)/.test(
     stderr.join(' '),
@@ -318,7 +319,7 @@ const initStateProbe = (paths: NodePaths = nodePaths()): HostProbe<InitState> =>
 })
 
 /**
- * Whether a reset loses nothing: all on the host is from an init of ours that never succeeded, and may be half written.
+ * Whether a reset loses nothing: the host has only the (possibly partial) files of our own unsuccessful init.
  * That needs both the marker and an unfinished kubelet.conf, so that neither a leftover marker nor a restored
  * kubelet.conf can destroy a cluster.
  */

@@ -182,7 +182,7 @@ join() { kubeadm join --config ${joinFile} --ignore-preflight-errors="$ignored" 
 join ${raw(controlPlane ? resumeJoin(paths) : '')}
 rm -f ${paths.joinMarker}`
 
-/** kubeadm gives etcd 2 s to answer, just while the kubelet starts. The phases from there on can be repeated. */
+/** kubeadm gives etcd 2 s to answer, just when the kubelet is starting. The remaining phases are safe to retry. */
 function resumeJoin({ bootstrapConf }: NodePaths): string {
   const resume = sh`{ [ -e ${bootstrapConf} ] && join --skip-phases=preflight,control-plane-prepare,check-etcd,kubelet-start; }`
   return ` || ${resume}`.repeat(4)
@@ -259,7 +259,7 @@ const foreignNode = (host: string): Failure => ({
   code: 'foreign-cluster',
   message: `${host} is a node of another cluster`,
   place: host,
-  cause: "The certificate authority that it trusts is not this cluster's. Nothing on it was changed.",
+  cause: "The host trusts the CA of another cluster. Nothing on it was changed.",
   next: `Choose another host; or, to remove it from that cluster by force, run again with --take-over ${host}.`,
 })
 
@@ -268,7 +268,7 @@ const duplicateNode = (host: string, machineId: string): Failure => ({
   message: `Another running machine is already the node ${host} of this cluster`,
   place: host,
   cause: `The node ${host} is Ready and has the machine-id ${machineId}, which is not this host's.`,
-  next: `Give one of the two another name. If that machine was destroyed just now, run again in a minute.`,
+  next: `Rename one of the two machines. If that machine was destroyed just now, run again in a minute.`,
 })
 
 /**
@@ -288,12 +288,12 @@ export async function diagnoseSlowJoin(reader: ClusterReader, tokenId: string): 
 interface Watch {
   /** Returns what the work waits for, if anything. */
   check(): Promise<string | undefined>
-  /** Called when that changes. */
+  /** Called when the result of `check` changes. */
   onChange(problem: string | undefined): void
   readonly everySeconds?: number
 }
 
-/** Runs `work` and watches for causes of delay. If it fails, its error includes the last one. */
+/** Runs `work` and watches for causes of delay. If it fails, its error includes the latest cause. */
 export async function withDelayDiagnosis<T>(
   work: Promise<T>,
   { check, onChange, everySeconds = 5 }: Watch,
@@ -379,7 +379,7 @@ export type JoinState = {
   readonly kubelet: string
 }
 
-/** State of the node of that name, according to the API. */
+/** State of the host's Node object, according to the API. */
 type NodeState = {
   readonly ca: string
   readonly node: {

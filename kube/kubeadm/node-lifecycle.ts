@@ -110,7 +110,7 @@ export function isEvictable({ metadata, status }: Pod): boolean {
 /** Nodes that are not ready, with the reason; empty if all are. */
 type UnreadyNodes = { readonly [node: string]: string }
 
-/** Waits until these nodes are Ready, and reports what each one lacks. */
+/** Waits until these nodes are Ready, and reports why each one is not ready yet. */
 export function nodesReady(names: readonly string[], limitSeconds = 600): Resource<UnreadyNodes, ClusterWriter> {
   async function findUnready(reader: ClusterReader): Promise<UnreadyNodes> {
     const nodes = new Map(
@@ -128,7 +128,7 @@ export function nodesReady(names: readonly string[], limitSeconds = 600): Resour
     id: names.join(', '),
     waits: true,
     probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await findUnready(reader)) },
-    // The init that brings back a deleted Node waits for it too.
+    // Unregistered nodes are skipped: the init that recreates a deleted Node also waits for that Node.
     diff: current =>
       names
         .filter(node => current.is === 'absent' || (current.state[node] ?? unregistered) !== unregistered)

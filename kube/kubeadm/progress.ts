@@ -7,7 +7,7 @@ export interface Progress {
   setPrefix(what: string | undefined): void
 }
 
-/** Reports the current step of a kubeadm run while it is waited for. */
+/** Reports the current step of a running kubeadm command. */
 export function reportProgress(on: HostShell, what: string, limitSeconds: number, first?: string): Progress {
   let [prefix, step]: (string | undefined)[] = [first]
   const report = (): void => on.waiting(what, limitSeconds, [prefix, step].filter(Boolean).join('; ') || undefined)

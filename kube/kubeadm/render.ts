@@ -9,7 +9,7 @@ import { configScript, type NodePaths, type NodeSettings, nodePaths } from './co
 const recipes = {
   kubelet: 'phase kubelet-start --dry-run',
   'static-pods': 'phase control-plane all --dry-run\nphase etcd local --dry-run',
-  // A dry run prints what it would upload. It wants a kubeconfig, and makes no request with it.
+  // A dry run prints what it would upload. It requires a kubeconfig, but makes no request with it.
   objects: `echo '{ clusters: [{ name: a, cluster: { server: "https://127.0.0.1:1" } }], contexts: [{ name: a, context: { cluster: a } }], current-context: a }' >admin.conf
 phase upload-config all --dry-run >uploads
 phase addon kube-proxy --print-manifest >kube-proxy
@@ -52,7 +52,7 @@ grep -H '' -- *`
     this.#key = `settings:${sha256(this.#script)}\n`
   }
 
-  /** `onHost` are files of the host, with the record if there is one. */
+  /** `onHost` has files read from the host, including the recorded dry run if there is one. */
   isRecorded(onHost: Files): boolean {
     return onHost.get(this.#record)?.startsWith(this.#key) ?? false
   }
@@ -68,7 +68,7 @@ grep -H '' -- *`
     return present(parseFiles(this.#output))
   }
 
-  /** For `apply`. */
+  /** Like `read`, but throws if the dry run gives no result. For use in `apply`. */
   async files(nodes: NodesReader): Promise<Files> {
     return expectPresent(await this.read(nodes, new Map()), `The dry run of kubeadm on ${this.#host}`)
   }

@@ -10,9 +10,9 @@ import { criSocket, labLabel, nodePaths } from './config.ts'
 const { adminConf, encryption, etcdMember, kubeletConf, kubernetes, stateDir } = nodePaths()
 
 /**
- * Ends all pods of a node and removes its configuration and keys, without telling its cluster, which is discarded as a
+ * Stops all pods of a node and removes its configuration and keys, without telling its cluster, which is discarded as a
  * whole. etcd's data stays. Without an admin.conf, kubeadm does not wait for the API; it only warns about containers
- * that it cannot remove. Its output is held back, because a write to the connection of a killed run would end it.
+ * that it cannot remove. Its output is buffered: a write to the connection of a killed run would kill kubeadm.
  */
 export const wipeNodeScript = sh`
 if command -v kubeadm >/dev/null; then
@@ -26,7 +26,7 @@ done
 rm -rf /etc/kubernetes/encryption ${['kubeadm', 'kubeadm-init.yaml', 'patches', 'init-begun', 'join-begun'].map(name => `${stateDir}/${name}`)}
 ${raw(removePodNetworkScript)}`
 
-/** Wipes a node. If it has data of etcd or keys, they are moved aside. */
+/** Wipes a node. Any keys and etcd data are moved to /var/backups/andamio. */
 const backUpAndWipeScript = (name: string): string => sh`
 aside=/var/backups/andamio/${name}-$(date -u +%Y%m%dT%H%M%SZ)
 if [ -e ${etcdMember} ] || [ -e ${kubernetes}/pki/ca.key ] || [ -e ${kubernetes}/pki/etcd/ca.key ] || [ -e ${encryption} ]; then
@@ -52,7 +52,7 @@ export const clusterLoss = {
   consent: 'take-over',
 } as const
 
-/** A node of the lab has its label; during `kubeadm init`, kubelet.conf comes first and has the lab's name. */
+/** Our nodes have the lab label in their kubelet flags. Early in `kubeadm init`, only kubelet.conf names the lab. */
 export const detectForeignNodeScript = (lab: string): string => sh`
 if [ -e ${kubeletConf} ] && ! grep -qxF ${`  name: ${lab}`} ${kubeletConf} &&
   ! grep -qsE ${`${labLabel}=${lab}([ ,"]|$)`} /var/lib/kubelet/kubeadm-flags.env; then echo foreign; fi`

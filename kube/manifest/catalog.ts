@@ -28,7 +28,7 @@ export interface Document extends ParsedObject {
 export interface Bundle {
   /** The name of the app or the folder. */
   readonly name: string
-  /** Undefined for a folder of no system, which waits for all others, as they wait for it. */
+  /** Undefined for a folder that belongs to no system. Such a bundle and all other bundles wait for each other. */
   readonly system?: string | undefined
   /** Systems that are installed first, directly required or not. */
   readonly requires?: readonly string[]
@@ -53,11 +53,11 @@ export interface Declared extends ParsedObject {
   readonly implicit: boolean
   /** False if its annotation asks for no restart of pods when a ConfigMap or Secret changes. */
   readonly restarts: boolean
-  /** Like `object`, but without placeholders: late until all its values are known. */
+  /** Like `object`, but without placeholders: returns a `Late` until all its values are known. */
   desired(): AnyObject | Late<unknown>
 }
 
-/** Kinds of which several apps may bring equal copies. */
+/** Kinds that several apps may declare, if the copies are identical. */
 const shareable = ['Namespace', 'CustomResourceDefinition']
 
 const groupKindOf = (kind: KindRef): string => `${groupOf(kind)}/${kind.kind}`
@@ -161,7 +161,7 @@ export class Catalog {
     this.#byKey.set(keyOf(ref), earlier ? this.#chooseCopy(earlier, declared) : declared)
   }
 
-  /** Saved plans have these names, so the API group appears only where two objects differ in nothing else. */
+  /** Saved plans contain these ids, so the API group appears only where two objects differ in nothing else. */
   #newId(ref: ObjectRef, hasNamespace: boolean): string {
     const short = showRef(hasNamespace || builtInKind(ref) ? ref : { kind: ref.kind, name: ref.name })
     const id = this.#ids.has(short) ? showRef({ ...ref, kind: `${ref.kind}.${groupOf(ref) || 'core'}` }) : short
@@ -178,7 +178,7 @@ export class Catalog {
       // Projects repeat their namespace at the top of files.
       const { labels = {}, annotations } = content(first).metadata
       if (kindOf(first.ref) === 'Namespace' && Object.keys(labels).length === 0 && !annotations) return second
-      const message = `${second.id} differs from its copy at ${first.place}; the last one counts, as with kubectl`
+      const message = `${second.id} differs from its copy at ${first.place}; the last one wins, as with kubectl`
       this.notes.push({ place: second.place, message })
       return second
     }

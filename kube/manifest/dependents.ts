@@ -45,7 +45,7 @@ export function dependentsOf(
   owners: 'some' | 'every' = 'some',
 ): readonly KubeObject[] {
   const kinds = new Set(roots.map(definedKindOf))
-  // Its controller may not have set the owner references yet.
+  // The StatefulSet controller may not have set the owner references yet.
   const sets = roots.filter(root => deletesClaims(root, 'whenDeleted'))
   const deleted: KubeObject[] = [...roots]
   for (;;) {

@@ -16,7 +16,7 @@ import { configsOf, podTemplatePath, scaleTargetOf } from './references.ts'
  */
 export const revisionAnnotation = 'andamio.dev/revision'
 
-/** On a pod template: the revisions of what its pods read, so that a new revision replaces them. */
+/** On a pod template: the revisions of its ConfigMaps and Secrets, so that a new revision replaces the pods. */
 export const configAnnotation = 'andamio.dev/config-revisions'
 
 export interface Desired {
@@ -25,7 +25,7 @@ export interface Desired {
   readonly formerAutoscalers: readonly AnyObject[]
 }
 
-/** Reads the object from the cluster, and returns it with what it should be. */
+/** Reads the object from the cluster, and returns it with its desired state. */
 export async function readDesired(
   reader: ClusterReader,
   catalog: Catalog,
@@ -94,7 +94,7 @@ async function resolveReplicas(
 ): Promise<Desired> {
   const [written, current] = [fieldAt(object, replicas), fieldAt(live, replicas)]
   const ref = refOf(object)
-  // Giving up a field that nobody else owns would reset it to 1.
+  // Server-side apply would reset `replicas` to 1 if we omitted it while no other field manager owns it.
   const unchanged = () => withField(object, replicas, wasApplied(live, fieldSetPath(...replicas)) ? current : undefined)
   // Zero replicas switch an autoscaler off.
   if (catalog.isAutoscaled(ref)) {

@@ -40,7 +40,7 @@ export async function podsOfWorkload(reader: ClusterReader, workload: AnyObject)
 export const isOwnedBy = ({ metadata }: KubeObject, owner: KubeObject): boolean =>
   metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid) ?? false
 
-/** A workload's pods. The faults of outdated ones may be just what its new template corrects. */
+/** A workload's pods. Outdated pods are listed separately, because the new template may fix their faults. */
 export async function readPods(
   reader: ClusterReader,
   workload: AnyObject,
@@ -87,7 +87,7 @@ const correctImage = "Correct the image's name, build it under the app's `images
 /** The first matching pattern wins. */
 const faults: readonly Fault[] = [
   { pattern: /^(InvalidImageName|ErrImageNeverPull):/, seconds: 0, next: correctImage },
-  // A tag of andamio's. Restored pods ask for it before it is pushed, and the kubelet backs off for up to 300 s.
+  // An image that andamio builds. Restored pods pull it before it is pushed; the kubelet backs off for up to 300 s.
   {
     pattern: /^(ErrImagePull|ImagePullBackOff):.*:[0-9a-f]{16}\b.*(not found|manifest unknown)/,
     seconds: 360,
@@ -109,7 +109,7 @@ const faults: readonly Fault[] = [
     pattern: /^(CrashLoopBackOff|Error|OOMKilled|StartError|RunContainerError):/,
     seconds: 120,
     mayBeTransient: true,
-    next: "Correct what the container's log shows.",
+    next: "Fix the error in the container's log.",
   },
   {
     pattern: /^Unschedulable:.*Insufficient/,
@@ -134,12 +134,12 @@ const faults: readonly Fault[] = [
     pattern:
       /^Unschedulable:(?!.*(topology spread|pod affinity))(.*were unschedulable| 0\/(\d+) nodes are available: \3 node\(s\) had untolerated)/,
     seconds: 20,
-    next: 'Open a worker for pods with kubectl uncordon, or remove its taint.',
+    next: 'Make a worker schedulable with kubectl uncordon, or remove its taint.',
   },
   { pattern: /^Unschedulable:/, warnAfterSeconds: 10, next: "Fix the cause in the scheduler's message." },
 ]
 
-/** A further line of advice, or none. An apply keeps the fields that its manifest lacks, so `up` cannot undo every edit. */
+/** Suggests `rollout undo`, or returns ''. An apply keeps undeclared fields, so `up` cannot undo every edit. */
 export function adviseUndo(lab: Parameters<typeof commandFor>[0], workload: AnyObject | undefined): string {
   if (!workload || !isRollingOut(workload) || !isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
   const { namespace = '', name } = workload.metadata

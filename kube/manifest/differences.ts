@@ -46,7 +46,7 @@ export function differences(live: AnyObject, next: AnyObject): readonly Differen
   })
 }
 
-/** The revision only counts the changes that are shown anyway. */
+/** The revision annotation is noise in a diff: it only counts content changes, which the diff already shows. */
 function withoutRevision(object: AnyObject): Json {
   const { [revisionAnnotation]: _, ...others } = object.metadata.annotations ?? {}
   return withField(object as Json, ['metadata', 'annotations'], Object.keys(others).length > 0 ? others : undefined)
@@ -54,7 +54,7 @@ function withoutRevision(object: AnyObject): Json {
 
 const isServerField = (path: string): boolean => serverFields.has(path)
 
-/** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, also in kubectl's copy of it. */
+/** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, also in kubectl's annotation. */
 const shownValue = (object: AnyObject, path: string, value: Json): Json =>
   (object.kind === 'Secret' || hasSuppliedValues(object)) &&
   value !== null &&

@@ -32,7 +32,7 @@ export function readFolder(name: string, data: TemplateData, path = join(manifes
   const isEmpty =
     documents.length + mistakes.length === 0 && !files.some(file => isTemplate(readText(join(path, file))))
   const numbered = files.every((file, index) => isNumbered(file) || results[index]?.objects.length === 0)
-  const warning = { place: showPath(path), message: 'The folder has no manifests; nothing of it is applied or pruned' }
+  const warning = { place: showPath(path), message: 'The folder has no manifests; none of its objects are pruned' }
   return { name, numbered, isEmpty, documents, mistakes, notes: isEmpty ? [...notes, warning] : notes }
 }
 
@@ -45,7 +45,7 @@ function listFiles(folder: string): readonly string[] {
     code: 'manifest-folder',
     message: `The manifests of a system cannot include a ${rendered.type}`,
     place: showPath(rendered.path),
-    next: 'Name that folder under `apps:` in the inventory, which renders it.',
+    next: 'List that folder under `apps:` in the inventory, which renders it.',
   })
 }
 
@@ -74,7 +74,7 @@ function parseOnce(text: string, file: string): ParsedManifests {
 
 /** Values that are not known yet get placeholders, so that the names of the objects are known in advance. */
 function readTemplate(text: string, file: string, all: TemplateData): ParsedManifests {
-  // A file gets only the values that it names, so that an unknown value delays only the files that need it.
+  // A file gets only the values that it uses, so that an unknown value delays only the files that need it.
   const data = Object.fromEntries(Object.entries(all).filter(([key]) => new RegExp(`\\bit\\.${key}\\b`).test(text)))
   const parse = (content: unknown): ParsedManifests =>
     parseOnce(content instanceof Secret ? content.reveal() : String(content), file)
@@ -91,7 +91,7 @@ function readTemplate(text: string, file: string, all: TemplateData): ParsedMani
         complete ??= parse(content.value)
         assertNoMistakes(complete.mistakes)
         const object = complete.objects[index]?.object
-        if (!object) throw new Error(`${file} names fewer objects after its values are known`)
+        if (!object) throw new Error(`${file} renders fewer objects after its values are known`)
         return object
       },
     }),
@@ -106,7 +106,7 @@ function renderDraft(text: string, data: TemplateData, file: string): unknown {
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const plain =
-      "For a plain `<%` write `<%= '<%' %>`, or name the folder under `apps:`, whose files are no templates."
+      "For a literal `<%` write `<%= '<%' %>`, or list the folder under `apps:`, where files are not templates."
     throw new AndamioError({ ...error.failure, next: `${error.failure.next} ${plain}` })
   }
 }

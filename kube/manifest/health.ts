@@ -84,7 +84,7 @@ function findMissingPods(declared: AnyObject, live: AnyObject): ObjectOutage | u
       : undefined
   const desired = fieldAt(declared, ['spec', 'replicas'])
   if (desired === 0) return undefined
-  // `up` leaves the number alone if the manifest has none.
+  // `up` does not change the replica count if the manifest sets none.
   if (count('spec', 'replicas') === 0)
     return { state: 'is scaled to 0', ...(desired === undefined && { next: kubectl('scale', '--replicas', '1') }) }
   if (isPausedByHand(live) && !statusOf(live).ready)

@@ -22,7 +22,7 @@ export interface PruneOptions {
   includes(owner: string): boolean
   /** Also prune what holds data. */
   readonly data: boolean
-  /** The owner of the lab's volume provisioners, and how their names begin. */
+  /** The owner label and the name prefix of the lab's volume provisioners. */
   readonly storage?: { readonly owner: string; readonly provisioner: string }
 }
 
@@ -122,15 +122,16 @@ export async function findLeftovers(
   }
 }
 
-/** A kept owner needs the objects that it refers to. With finalizers it needs its whole app, for the operator. */
+/** A kept owner needs the objects that it refers to. With finalizers it needs its whole app, which runs them. */
 const isKeptWith = (owner: AnyObject, object: AnyObject): boolean =>
   object === owner ||
   referencesOf(owner).map(keyOf).includes(identify(object)) ||
   (ownerLabelOf(object) === ownerLabelOf(owner) && stringsAt(owner, 'metadata.finalizers').length > 0)
 
 const describeKept = (owner: AnyObject, owned: readonly KubeObject[], isInUse: boolean): string =>
-  `${showRef(refOf(owner))} is in no file, but stays: it would take ${owned.map(refOf).map(showRef).join(', ')} with it. ` +
-  (isInUse ? 'A file still uses that.' : 'up --prune-data deletes them.')
+  `${showRef(refOf(owner))} is no longer declared, but is kept: ` +
+  `deleting it would also delete ${owned.map(refOf).map(showRef).join(', ')}. ` +
+  (isInUse ? 'A manifest still uses that data.' : 'up --prune-data deletes them.')
 
 const provisionerOf = ({ metadata }: KubeObject) => metadata.annotations?.['pv.kubernetes.io/provisioned-by']
 
@@ -138,7 +139,7 @@ const policyOf = (volume: AnyObject): string | undefined => stringsAt(volume, 's
 
 const isReclaimed = (volume: AnyObject): boolean => provisionerOf(volume) !== undefined && policyOf(volume) === 'Delete'
 
-/** Kubernetes empties its folder when its claim is deleted. */
+/** Whether Kubernetes empties the volume when its claim is deleted. */
 export const isRecycled = (volume: AnyObject): boolean => policyOf(volume) === 'Recycle'
 
 /** Whether the files are deleted with the volume's claim. */
@@ -149,7 +150,7 @@ async function readFullObjects(reader: ClusterReader, objects: readonly KubeObje
   return found.filter((object, index): object is AnyObject => object?.metadata.uid === objects[index]?.metadata.uid)
 }
 
-/** Returns a test for namespaces, CRDs and claims whose deletion would take objects that stay, or their data, with it. */
+/** Returns a test for namespaces, CRDs and claims whose deletion would also delete kept objects or their data. */
 function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: AnyObject) => boolean {
   const refs: readonly ObjectRef[] = [...staying.map(refOf), ...catalog.objects.map(({ ref }) => ref)]
   const kinds = new Set(refs.map(ref => `${groupOf(ref)}/${ref.kind}`))
@@ -166,7 +167,7 @@ function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: An
   }
 }
 
-/** Whether a claim is one of these objects, was made by one, or is the claim that one was reserved for. */
+/** Whether a claim is in `objects`, was created by a StatefulSet in it, or is the `claimRef` of a volume in it. */
 function isDeletedWith(objects: readonly AnyObject[], claim: AnyObject): boolean {
   const { namespace, name, uid } = claim.metadata
   return objects.some(object => {

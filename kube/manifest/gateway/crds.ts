@@ -78,7 +78,7 @@ export async function saveCrds(yaml: string, origin: string, folder: string): Pr
   await writeFile(crdsFileIn(folder), json)
 }
 
-/** For a lab without the mirror. Returns their file in the cache. */
+/** For a lab without the mirror. Returns the path of the cached CRD file. */
 export const downloadCrds = (url = releaseUrl): Promise<string> =>
   cacheFile(`manifests/gateway-api-${gatewayApi.sha256.slice(0, 16)}.json`, async scratch => {
     await saveCrds(String(await download(url, limits.fileBytes)), url, scratch)

@@ -59,7 +59,7 @@ function intersectHosts(route: AnyObject, listener: Json): readonly string[] {
   return wanted.flatMap(host => (matchesHostname(offered, host) ? host : matchesHostname(host, offered) ? offered : []))
 }
 
-/** Why a listener does not take the route. A selector of namespaces is assumed to match. */
+/** Why a listener does not accept the route. A namespace selector is assumed to match. */
 export function findMismatch(route: AnyObject, { value, ref }: Parent, listener: Json): string | undefined {
   const [name, port, protocol, hostname] = ['name', 'port', 'protocol', 'hostname'].map(key => fieldAt(listener, [key]))
   const [section = name, wantedPort = port] = ['sectionName', 'port'].map(key => fieldAt(value, [key]) ?? undefined)
@@ -68,13 +68,16 @@ export function findMismatch(route: AnyObject, { value, ref }: Parent, listener:
   if (wantedPort !== port) return `is not on port ${wantedPort}`
   if (!String(protocol).startsWith(route.kind.replace('GRPC', 'HTTP').replace('Route', ''))) return `is for ${protocol}`
   if (from === 'Same' && ref.namespace !== route.metadata.namespace)
-    return `takes only routes of the namespace ${ref.namespace}, unless it has \`allowedRoutes: { namespaces: { from: All } }\``
+    return (
+      `accepts only routes from the namespace ${ref.namespace}, ` +
+      'unless it has `allowedRoutes: { namespaces: { from: All } }`'
+    )
   return intersectHosts(route, listener).length === 0 ? `is only for ${hostname}` : undefined
 }
 
 interface Attachment {
   readonly scheme: 'http' | 'https'
-  /** It may start with `*`, or be only that. */
+  /** May be a wildcard: `*.example.com` or `*`. */
   readonly host: string
 }
 

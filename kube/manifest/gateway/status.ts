@@ -9,7 +9,7 @@ import { stringsAt, valuesAt } from '../references.ts'
 import type { Status } from '../status.ts'
 import { hasLabClass, isGateway, isRoute, labGatewayClass, parentsOf, unsupportedFilter } from './routes.ts'
 
-/** Undefined for other kinds, and for the objects of another controller, which may wait for a cloud's address. */
+/** Undefined for other kinds, and for the objects of another controller, which may wait for a cloud load balancer. */
 export async function readGatewayStatus(reader: ClusterReader, live: AnyObject): Promise<Status | undefined> {
   if (!isGateway(live) && !isRoute(live)) return undefined
   const gatewayClass = await reader.find(labGatewayClass)
@@ -23,7 +23,7 @@ export async function readGatewayStatus(reader: ClusterReader, live: AnyObject):
   return gateways.some(gateway => gateway && hasLabClass(gateway)) ? evaluateRoute(live) : undefined
 }
 
-/** An app's own Traefik has a class of the same name. */
+/** Checks the owner label, because an app's own Traefik has a GatewayClass of the same name. */
 export const isLabClass = (object: AnyObject): boolean =>
   object.kind === labGatewayClass.kind && ownerLabelOf(object)?.endsWith('.ingress') === true
 

@@ -56,7 +56,7 @@ function findInvalidCredentials(image: string, container: Field, variables: Read
     return {
       path: user.path,
       reason: 'with MYSQL_USER=root',
-      next: 'Remove MYSQL_USER and MYSQL_PASSWORD, or name another user. MYSQL_ROOT_PASSWORD sets that of root.',
+      next: 'Remove MYSQL_USER and MYSQL_PASSWORD, or use another user. MYSQL_ROOT_PASSWORD sets the root password.',
     }
   const indirect = valuesAt(container.value, 'env').flatMap(each =>
     fieldAt(each, ['valueFrom']) ? stringsAt(each, 'name') : [],
@@ -68,7 +68,7 @@ function findInvalidCredentials(image: string, container: Field, variables: Read
     [...variables.keys()].some(name => passwordSubstitute.test(name)) ||
     valuesAt(container.value, 'envFrom.secretRef').length > 0
   if (!field || !isEmpty || mayHaveSubstitute || !/postg|timescale|pgvector|mysql|mariadb/.test(image)) return undefined
-  return { path: field.path, reason: `with an empty ${name}`, next: 'Give it a value, and the same to its clients.' }
+  return { path: field.path, reason: `with an empty ${name}`, next: 'Set a password, here and in the clients.' }
 }
 
 function* checkDatabase(catalog: Catalog, declared: Declared, container: Field): Iterable<Finding> {
@@ -91,7 +91,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       declared,
       path,
       message: `${id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
-      next: `Name the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
+      next: `Pin the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
       severity: errorIf(startsPods(object)),
     }
   const refused = fieldAt(container.value, ['command'])
@@ -118,7 +118,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       declared,
       path,
       message: `${id} runs ${image} without a volume at ${folder}: its data is lost whenever the container restarts`,
-      next: `Mount a PersistentVolumeClaim exactly there, or an \`emptyDir\` if the data may go. Dump existing data first.`,
+      next: 'Mount a PersistentVolumeClaim exactly there, or an `emptyDir` for scratch data. Dump existing data first.',
       severity: 'warning',
     }
 

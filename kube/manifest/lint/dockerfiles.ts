@@ -41,7 +41,7 @@ const bareImage =
   /^docker\.io\/library\/(alpine|debian|ubuntu|node|python|ruby|golang|openjdk|eclipse-temurin|amazoncorretto):(?!.*onbuild)/
 const relativeProgram = /(?<=^|[\s"'])(\.\/[\w./-]+|\w[\w./-]*\.(jar|war|m?js|py|rb))(?=$|[\s"'])/
 
-/** Containers that start a file, although nothing puts a file into their image. */
+/** Containers whose image runs a program file, although the Dockerfile adds no files. */
 export const findMissingPrograms = (objects: readonly Declared[], buildOf: BuildOf): readonly Finding[] =>
   objects.flatMap(declared =>
     containerFields(declared.object).flatMap(container => {
@@ -70,7 +70,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
 
 const maxSourceBytes = 256 * 1024
 
-/** Whether the base image or a source file names this port, so that an `EXPOSE` of another is only outdated. */
+/** Whether the base image or a source file uses this port. If so, an `EXPOSE` of another port is just outdated. */
 export function mayListenOn(build: ImageBuild, port: number, manifests: readonly ParsedObject[]): boolean {
   const { stages, sources } = readBuild(build, 'linux/amd64')
   const isWebServer = /\/library\/(nginx|httpd|caddy):/.test(stages.at(-1)?.images[0]?.reference ?? '')

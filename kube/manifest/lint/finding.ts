@@ -43,12 +43,12 @@ export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
     if (others.length === 0) return first
     const named = others.slice(0, maxNamed).map(other => `${subject.exec(other.message)} (${placeOf(other)})`)
     const more = others.length > maxNamed ? ` and ${others.length - maxNamed} more` : ''
-    return { ...first, message: `${first.message}. The same holds for ${named.join(', ')}${more}` }
+    return { ...first, message: `${first.message}. The same applies to ${named.join(', ')}${more}` }
   })
 }
 
 /**
- * `file:line:column` of an object's field, or of its nearest parent that is written. The object is parsed again, because
+ * `file:line:column` of an object's field, or of its nearest parent in the file. The object is parsed again, because
  * keeping the positions of all fields would cost every run memory.
  */
 export function locate({ place, object }: ParsedObject, path: FieldPath): string {

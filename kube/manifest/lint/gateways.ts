@@ -88,7 +88,7 @@ function findUnattachedRoute(catalog: Catalog, declared: Declared, parent: Paren
     {
       declared,
       path: parent.path,
-      message: `${showRef(declared.ref)} fits no listener of ${showRef(gateway.ref)}: ${reasons.join('; ')}`,
+      message: `${showRef(declared.ref)} matches no listener of ${showRef(gateway.ref)}: ${reasons.join('; ')}`,
       next: `Change the route, or the Gateway at ${gateway.place}.`,
       severity: 'error',
     },
@@ -105,7 +105,7 @@ function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, pat
     declared,
     path,
     message: `${showRef(declared.ref)} refers to ${showRef(ref)}, which no file declares`,
-    next: `${others.length > 0 ? `Name ${others.join(' or ')}, or add` : 'Add'} a file with \`${manifest}\``,
+    next: `${others.length > 0 ? `Use ${others.join(' or ')}, or add` : 'Add'} a file with \`${manifest}\``,
     severity: 'error',
     missing: [ref.kind, ref.name],
     async isResolved(reader) {
@@ -122,7 +122,7 @@ const findUnsupportedListeners = (declared: Declared): readonly Finding[] =>
     return {
       declared,
       path: [...path, 'port'],
-      message: `${showRef(declared.ref)} listens for ${protocol} on port ${port}, which the lab's Traefik does not`,
+      message: `${showRef(declared.ref)} listens for ${protocol} on port ${port}, but the lab's Traefik does not`,
       next: 'Use HTTP on port 80, and HTTPS or TLS on 443. For any other port, use a Service of type NodePort.',
       severity: 'error',
     }
@@ -154,7 +154,7 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
   })
 }
 
-/** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether requests fail for it. */
+/** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether using it makes requests fail. */
 const unsupported: readonly {
   readonly at: string
   readonly values?: RegExp
@@ -186,7 +186,7 @@ const findUnsupported = (declared: Declared): readonly Finding[] =>
 const gatewaysOf = (catalog: Catalog): readonly AnyObject[] =>
   catalog.objects.map(({ object }) => object).filter(isGateway)
 
-/** An Ingress answers HTTP with a redirect, which comes after every route. */
+/** An Ingress answers HTTP with a redirect, which has a lower priority than any route. */
 function findShadowedHosts(catalog: Catalog, declared: Declared): readonly Finding[] {
   if (!listUnconditionalPaths(declared.object).includes('/')) return []
   const wildcards = listAttachments(declared.object, gatewaysOf(catalog)).filter(
