@@ -51,7 +51,7 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   const isRemovedApp =
     !catalog.bundles.some(({ name }) => ownerOf(catalog.lab, name) === owner) && !existsSync(join(manifestsRoot, app))
   const hasOperator = isCustom(object) && stringsAt(object, 'metadata.finalizers').length > 0
-  // A claim that is deleted is a loss of its own.
+  // A claim that is deleted is reported as a separate loss.
   const deleted = claims.filter(claim => isListed(claim) || claim.metadata.deletionTimestamp).map(storeOfClaim)
   const mounts = mountsOf(object).filter(({ store }) => !deleted.some(claim => isSameStore(claim, store)))
   return [
@@ -112,7 +112,7 @@ const storeOfClaim = ({ metadata: { name, namespace = 'default' } }: AnyObject):
   namespace,
 })
 
-/** The stores that no pod will mount any more. `workloads` are all that the lab will have. */
+/** The stores that no pod will mount any more. `workloads` lists all of the lab's workloads after the run. */
 function accessLosses(before: readonly Mount[], workloads: readonly AnyObject[]): readonly HostLoss[] {
   if (before.length === 0) return []
   const after = workloads.flatMap(mountsOf)
@@ -136,7 +136,7 @@ function terminatingClaimLosses(
     if (!claim.metadata.deletionTimestamp || !used.some(store => isSameStore(store, storeOfClaim(claim)))) return []
     const volume = volumeOf(claim, volumes)
     if (!volume || !losesFiles(volume)) return []
-    return lossOf(show(claim), `which is being deleted and goes with its last pod, ${describeFiles(volume)}`)
+    return lossOf(show(claim), `which is being deleted and is removed when its last pod ends, ${describeFiles(volume)}`)
   })
 }
 
@@ -160,7 +160,7 @@ const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['s
 export function podDataLosses(live: AnyObject, names: readonly string[] = dataVolumesOf(live)): readonly HostLoss[] {
   const lost = [...storesOf(live)].filter(([name, { type }]) => type === 'emptyDir' && names.includes(name))
   if (replicasOf(live) === 0) return []
-  return lost.map(([name]) => lossOf(`the volume "${name}" of ${show(live)}`, 'an emptyDir that goes with its pod'))
+  return lost.map(([name]) => lossOf(`the volume "${name}" of ${show(live)}`, 'an emptyDir deleted with its pod'))
 }
 
 const isScaledDown = (live: AnyObject, next: AnyObject, changes: readonly Difference[]): boolean =>
@@ -171,8 +171,8 @@ export const endsPods = (live: AnyObject, next: AnyObject, changes: readonly Dif
   isScaledDown(live, next, changes) || changes.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute))
 
 /**
- * What is lost if `live` becomes `next`, beside the `others` that the lab declares. A rollout deletes every emptyDir.
- * That is a loss if it is marked as data, if a persistent volume replaces it, or if the object is recreated.
+ * What is lost if `live` becomes `next`; `others` are the lab's other objects. A rollout deletes every emptyDir.
+ * That is a loss if the emptyDir is marked as data or replaced by a persistent volume, or if the object is recreated.
  */
 export async function findUpdateLosses(
   reader: ClusterReader,

@@ -57,10 +57,10 @@ type Comparison = {
   readonly differs: readonly (Difference & { readonly loses?: readonly Loss[] })[]
   /** The whole object before and after, if they differ. */
   readonly texts?: { readonly before: string; readonly after: string }
-  /** It has to be deleted and created again. */
+  /** The object has to be deleted and created again. */
   readonly replace?: true
   readonly warnings?: readonly string[]
-  /** Why it cannot be applied. */
+  /** Why the manifest cannot be applied. */
   readonly refusal?: Readonly<Record<'code' | 'message' | 'cause' | 'next', string>>
 }
 
@@ -79,7 +79,7 @@ const settleSeconds = 60
  * One object, by server-side apply. The diff comes from the API server's dry run, which takes defaults, merges and
  * removed fields into account. An object without our label belongs to someone else, and is refused.
  *
- * In a run that `writes`, a new object of a built-in kind gets no dry run: its apply is refused for the same reasons.
+ * In a run that `writes`, a new object of a built-in kind gets no dry run: the apply itself reports the same errors.
  */
 export function manifest(declared: Declared, catalog: Catalog, writes = false): Resource<Comparison, ClusterWriter> {
   const { id, file, place, ref } = declared
@@ -250,7 +250,7 @@ function adviceForData(catalog: Catalog, live: AnyObject): string {
 }
 
 const adviseOrphaning = (catalog: Catalog, live: AnyObject): string =>
-  `Undo the change, or delete it without what it owns, and run up again: ${kubectl(catalog, 'delete --cascade=orphan', refOf(live))}`
+  `Undo the change, or delete it without its dependents, and run up again: ${kubectl(catalog, 'delete --cascade=orphan', refOf(live))}`
 
 /** Adds what the update loses. A replacement is refused if Kubernetes would delete a claim along with the object. */
 async function withLosses(
@@ -348,7 +348,7 @@ async function removeConflicts(
     if (isManagedByLab(catalog.lab, holder)) await releaseNodePorts(on, holder, nodePortsOf(object), reserved)
 }
 
-/** Applies the object. What it needs may be so new that the API does not accept it at the first attempt. */
+/** Applies the object. Retries, because a dependency that was just created may not be usable yet. */
 async function write(on: ClusterWriter, object: AnyObject, place: string): Promise<void> {
   async function attempt(): Promise<ConditionResult> {
     try {

@@ -22,12 +22,12 @@ export interface Mount {
   readonly subPath: string
   /** Within the container. */
   readonly path: string
-  /** An init container or a Job, which does not serve the files. */
+  /** True for an init container or a Job, which does not serve the files. */
   readonly isShortLived: boolean
   readonly isReadOnly: boolean
 }
 
-/** By the name of the volume. ConfigMaps, Secrets and the folders of a node's system store nothing of the user. */
+/** Keyed by volume name. Omits ConfigMaps, Secrets and a node's system folders, which hold no user data. */
 export function storesOf(workload: AnyObject): ReadonlyMap<string, Store> {
   const { name: workloadName, namespace = 'default' } = workload.metadata
   const stores = new Map<string, Store>()
@@ -37,7 +37,7 @@ export function storesOf(workload: AnyObject): ReadonlyMap<string, Store> {
     const folder = resolve('/', ...stringsAt(volume, 'hostPath.path', 'nfs.path'))
     if (claim) stores.set(name, { type: 'claim', name: claim, namespace })
     else if (fieldAt(volume, ['emptyDir'])) stores.set(name, { type: 'emptyDir', name })
-    // Without its server, whose address may change or not be known yet.
+    // The name omits the NFS server, whose address may change or not be known yet.
     else if (fieldAt(volume, ['nfs'])) stores.set(name, { type: 'NFS folder', name: folder })
     else if (isDataFolder(folder)) stores.set(name, { type: 'hostPath', name: folder })
   }
@@ -72,7 +72,7 @@ export const isSameStore = (one: Store, other: Store): boolean =>
   one.namespace === other.namespace &&
   (one.name === other.name || templateOf(one.name) === other.name || one.name === templateOf(other.name))
 
-/** A folder of a node or of an export is the same, whether the volume or the mount names it. */
+/** hostPath and NFS folders are compared by full path: the volume's path plus the mount's `subPath`. */
 function mountsSameFiles(one: Mount, other: Mount): boolean {
   if (one.store.type === 'claim') return isSameStore(one.store, other.store) && one.subPath === other.subPath
   const folderOf = ({ store, subPath }: Mount): string => resolve('/', store.name + subPath)
@@ -80,8 +80,9 @@ function mountsSameFiles(one: Mount, other: Mount): boolean {
 }
 
 /**
- * The mounts of a workload whose files outlive its pods, and that it will no longer find where they were. They are not
- * listed if another workload reads them, unless other files take their place. `after` has the mounts of all workloads.
+ * Mounts of persistent files that the workload will no longer find at the same path. A mount is not listed if another
+ * workload reads its files, unless different files are now mounted at its path.
+ * `after` has the mounts of all workloads.
  */
 export function findAbandonedMounts(before: readonly Mount[], after: readonly Mount[]): readonly Mount[] {
   return before.filter(old => {

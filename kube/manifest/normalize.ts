@@ -19,7 +19,7 @@ export function withField<T>(root: T, [name, ...rest]: readonly string[], value:
   return (changed === undefined ? others : { ...mapping, [name]: changed }) as T
 }
 
-/** What `kubectl get -o yaml` adds, and people save with the rest. */
+/** Server-set metadata, which ends up in manifests saved from `kubectl get -o yaml`. */
 const serverMetadata = ['uid', 'resourceVersion', 'generation', 'creationTimestamp', 'selfLink', 'managedFields']
 const serverAnnotations = [
   'kubectl.kubernetes.io/last-applied-configuration',
@@ -100,12 +100,12 @@ const listKeys: Readonly<Record<string, readonly [field: string, keyOf: (item: J
 function removeDuplicates(container: Editable, warn: (message: string) => void): void {
   for (const [list, [field, keyOf]] of Object.entries(listKeys)) {
     const items = container[list]
-    // An item without its key is invalid, and reported as that.
+    // An item without its key is invalid, and is left for validation to report.
     if (!Array.isArray(items) || items.some(item => fieldAt(item, [field]) === undefined)) continue
     const keys = items.map(keyOf)
     const isLast = (index: number): boolean => keys.lastIndexOf(keys[index] ?? '') === index
     for (const key of new Set(keys.filter((_, index) => !isLast(index))))
-      warn(`Container ${container.name} has the ${key} twice; the last one counts`)
+      warn(`Container ${container.name} has the ${key} twice; the last one is used`)
     container[list] = items.filter((_, index) => isLast(index))
   }
 }

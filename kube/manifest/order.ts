@@ -13,7 +13,7 @@ export interface Stage {
   readonly name: string
   readonly bundle: Bundle
   readonly objects: readonly Declared[]
-  /** It is waited for after the later stages of its bundle. */
+  /** This stage is waited for after the later stages of its bundle. */
   readonly isAwaitedLast?: boolean
 }
 
@@ -68,7 +68,7 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
       ({ hook }) => `${bundle.name} (${phase}-install hooks, weight ${hook?.weight})`,
     )
   // A custom resource may make a Secret or a database that the workloads wait for, so it is applied with them, unless
-  // they are what serves or admits it.
+  // those workloads install its CRD, or serve its API or admission webhook.
   const extendsApi = objects.some(({ ref }) => apiExtensions.includes(kindOf(ref)))
   const mayInstallCrds = objects.some(({ object }) => managesCrds(object))
   function needsWorkloads({ ref }: Declared): boolean {
@@ -93,7 +93,7 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
 
 const databaseImage = /(^|\/)(postgres(ql)?|postgis|mysql|mariadb|mongo(db)?|redis|valkey|rabbitmq)(:|@|$)/
 
-/** Workloads that post-install hooks may need at once: databases, and those that a hook calls and that wait for nothing. */
+/** What post-install hooks may need at once: databases, and workloads without init containers that a hook calls. */
 function findServers(objects: readonly Declared[]): readonly Declared[] {
   const inPod = ({ object }: Declared, ...paths: readonly string[]) => stringsAt(podSpecOf(object), ...paths)
   const words = objects
@@ -110,7 +110,7 @@ function findServers(objects: readonly Declared[]): readonly Declared[] {
 
 const compareText = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0)
 
-/** `NN-` is one sequence across all folders. The other stages follow in their given order. */
+/** Numbered files sort by their `NN-` prefix across all folders. The other stages follow in their given order. */
 function compareStages(one: Stage, other: Stage): number {
   if (!one.bundle.numbered || !other.bundle.numbered)
     return Number(!one.bundle.numbered) - Number(!other.bundle.numbered)

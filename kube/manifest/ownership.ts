@@ -54,7 +54,7 @@ export const hasSuppliedValues = ({ metadata }: KubeObject): boolean =>
 
 const dataKinds = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace', 'CustomResourceDefinition']
 
-/** Whether deleting the object may delete data, which needs the user's request. */
+/** Whether deleting the object may delete data, so the user must request the deletion. */
 export function holdsData(object: KubeObject): boolean {
   const { annotations = {} } = object.metadata
   return (
@@ -93,12 +93,12 @@ export const isSetByKubectl = (object: KubeObject, ...path: readonly string[]): 
   managersOf(object, fieldSetPath(...path)).some(({ manager }) => manager.startsWith('kubectl'))
 
 /**
- * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML pass it on to others,
- * and the API server then records them as its manager, even if the copy includes our `managedFields`.
+ * Whether we wrote the label on this very object. Controllers, `kubectl expose` and copied YAML also spread the label,
+ * but the API server then records a different field manager, even if the copy includes our `managedFields`.
  */
 export const isLabelledByUs = (object: KubeObject): boolean => isSetByUs(object, 'metadata', 'labels', ownerLabel)
 
-/** Whether the lab may delete or change the object although no file names it. */
+/** Whether the lab may delete or change the object although no manifest declares it. */
 export const isManagedByLab = (lab: string, object: KubeObject): boolean =>
   belongsTo(lab, object) && isLabelledByUs(object) && !object.metadata.ownerReferences?.length
 

@@ -17,11 +17,11 @@ import { rebindVolumes } from './rebind.ts'
 import { isAwaited } from './status.ts'
 
 interface Options {
-  /** Seconds until the objects of one stage must be ready; without it they are not waited for. */
+  /** Seconds until the objects of one stage must be ready; if unset, they are not waited for. */
   readonly readySeconds?: number
-  /** Limits the resources to this system, and to the objects of others that it refers to. */
+  /** Limits the resources to this system, and to the objects of other systems that it refers to. */
   readonly only?: string | undefined
-  /** Without it nothing is pruned. */
+  /** If unset, nothing is pruned. */
   readonly prune?: PruneOptions | undefined
   /** True if the run is known not to be in check mode, which saves dry runs. */
   readonly writes?: boolean | undefined

@@ -14,7 +14,7 @@ const limitSeconds = 300
 /** The pods that were there before this run. */
 type OldPods = { readonly names: readonly string[]; readonly loses: readonly Loss[] }
 
-/** Deletes the pods that `list` finds at first, and waits until they have ended. */
+/** Deletes the pods that `list` returns on its first call, and waits until they have ended. */
 export function podsDeleted(
   id: string,
   list: (reader: ClusterReader) => Promise<readonly Pod[]>,
@@ -60,8 +60,8 @@ export function podsDeleted(
 }
 
 /**
- * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one claim. Deleted in the
- * foreground, it waits for its pods, and only then does its Deployment create it again.
+ * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one claim. With foreground
+ * deletion, the ReplicaSet stays until its pods have ended, and only then does the Deployment recreate it.
  */
 async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
   const owner = controllerOf(pod)
@@ -70,7 +70,7 @@ async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
     const set = { apiVersion: 'apps/v1', kind: owner.kind, namespace, name: owner.name }
     const deployment = await on.get({ ...set, kind: 'Deployment', name: owner.name.replace(/-\w+$/, '') })
     const [replicas, updated] = ['replicas', 'updatedReplicas'].map(field => fieldAt(deployment, ['status', field]))
-    // Only the ReplicaSet of a finished rollout comes back.
+    // Only the ReplicaSet of a finished rollout is recreated.
     if (replicas === 1 && updated === 1 && !fieldAt(deployment, ['spec', 'paused']))
       return on.delete(set, undefined, 'Foreground')
   }

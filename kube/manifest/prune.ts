@@ -41,7 +41,7 @@ type Pruning = {
 
 /** Deletes objects that we have applied and that are no longer in our files. */
 export function manifestsPruned(catalog: Catalog, options: PruneOptions): Resource<Pruning, ClusterWriter> {
-  /** From the last probe, whose result has only their names. */
+  /** From the last probe, whose result holds only the objects' names. */
   let leftovers = noLeftovers
   return {
     kind: 'manifests-pruned',
@@ -108,7 +108,7 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
   await waitForDeletion(on, objects)
 }
 
-/** The claims of a StatefulSet outlive it. With its label, a later `--prune-data` still finds them. */
+/** The claims of a StatefulSet outlive it. Copying its owner label to them lets a later `--prune-data` find them. */
 async function labelClaims(on: ClusterWriter, set: AnyObject): Promise<void> {
   for (const claim of await on.list(claimKind, { namespace: set.metadata.namespace }))
     if (isClaimOf(set, refOf(claim)) && ownerLabelOf(claim) === undefined)

@@ -37,7 +37,7 @@ interface Unready {
 async function findUnready(reader: ClusterReader, objects: readonly Declared[]): Promise<readonly Unready[]> {
   const all = objects.map(async (declared): Promise<Unready> => {
     const live = await reader.find(declared.ref)
-    return { declared, live, status: live ? await readStatus(reader, live) : { ready: false, why: 'it is not there' } }
+    return { declared, live, status: live ? await readStatus(reader, live) : { ready: false, why: 'it is missing' } }
   })
   return (await Promise.all(all)).filter(({ status }) => !status.ready)
 }
@@ -98,13 +98,13 @@ export function manifestReady(
 /** Each object that is examined costs a few requests at each poll. */
 const maxExamined = 12
 
-/** A healthy rollout is often over by then, and those requests would slow a small control plane down. */
+/** A healthy rollout is often over by then, and examining it would slow a small control plane down. */
 const secondsBeforeExamining = 3
 
 /** The controllers still scale a paused Deployment and replace its pods, which takes a moment to show. */
 const pausedSeconds = 20
 
-/** Time for an operator to make what a rejected Gateway lacks, such as its certificate. */
+/** Time for an operator to create what a rejected Gateway lacks, such as its certificate. */
 const rejectedSeconds = 20
 
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
@@ -225,13 +225,13 @@ class Rollout {
   }
 
   async #isFinal({ bundle, ref }: Declared, { seconds, mayBeTransient }: Fault, since: number): Promise<boolean> {
-    // A numbered file may depend on anything outside its wait, and a Job has its own limit of retries.
+    // A numbered file may depend on anything outside its stage, and a Job has its own limit of retries.
     if (seconds === undefined || (mayBeTransient && (bundle.numbered || ref.kind === 'Job'))) return false
     if (performance.now() - Math.max(since, mayBeTransient ? this.#lastProgress : 0) < seconds * 1000) return false
     return !(await listNodes(this.#on)).some(({ spec }) => spec.taints?.some(isConditionTaint))
   }
 
-  /** A StatefulSet waits for a broken pod to become ready before it replaces it, even by a corrected one. */
+  /** A StatefulSet waits for a broken pod to become ready before replacing it, even if the template is now fixed. */
   async #unblockStatefulSet(set: AnyObject, outdated: readonly Pod[]): Promise<void> {
     const strategy = fieldAt(set, ['spec', 'updateStrategy'])
     const updatesAll =

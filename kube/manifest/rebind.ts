@@ -13,7 +13,7 @@ function formerClaimOf(volume: AnyObject): ObjectRef | undefined {
   return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace: claim.namespace, name: claim.name }
 }
 
-/** Reserves each released volume of the lab for a waiting claim of the old name. A claim that has a volume keeps it. */
+/** Reserves each released volume of the lab for a Pending claim with its former claim's name. Skips bound claims. */
 export async function rebindVolumes(on: ClusterWriter, catalog: Catalog): Promise<void> {
   for (const { ref } of catalog.ofKind('PersistentVolume')) {
     const volume = await on.find(ref)

@@ -91,7 +91,7 @@ export const claimFields = (object: AnyObject): readonly Field[] =>
  */
 type Dependence = 'needs' | 'reads' | 'prefers' | 'names'
 
-/** `at` leads to a mapping. Its field `name` has the name; `namespace`, `optional`, keys and ports are beside it. */
+/** `at`: path of a mapping. `name`: its field with the target's name, next to `namespace`, `optional`, keys, ports. */
 type Row = readonly [at: string, name: string, kind: string, dependence: Dependence]
 
 /** For rows without a default kind: the reference's own `kind` field decides. */
@@ -226,7 +226,7 @@ export const definedKindOf = (object: AnyObject): string | undefined =>
     ? stringsAt(object, 'spec.group', 'spec.names.kind').join('/')
     : undefined
 
-/** Whether a role or binding may let an operator install CRDs that no file has. */
+/** Whether a role or binding may let an operator install CRDs that no manifest declares. */
 export const managesCrds = (object: AnyObject): boolean =>
   stringsAt(object, 'rules.resources', 'roleRef.name').some(name =>
     ['customresourcedefinitions', '*', 'cluster-admin'].includes(name),

@@ -6,7 +6,7 @@ import { isSetByUs } from './ownership.ts'
 import { fieldAt, type Mapping } from './read/parsed.ts'
 
 export interface Status extends Readiness {
-  /** It will not become ready unless it is changed. */
+  /** The object will not become ready unless it is changed. */
   readonly failed?: true
   /** Its controller has rejected it, perhaps only until another object exists. */
   readonly rejected?: true
@@ -46,7 +46,7 @@ export function isObserved(object: AnyObject): boolean {
 
 const waitAnnotation = 'andamio.dev/wait'
 
-/** Objects to wait for; all others are ready as soon as they exist, or their annotation says so. */
+/** Objects to wait for; all others are ready as soon as they exist, or opt out with `waitAnnotation`. */
 export const isAwaited = ({ kind, metadata }: AnyObject): boolean =>
   !readyAtOnce.has(kind) && metadata.annotations?.[waitAnnotation] !== 'false'
 
@@ -95,7 +95,7 @@ const counters = {
   numberAvailable: 'available',
 }
 
-/** Ready when no pod is left over and each counter has reached its number. */
+/** Ready when no pod is left over and each counter has reached its desired value. */
 function byCounts(
   status: Mapping,
   replicas: number,

@@ -31,12 +31,12 @@ export async function explainTerminatingClaim(
   const save = `Its volume is being deleted too, so a new claim may start empty. Save the files: ${commandFor(lab, 'backup')}`
   return {
     message: `${showRef(refOf(claim))} is being deleted`,
-    cause: `it goes when its pods end${isBound ? ', and its files may go with it' : ''}`,
+    cause: `it will be removed when its pods end${isBound ? ', and its files may be deleted too' : ''}`,
     next: [
       ...(isVolumeDeleted ? [save] : []),
       ...(isBound ? [`Keep its files for a new claim: ${reserve}`] : []),
-      `Let the claim go: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', ...users)}`,
-      `Create it again: ${commandFor(lab, 'up')}`,
+      `Delete the pods that use the claim: ${commandFor(lab, 'kubectl', '-n', namespace, 'delete', 'pod', ...users)}`,
+      `Recreate the claim: ${commandFor(lab, 'up')}`,
     ]
       .map((step, index) => `${index + 1}. ${step}`)
       .join('\n'),

@@ -22,8 +22,8 @@ import { fieldAt } from './read/parsed.ts'
 import { containerLists, isClaimOf, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
 
 /**
- * Fields that the server derived from others that change now. Nobody owns them, so an apply would keep them: the old
- * ServiceAccount would come back, or the object would be refused for a field that its file never had.
+ * Fields that the server derived from fields that are now changing. Nobody owns them, so an apply would keep them:
+ * the old ServiceAccount would come back, or the object would be refused for a field that its file never had.
  */
 export function findStaleFields(live: AnyObject, desired: AnyObject): readonly (readonly string[])[] {
   const paths = appliedKeys(live, 'stringData').map(key => ['data', key])
@@ -104,7 +104,7 @@ export function describeUnchangedClaims(set: AnyObject, claims: readonly AnyObje
     if (kept.length === 0) return []
     return (
       `${showRef(refOf(claim))} keeps its ${kept.join(' and its ')}: the template of ${showRef(refOf(set))} applies ` +
-      'only to new claims. To get a new one, save its files, then delete the claim and its pod.'
+      'only to new claims. To recreate the claim, save its files, then delete the claim and its pod.'
     )
   })
 }
@@ -128,7 +128,7 @@ export async function findPortHolders(reader: ClusterReader, service: AnyObject)
   return others.filter(other => nodePortsOf(other).some(port => ports.includes(port)))
 }
 
-/** Moves a Service off these NodePorts, until its own turn comes to be changed or pruned. */
+/** Moves a Service off these NodePorts, until that Service is itself updated or pruned. */
 export async function releaseNodePorts(
   on: ClusterWriter,
   holder: AnyObject,

@@ -48,7 +48,7 @@ export const showVolume = ({ metadata, spec: { claimRef } }: PersistentVolume): 
 
 export const controllerOf = ({ metadata }: Pod) => metadata.ownerReferences?.find(({ controller }) => controller)
 
-/** The object that the user wrote: a Deployment, and not the ReplicaSet that Kubernetes has made of it. */
+/** The object that the user wrote: a Deployment, and not the ReplicaSet that Kubernetes created from it. */
 export function showWorkload(pod: Pod): string {
   const owner = { ...pod.metadata, kind: 'Pod', ...controllerOf(pod) }
   const suffix = `-${pod.metadata.labels?.['pod-template-hash']}`

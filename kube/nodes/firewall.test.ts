@@ -74,7 +74,7 @@ iptables -I FORWARD -s 10.244.0.0/16 -j ACCEPT
 iptables -I FORWARD -d 10.244.0.0/16 -j ACCEPT`,
   ],
 ])('suggests the commands that open %s', (name, commands) => {
-  const next = `Allow it on cp, also for its next boot, then run again:\n${commands}`
+  const next = `Allow this traffic permanently on cp, then run again:\n${commands}`
   expect(findFirewallProblem(view, recorded(`${name}.txt`))).toMatchObject({ code: 'firewall-closed', next })
 })
 

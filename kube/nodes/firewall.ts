@@ -22,8 +22,8 @@ if command -v nft; then nft list ruleset 2>/dev/null | sed '/^table ip6 /,/^}/d;
 
 /**
  * Checks that the firewall lets pods reach the API and each other: it may drop their packets although all connections
- * between hosts are open. A host that has not joined yet is refused; with a joined one the run continues, and fails at
- * its end. The user's rules are never changed.
+ * between hosts are open. A host that has not joined yet is refused; for a joined host the run continues, and fails at
+ * the end. The user's rules are never changed.
  */
 export function firewallAllowsPods(view: RoleView): Resource<FirewallState> {
   return {
@@ -49,7 +49,7 @@ export function firewallAllowsPods(view: RoleView): Resource<FirewallState> {
   }
 }
 
-/** The same for read-only callers, from the output of `firewallScript`; undefined if pods can pass. */
+/** `firewallAllowsPods` for read-only callers, from `firewallScript`'s output; undefined if pod traffic is allowed. */
 export function findFirewallProblem(view: RoleView, output: string): Failure | undefined {
   const drops = dropsOf(view, output)
   return drops.length === 0 ? undefined : failureOf(view.host, drops)
@@ -62,7 +62,7 @@ function failureOf(host: string, drops: FirewallState['drops']): Failure {
     code: 'firewall-closed',
     message: `The firewall of ${host} drops what pods need`,
     cause: drops.map(({ what, by }) => `${by} drops ${what}`).join('; '),
-    next: `Allow it on ${host}, also for its next boot, then run again:\n${[...new Set(commands)].join('\n')}`,
+    next: `Allow this traffic permanently on ${host}, then run again:\n${[...new Set(commands)].join('\n')}`,
   }
 }
 

@@ -4,7 +4,7 @@ import type { Node, ObjectRef, Taint } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 
-/** Values by `label KEY` or `taint KEY:EFFECT`. Null stands for one that must not exist. */
+/** Values by `label KEY` or `taint KEY:EFFECT`. Null means that the label or taint must not exist. */
 export type LabelsAndTaints = { readonly [name: string]: string | null }
 
 /** Names the labels and taints that the inventory has set, so that only those are removed when it drops them. */

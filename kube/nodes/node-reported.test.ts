@@ -47,7 +47,7 @@ test.each([
   [
     'a container is from an earlier boot',
     [pod('current'), pod('old')],
-    'the report of pod of-old is from before its start',
+    'the status of pod of-old predates the last boot',
   ],
 ])('reports when %s', (_, pods, stale) => {
   expect(findStaleStatus(bootWith(['old', 'current'], ['current']), node(bootID()), pods)).toBe(stale)

@@ -48,14 +48,14 @@ export function nodeReported(host: string): Resource<Staleness> {
         if (!reports) return 'the cluster has no node of this name yet'
         return findStaleReport(started, reports) || true
       }
-      await api.until(`new reports of ${host} since its last start`, limitSeconds, check)
+      await api.until(`the kubelet of ${host} to report its status after the last boot`, limitSeconds, check)
     },
   }
 }
 
 /**
  * containerd has a folder for each container on disk, and another in /run, which a boot empties. Start times would not
- * do: setting the clock, as after a laptop's sleep, moves the time of the boot past those of running containers.
+ * work: setting the clock, as after a laptop's sleep, moves the time of the boot past those of running containers.
  */
 export const bootScript = `read -r id </proc/sys/kernel/random/boot_id; echo "boot $id"
 for folder in /var/lib/containerd/io.containerd.grpc.v1.cri/containers/*/; do
@@ -121,5 +121,5 @@ export function evaluateReports(onHost: Answer<BootInfo>, api: Answer<KubeletRep
 function findStaleReport(boot: BootInfo, { bootId, running }: KubeletReports): string {
   if (bootId !== boot.id) return 'its kubelet has not reported since its host started'
   const gone = running.find(({ id }) => boot.earlierContainers.includes(id))
-  return gone ? `the report of pod ${gone.pod} is from before its start` : ''
+  return gone ? `the status of pod ${gone.pod} predates the last boot` : ''
 }

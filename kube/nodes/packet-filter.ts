@@ -11,7 +11,7 @@ export interface Packet {
   readonly destination?: string | undefined
   readonly protocol: 'tcp' | 'udp'
   readonly port: number
-  /** It was sent to the address of a Service and translated. */
+  /** The packet was sent to a Service address and rewritten by DNAT. */
   readonly translated?: boolean
 }
 

@@ -18,12 +18,12 @@ const operators: Readonly<Record<string, readonly [name: string, repository: str
   'rabbitmq.com': ['rabbitmq-operator', 'rabbitmq/cluster-operator', 'cluster-operator.yml'],
 }
 
-/** Their operators would need the key or the vault of the project's authors. */
+/** The operators for these kinds would need the private key or secret store of the app's authors. */
 const externalSecretKind = /^(SealedSecret|ExternalSecret|(Cluster)?SecretStore)$/
 
 /**
- * Findings for `objects`, which have no schema, followed by the `others`. An app gets one for all kinds that need an
- * operator. That finding replaces those about missing objects which the operator would create.
+ * Findings for `objects`, which have no schema, followed by the `others`. All of an app's kinds that need an
+ * operator share one finding, which replaces the findings about missing objects that the operator would create.
  */
 export function findUnknownKinds(
   catalog: Catalog,
@@ -101,7 +101,7 @@ function adviseOnOperators(
   )
   const supply = lost.some(name => name.startsWith('Secret ')) ? '; supply a Secret under `secrets`' : ''
   const cost =
-    lost.length > 0 ? `Then nothing makes ${lost.join(', ')}${supply}` : 'The app then runs without what they do'
+    lost.length > 0 ? `Then nothing makes ${lost.join(', ')}${supply}` : 'The app then runs without those objects'
   const omit = `\`omit: [${[...new Set(kinds.map(({ kind }) => kind))].join(', ')}]\``
   return [...additions, `${additions.length > 0 ? 'Or write' : 'Write'} under apps.${app}: ${omit}. ${cost}.`].join(
     '\n',

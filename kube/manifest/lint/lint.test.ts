@@ -238,7 +238,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ['which no file declares Supply it', [readsSecret('ssl-secret'), secret('db-secret', {})], []],
   ['select `{ app: web }`', [web, service('web-svc')], [web, service('web')]],
   [
-    'leads to the port http',
+    'targets the port http',
     [web, serviceWith({ ports: [{ port: 80, targetPort: 'http' }] })],
     [web, serviceWith({ ports: [{ port: 80, targetPort: 81 }] })],
   ],
@@ -290,7 +290,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [deployment('web', { container: hostPort, spec: { replicas: 3 } })],
     [deployment('web', { container: hostPort, spec: { replicas: 2 } })],
   ],
-  ['has the host port 80/TCP', [withContainer(hostPort), workload('DaemonSet', 'proxy', { container: hostPort })], []],
+  ['uses host port 80/TCP', [withContainer(hostPort), workload('DaemonSet', 'proxy', { container: hostPort })], []],
   [
     'requests nvidia.com/gpu',
     [withContainer({ resources: { limits: { 'nvidia.com/gpu': 1 } } })],
@@ -342,7 +342,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ],
   ['MYSQL_USER=root', [databaseWith('mysql', { MYSQL_USER: 'root' })], [databaseWith('mysql', { MYSQL_USER: 'ana' })]],
   [
-    "a cloud's (gcePersistentDisk)",
+    'a cloud volume (gcePersistentDisk)',
     cloudDisk,
     [...cloudDisk, objectOf('storage.k8s.io/v1', 'CSIDriver', 'a', { spec: {} })],
   ],

@@ -51,7 +51,7 @@ export function lint(
     const schema = findSchema(ofKind[0] as Declared, catalog, definitions)
     for (const declared of ofKind)
       if (!schema) unknown.push(declared)
-      // A template that is rendered again has placeholders so far.
+      // Skip templates that will be rendered again: they still contain placeholders.
       else if (!('render' in declared))
         invalid.push(...findInvalidFields(declared, schema, definitions ?? {}, serviceSubnet))
   }

@@ -96,7 +96,7 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
   const labels = Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')).map(([key, value]) => `${key}: "${value}"`)
   let next = `Give a worker the label in the inventory: \`vars: { kubelet: { labels: { ${labels.join(', ') || 'KEY: VALUE'} } } }\``
   if (named || wanted.includes(hostnameLabel))
-    next = `Remove this, or name one of: ${nodes.map(({ name }) => name).join(', ')}.`
+    next = `Remove this constraint, or use one of: ${nodes.map(({ name }) => name).join(', ')}.`
   const [tainted] = selectNodes(
     declared.object,
     nodes.map(node => ({ ...node, taints: [], keys: stringsAt(node, 'taints.key') })),
@@ -135,7 +135,7 @@ function findPlacementConflicts(
         selectNodes(other.object, nodes).length === nodes.length,
     )
     if (!holder) continue
-    const message = `${id} cannot be scheduled: ${holder.id} has the host port ${port} on its nodes`
+    const message = `${id} cannot be scheduled: ${holder.id} already uses host port ${port} on every eligible node`
     const next = 'Choose another port, or use a Service in place of `hostPort`.'
     return [{ declared, path, message, next, severity: 'error' }]
   }
@@ -180,13 +180,13 @@ export interface SizedNode extends PlannedNode {
 export interface Demand {
   readonly workload: AnyObject
   readonly requests: Amounts
-  /** The least number that must run. */
+  /** The minimum number of pods that must run. */
   readonly replicas: number
 }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0)
 
-/** As the scheduler counts: a limit stands in for a request, and an init container runs alone unless it is a sidecar. */
+/** As the scheduler counts: a request defaults to the limit; an init container runs alone unless it is a sidecar. */
 function requestOf(pod: unknown, resource: keyof Amounts): number {
   const read = (holder: unknown, bound: string) => fieldAt(holder, ['resources', bound, resource])
   const amountOf = (container: unknown) => parseQuantity(read(container, 'requests') ?? read(container, 'limits')) || 0

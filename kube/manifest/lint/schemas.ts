@@ -7,13 +7,13 @@ import { fieldAt, isMapping } from '../read/parsed.ts'
 import { stringsAt } from '../references.ts'
 import { mappingAt } from './selectors.ts'
 
-/** By the name that `$ref` has, such as `core.v1.PodSpec`. Kinds are also listed as `apps/v1 Deployment`. */
+/** Keyed by the name used in `$ref`, such as `core.v1.PodSpec`. Kinds are also listed as `apps/v1 Deployment`. */
 export type Definitions = Record<string, Schema>
 
 export const schemaFile = (minor: string): URL => new URL(`schemas/${minor}.jsonl`, import.meta.url)
 
 const oneOf = (...values: readonly string[]): Schema => ({ enum: values.slice() })
-/** An empty text stands for the default. */
+/** An enum that also accepts the empty string, which selects the default. */
 const optional = (...values: readonly string[]): Schema => oneOf(...values, '')
 const dnsLabel = {
   pattern: '^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$',

@@ -40,7 +40,7 @@ export interface Address {
   readonly isDataStore: boolean
 }
 
-/** The address in a URL, or in a variable such as `DB_HOST`. It leaves out the login, so findings may quote it. */
+/** The address in a URL, or in a variable such as `DB_HOST`. Credentials are omitted, so findings may quote it. */
 export function readAddress(variable: string, value: unknown, workload: AnyObject): Address | undefined {
   const text = String(value)
   const authority = networkUrl.exec(text)?.[1] ?? (hostVariable.test(variable) ? text : '')
@@ -58,7 +58,7 @@ export function readAddress(variable: string, value: unknown, workload: AnyObjec
 
 type HostReference = Reference & { readonly address: Address }
 
-/** The Services that a workload's environment names. Secrets are not read, because findings quote the names. */
+/** The Services referenced in a workload's environment. Secrets are not read, because findings quote the names. */
 export function listHostReferences(workload: AnyObject, catalog: Catalog): readonly HostReference[] {
   const ownNames = stringsAt(podSpecOf(workload), 'hostname', 'hostAliases.hostnames')
   const variables = containerFields(workload).flatMap(container => [...listVariables(workload, container, catalog)])
@@ -66,7 +66,7 @@ export function listHostReferences(workload: AnyObject, catalog: Catalog): reado
     const address = browserVariable.test(variable) ? undefined : readAddress(variable, value, workload)
     if (!address?.service || ownNames.includes(address.service.name)) return []
     const { service: ref, port } = address
-    // A headless Service leads to every port of its pods.
+    // A headless Service exposes every port of its pods.
     const hasPort = port && fieldAt(catalog.find(ref)?.object, ['spec', 'clusterIP']) !== 'None'
     const holder = { value: hasPort ? { port } : {}, path }
     return { ref, dependence: 'names', path, holder, address } satisfies HostReference
@@ -85,7 +85,7 @@ export const findEarlyHooks = (catalog: Catalog, objects: readonly Declared[]): 
           declared,
           path,
           message: `${declared.id} is a pre-install hook, so it runs before ${service.id} exists`,
-          next: 'If it connects there, it never completes: write `helm.sh/hook: post-install`.',
+          next: 'If the hook connects to that Service, it never completes: write `helm.sh/hook: post-install`.',
           severity: 'warning',
           isResolved: async reader => (await reader.find(ref)) !== undefined,
         } satisfies Finding
@@ -127,7 +127,7 @@ export const mayCreateObjects = ({ ref }: Declared): boolean =>
 /** Labels that controllers add to pods. */
 const controllerLabel = /(statefulset|apps|batch)\.kubernetes\.io\/|job-name/
 
-/** Selectors that match no pod, and Services that lead to no port of their pods. */
+/** Selectors that match no pod, and Services whose target ports their pods do not declare. */
 export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
   const workloads = catalog.objects.filter(({ ref }) => podTemplatePath(ref))
   const indexKeys = ({ ref }: Declared, labels: Mapping) => [
@@ -135,7 +135,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
     ...Object.entries(labels).map(pair => `${ref.namespace} ${pair}`),
   ]
   const index = indexBy(workloads, workload => indexKeys(workload, podLabelsOf(workload.object)))
-  // Operators and kubeadm create pods that no file has.
+  // Operators and kubeadm create pods that no manifest declares.
   const operated = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
   const hasOtherPods = new Set(['kube-system', ...operated.map(({ ref }) => ref.namespace)])
 
@@ -175,7 +175,7 @@ export const selects = (service: Declared, workload: Declared): boolean =>
 
 const stem = (name: string): string => name.replace(/-(service|svc|deployment|deploy)$/, '')
 
-/** A Service may be a leftover, unless an Ingress or a database address leads to it, or its workload has no other. */
+/** A Service is needed if an Ingress or a database address refers to it, or no Service selects its workload. */
 function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Declared[]): boolean {
   const references = [
     ...catalog.ofKind('Ingress').flatMap(({ object }) => listReferences(object)),
@@ -214,7 +214,7 @@ const listDeclaredPorts = (workloads: readonly Declared[]): readonly unknown[] =
     .flatMap(at => workloads.flatMap(({ object }) => fieldsAt(containerFields(object), at)))
     .map(({ value }) => value)
 
-/** A container may listen on ports that it does not declare, so numbers count only if no port of the Service fits. */
+/** A container may listen on undeclared ports, so numeric ports are reported only if no Service port matches. */
 function findUndeclaredPorts(
   declared: Declared,
   selected: readonly Declared[],
@@ -242,7 +242,7 @@ function findUndeclaredPorts(
     {
       declared,
       path: wrong[0].path,
-      message: `${id} leads to the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
+      message: `${id} targets the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
       next: selectsWrongWorkload
         ? adviseToSelect(sameNamed)
         : `Write \`targetPort: ${listDeclaredPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,

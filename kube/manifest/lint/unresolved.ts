@@ -73,7 +73,7 @@ export function findUnresolved(
 /** An Ingress works without its TLS Secret; the listener of a Gateway does not. */
 const hasDefaultCertificate = (path: Use['path']): boolean => path.includes('tls') && !path.includes('certificateRefs')
 
-/** Whether the object that has this reference cannot do its job without the other. */
+/** Whether the object that has this reference cannot work without the referenced object. */
 function isEssential({ declared: { object }, path }: Use): boolean {
   if (path.includes('imagePullSecrets') || hasDefaultCertificate(path)) return false
   if (!podTemplatePath(object)) return !/Binding$|^HorizontalPodAutoscaler$|^ServiceAccount$/.test(object.kind)
@@ -83,7 +83,7 @@ function isEssential({ declared: { object }, path }: Use): boolean {
   return startsPods(object) && (!volume || isMounted || path.includes('persistentVolumeClaim'))
 }
 
-/** A host name may be that of something optional, such as tracing, unless a Service has a name like it. */
+/** A host name may refer to something optional, such as tracing, unless a Service has a similar name. */
 const isRequiredHost = ({ address, ref }: Use, services: readonly Declared[]): boolean =>
   !address || address.isDataStore || services.some(other => other.ref.name.replace(/-(service|svc)$/, '') === ref.name)
 
@@ -101,7 +101,7 @@ const isBuiltInObject = (ref: ObjectRef): boolean =>
     /^ServiceAccount kube-system\/(.*-controller|horizontal-pod-autoscaler|coredns|kube-proxy)$/,
   ].some(pattern => pattern.test(showRef(ref)))
 
-/** The workloads whose ServiceAccount may create objects of a resource, by the resource: `secrets`. */
+/** The workloads whose ServiceAccount may create objects of an API resource, keyed by resource, such as `secrets`. */
 export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Declared[]> {
   const workloads = catalog.objects.filter(({ ref }) => podTemplatePath(ref))
   return indexBy(workloads, workload =>
@@ -114,7 +114,7 @@ export function findCreators(catalog: Catalog): ReadonlyMap<string, readonly Dec
   )
 }
 
-/** Returns a test for objects that a controller or a pod is likely to create. */
+/** Returns a predicate for objects that a controller or a pod is likely to create. */
 function predictCreated(catalog: Catalog): (use: Use) => boolean {
   let creators: ReturnType<typeof findCreators> | undefined
   const custom = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
@@ -196,7 +196,7 @@ function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean):
     suggestion && `Did you mean ${suggestion}? If not:`,
     isApp && ref.kind in entryFields
       ? `Supply it ${showEntryLine(use, declared)}`
-      : `Add a manifest for it, or name ${choice}.`,
+      : `Add a manifest for it, or refer to ${choice}.`,
   ]
     .filter(Boolean)
     .join(' ')
@@ -211,7 +211,7 @@ function findMissingParts(
 ): readonly Finding[] {
   const { object, ref } = target
   const isService = ref.kind === 'Service'
-  // Kubernetes fills in a token, and an external name answers on any port.
+  // Kubernetes fills in a token, and an ExternalName Service accepts any port.
   if (object.type === 'kubernetes.io/service-account-token' || fieldAt(object, ['spec', 'externalName'])) return []
   const present = isService
     ? [...valuesAt(object, 'spec.ports.port'), ...valuesAt(object, 'spec.ports.name')].map(String)

@@ -15,7 +15,7 @@ import type { Definitions } from './schemas.ts'
 import { mappingAt, matches } from './selectors.ts'
 import { podLabelsOf } from './services.ts'
 
-/** `fault` continues a sentence whose subject is the field. A doubtful one depends on the cluster's settings or defaults. */
+/** `fault` follows the field's path in the message. A `doubtful` violation depends on cluster settings or defaults. */
 type Violation = readonly [path: FieldPath, fault: string, next: string, certainty?: 'doubtful']
 
 export function findInvalidFields(
@@ -27,7 +27,7 @@ export function findInvalidFields(
   const { object, id } = declared
   const { errors } = validate(object, schema, '7', definitions, false)
   const problems = errors.flatMap(error => explain(error, object, path => schemaAt(schema, path, definitions)))
-  // A misspelled or misplaced field would break the rules, too.
+  // A misspelled or misplaced field would also fail the checks below.
   if (problems.length === 0)
     problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object, serviceSubnet) ?? []))
   return problems.map(([path, fault, next, certainty]) => ({
@@ -163,7 +163,7 @@ function* checkPod(workload: AnyObject): Iterable<Violation> {
         yield [
           mount.path,
           'names no volume of the pod',
-          `Add ${mount.value} to \`volumes\`${volumes.length > 0 ? `, or name one of: ${volumes.join(', ')}` : ''}.`,
+          `Add ${mount.value} to \`volumes\`${volumes.length > 0 ? `, or use one of: ${volumes.join(', ')}` : ''}.`,
         ]
     for (const variable of fieldsAt([container], 'env'))
       if (fieldAt(variable.value, ['value']) && fieldAt(variable.value, ['valueFrom']))
@@ -180,7 +180,7 @@ function* checkPod(workload: AnyObject): Iterable<Violation> {
         fieldsAt([container], `${probe}Probe.${action}.port`),
       ))
         if (typeof port.value === 'string' && !stringsAt(value, 'ports.name').includes(port.value))
-          yield [port.path, 'names no port of the container', "Write the port's number, without quotes.", 'doubtful']
+          yield [port.path, 'matches no container port name', "Write the port's number, without quotes.", 'doubtful']
   }
   if (workload.kind === 'Pod') return
   const policies = workload.kind.endsWith('Job') ? ['OnFailure', 'Never'] : ['Always']
@@ -228,7 +228,7 @@ const rules: Readonly<Record<string, (object: AnyObject, serviceSubnet: string) 
     const { type, clusterIP, clusterIPs } = mappingAt(service, 'spec')
     if (ports.length === 0 && type !== 'ExternalName' && clusterIP !== 'None' && !clusterIPs)
       yield [['spec', 'ports'], 'is missing', 'Add `ports: [{ port: NUMBER }]`, or `clusterIP: None`.']
-    // A Service that was exported from another cluster has an address of that one.
+    // A Service that was exported from another cluster keeps its ClusterIP from that cluster.
     if (isIPv4(String(clusterIP)) && !overlaps(`${clusterIP}/32`, serviceSubnet))
       yield [
         ['spec', 'clusterIP'],

@@ -86,7 +86,7 @@ function* findForwardReferences(scope: Scope): Iterable<VariableFinding> {
     cause: `${declared.id} ${container.path}`,
     declared,
     path: [...first.path, 'value'],
-    message: `${declared.id} has the text ${later.map(name => `$(${name})`).join(', ')} in ${early.map(({ variable }) => variable).join(', ')}: Kubernetes replaces only variables that are defined earlier`,
+    message: `${declared.id} has the unexpanded text ${later.map(name => `$(${name})`).join(', ')} in ${early.map(({ variable }) => variable).join(', ')}: Kubernetes replaces only variables that are defined earlier`,
     next: `Move ${later.join(', ')} above ${first.variable}.`,
     severity: 'error',
   }
@@ -110,7 +110,7 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
   })
   const variable = `${name.toUpperCase().replace('-', '_')}_PORT`
   const hasAddress = service && fieldAt(service.object, ['spec', 'clusterIP']) !== 'None'
-  // A command of its own may unset the variable.
+  // A custom command may unset the variable.
   if (!hasAddress || variables.has(variable) || stringsAt(container.value, 'command', 'args').length > 0) return
   yield {
     cause: `${declared.id} ${variable}`,
@@ -159,10 +159,10 @@ function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
     if (catalog.ofKind('Service').some(({ object }) => fieldAt(object, ['spec', 'clusterIP']) === host)) continue
     yield {
       ...finding,
-      message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service asks for that address`,
+      message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service declares that clusterIP`,
       next: `Write the Service's name. For a machine outside the lab: \`vars: { service-network: { except: [${host}] } }\``,
       severity: 'error',
-      // The address of the Service `kubernetes` shows whether the cluster has got another range.
+      // The address of the Service `kubernetes` shows whether the cluster uses a different Service range.
       isResolved: async reader =>
         (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(({ metadata: { namespace, name }, spec }) => {
           const address = fieldAt(spec, ['clusterIP'])

@@ -62,7 +62,7 @@ export function findVolumeProblems(
     startsPods(user.object) &&
     !['storageclasses', '*'].some(name => findCreators(catalog).has(name))
 
-  /** Binds the claim, or that of each replica, to the smallest volume that fits. */
+  /** Binds the claim, or each replica's claim, to the smallest volume that fits. */
   function bind(declared: Declared, claim: Field): readonly Finding[] {
     const spec = fieldAt(claim.value, ['spec'])
     const isTemplate = claim.path.length > 0
@@ -168,11 +168,11 @@ function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, us
     {
       declared,
       path: [...path, type],
-      message: `${user.id} cannot start: its volume is a cloud's (${driver ?? type}), and the lab has no driver for that`,
+      message: `${user.id} cannot start: it uses a cloud volume (${driver ?? type}), and the lab has no driver for it`,
       next:
         declared === user
           ? 'Mount a PersistentVolumeClaim in its place.'
-          : `Remove this PersistentVolume, and any \`volumeName\` or empty \`storageClassName\` of its claim: the lab then provides one.`,
+          : `Remove this PersistentVolume, and any \`volumeName\` or empty \`storageClassName\` of its claim: the lab then provisions a volume.`,
       severity: errorIf(startsPods(user.object)),
       isResolved: async reader =>
         (await reader.list({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver' })).length > 0,

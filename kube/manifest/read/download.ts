@@ -9,16 +9,16 @@ import { cacheFile, type Progress } from './renderers.ts'
 
 export const isUrl = (source: string): boolean => /^https?:\/\//.test(source)
 
-/** Without its login and its query, which may be secret. */
+/** The URL without its credentials and query, which may be secret. */
 export const showUrl = (url: string): string => url.replace(/\/\/[^/]*@/, '//').replace(/[?#].*/, '')
 
 export const sha256Of = (content: string | Buffer): string => createHash('sha256').update(content).digest('hex')
 
-/** Returns the path of the file in the cache. Only a file with the pinned checksum gets there. */
+/** Returns the path of the file in the cache. Only a file with the pinned checksum is cached. */
 export function fetchManifest(source: string, progress?: Progress): Promise<string> {
   const [, url = '', pinned] = /^([^#]*)(?:#sha256=(.+))?/.exec(source) ?? []
   const place = showUrl(url)
-  // By the checksum alone, a new URL beside the old checksum would get the old file.
+  // The cache key includes the URL: otherwise a new URL with the old checksum would get the old file.
   const name = `manifests/${sha256Of(source).slice(0, 16)}-${basename(place)
     .replace(/[^\w.-]/g, '_')
     .slice(-80)}`
@@ -28,9 +28,9 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
     if (/^\s*<(!doctype|html|head|body|\?xml|!--)/i.test(content.toString('utf8', 0, 1024)))
       throw usageError({
         code: 'manifest-invalid',
-        message: 'The URL gives a web page, not manifests',
+        message: 'The URL returns a web page, not manifests',
         place,
-        next: "Use the file's own address: on GitHub, that of its Raw button or of a release asset. If a login page has answered, sign in to the network.",
+        next: "Use the file's direct URL: on GitHub, its Raw link or a release asset. If the page is a captive portal, sign in to the network.",
       })
     const actual = sha256Of(content)
     if (!pinned)
@@ -43,7 +43,7 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
     if (actual !== pinned.toLowerCase())
       throw usageError({
         code: 'package-altered',
-        message: 'The download does not have the checksum of its URL',
+        message: 'The download does not match the checksum in its URL',
         place,
         cause: `It has ${actual}, not ${pinned}.`,
         next: 'If you changed the version, write the new checksum. Otherwise the file has changed: use the URL of a fixed release.',

@@ -51,7 +51,7 @@ export function readText(path: string): string {
   return text
 }
 
-/** Says what a file is if it is clearly no manifest. A damaged manifest must not pass: its objects would be pruned. */
+/** Describes a file that is clearly not a manifest. A damaged manifest must not match: its objects would be pruned. */
 function describeOtherFile(text: string): string | undefined {
   const keys = findTopLevelKeys(text)
   const has = (key: string): boolean => keys.has(key)
@@ -118,7 +118,7 @@ export function listFolder(root: string, skipped = /^(\.|node_modules$)/): reado
         code: 'manifest-folder',
         message: `The folder has more than ${limits.folderEntries} entries`,
         place: showPath(root),
-        next: 'Name the subfolder that holds the manifests, under `manifests:`.',
+        next: 'Set `manifests:` to the subfolder that holds the manifests.',
       })
     return entries.sort(byName).flatMap((entry): readonly Entry[] => {
       const path = join(folder, entry.name)
@@ -138,7 +138,7 @@ export const ignoredFolders = /^(\.|(node_modules|vendor|venv)$)/
 export const manifestFilesIn = (folder: string, skipped?: RegExp): readonly string[] =>
   listFolder(folder, skipped).flatMap(({ type, path }) => (type === 'file' ? [path] : []))
 
-/** The local kustomizations that one builds on, directly or not. Its mistakes are left for kustomize to report. */
+/** The local kustomizations that `folder` builds on, directly or not. Mistakes are left for kustomize to report. */
 export function findBases(folder: string): readonly string[] {
   const folders = new Set([folder])
   for (const current of folders) {

@@ -113,7 +113,7 @@ function keepWords(text: string, other: string, live: string): string {
   let result = ''
   let rest = live
   for (const before of fixed.slice(0, -1)) {
-    // The longest context that occurs counts: all text since the last word, or else the last line of it.
+    // Prefer the longer context: all text since the previous generated word, or else that text's last line.
     const contexts = [before, before.slice(before.trimEnd().lastIndexOf('\n') + 1)]
     const match = contexts
       .map(context => new RegExp(`^${escapeRegExp(context)}(${word})`, 'm').exec(rest))

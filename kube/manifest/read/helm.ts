@@ -32,10 +32,10 @@ interface ChartReference {
 export interface ChartSource extends ChartReference {
   readonly release: string
   readonly namespace?: string | undefined
-  /** For `.Capabilities`. Default: this release's. */
+  /** For `.Capabilities`. Defaults to the version that andamio pins. */
   readonly kubernetesVersion?: string | undefined
   readonly valuesFiles?: readonly string[] | undefined
-  /** These override the files. */
+  /** These override `valuesFiles`. */
   readonly values?: Readonly<Record<string, unknown>> | undefined
 }
 
@@ -70,7 +70,7 @@ function requirePinned({ chart, repository, version = '' }: ChartReference): voi
     code: 'manifest-render',
     message: `The chart ${chart} needs a repository and an exact version`,
     place: chart,
-    next: 'Give it `repository:` (or an oci:// address) and a `version:` such as 1.2.3, so that every run installs the same.',
+    next: 'Give it `repository:` (or an oci:// address) and a `version:` such as 1.2.3, so that runs are reproducible.',
   })
 }
 
@@ -193,7 +193,7 @@ function parseChartOutput(text: string, place: string): ParsedManifests {
   return mergeParsed([{ mistakes, notes }, ...objects.map(classifyHook)])
 }
 
-/** The cluster is to equal a fresh install, so only the hooks of an install count. */
+/** The cluster must match a fresh install, so only pre-install and post-install hooks are kept. */
 function classifyHook(read: ParsedObject): Partial<ParsedManifests> {
   const { name, annotations } = read.object.metadata
   const events = annotations?.['helm.sh/hook']

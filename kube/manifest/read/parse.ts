@@ -95,7 +95,7 @@ function readDocument(document: Document.Parsed, source: Source): ParsedManifest
   function collect(value: Json, path: FieldPath): void {
     const offset = findOffset(document, path)
     if (isMapping(value) && isToolConfiguration(value as AnyObject)) {
-      note(offset, `Skipped: ${value.kind} of ${value.apiVersion} configures a tool, and is no object of a cluster`)
+      note(offset, `Skipped: ${value.kind} of ${value.apiVersion} configures a tool, and is not a cluster object`)
     } else if (isList(value) && !(source.system && fieldAt(value, ['metadata', 'name']))) {
       for (const [index, item] of listItems(value).entries()) collect(item, [...path, 'items', index])
     } else {
@@ -146,7 +146,7 @@ function listItems({ apiVersion = null, kind, items }: Mapping): readonly Json[]
 export const hashSuffix = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 5)
 
-/** The API server would choose another name at each run. */
+/** Derives a stable name from `generateName`; the API server would choose a different name on each run. */
 function addGeneratedName(value: Json): Json {
   if (!isMapping(value) || !isMapping(value.metadata)) return value
   const { name, generateName } = value.metadata

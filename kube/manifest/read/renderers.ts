@@ -120,7 +120,7 @@ async function hasVersion(program: string, args: readonly string[], major: RegEx
   return Number(major.exec(stdout)?.[1]) >= minimum
 }
 
-/** The operator's own program if it is recent enough, or else the pinned release. kubectl has kustomize built in. */
+/** The user's installed program if it is recent enough, or else the pinned release. kubectl has kustomize built in. */
 export async function findRenderer(name: Renderer, progress?: Progress): Promise<string> {
   const { minimumMajor } = renderers[name]
   if (await hasVersion(name, ['version'], /(\d+)\.\d+/, minimumMajor)) return name
@@ -159,7 +159,7 @@ const networkAdvice =
 
 function adviseOn(stderr: string): string {
   if (/security; file .* is not in or below/.test(stderr))
-    return "If it may read files above its folder, add `loadRestrictor: LoadRestrictionsNone` to the app's entry."
+    return "To allow files outside the folder, add `loadRestrictor: LoadRestrictionsNone` to the app's entry."
   return networkError.test(stderr) ? networkAdvice : 'Correct the files or the values, and run the command again.'
 }
 

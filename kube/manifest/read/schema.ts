@@ -3,7 +3,7 @@ import { builtInKind, builtInKinds, isCustom } from '../../api/kinds.ts'
 import type { AnyObject, KindRef } from '../../api/objects.ts'
 import type { FieldPath } from './parsed.ts'
 
-/** From kubernetes.io/docs/reference/using-api/deprecation-guide. The first row that matches counts. */
+/** From kubernetes.io/docs/reference/using-api/deprecation-guide. The first row that matches wins. */
 const removals: readonly (readonly [apiVersionAndKind: RegExp, release: string, successor?: string])[] = [
   [/^(extensions|policy)\/v1beta1 PodSecurityPolicy$/, '1.25'],
   [/^(extensions|networking\.k8s\.io)\/v1beta1 Ingress(Class)?$/, '1.22', 'networking.k8s.io/v1'],
@@ -64,7 +64,7 @@ const toSet = (text: string): ReadonlySet<unknown> => new Set(text.trim().split(
 const textMaps = toSet(`
   annotations binaryData data labels matchLabels nodeSelector options parameters selector stringData volumeAttributes`)
 
-/** The boolean fields that manifests set in those groups. */
+/** The boolean fields that manifests set in the built-in API groups. */
 const booleanFields = toSet(`
   allocateLoadBalancerNodePorts allowPrivilegeEscalation allowVolumeExpansion attachRequired
   automountServiceAccountToken blockOwnerDeletion chapAuthDiscovery chapAuthSession controller deprecated
@@ -85,7 +85,7 @@ export function isTextField(path: FieldPath): boolean {
   return textMaps.has(parent) || parent === 'args' || parent === 'command' || (grandparent === 'env' && key === 'value')
 }
 
-/** The usual kinds whose names are DNS names. Those of RBAC, for one, allow more. */
+/** The usual kinds whose names are DNS names. RBAC kinds, for example, allow more characters. */
 const kindsWithDnsNames = toSet(`
   ConfigMap CronJob DaemonSet Deployment Ingress Job Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim Pod
   ReplicaSet Secret Service ServiceAccount StatefulSet StorageClass`)

@@ -19,7 +19,7 @@ import { findRenderer, type Progress, parseRendered, runRenderer } from './rende
 
 interface Kustomize {
   readonly progress: Progress | undefined
-  /** The value of its flag `--load-restrictor`. */
+  /** The value of kustomize's flag `--load-restrictor`. */
   readonly loadRestrictor: string | undefined
 }
 
@@ -52,7 +52,7 @@ async function readPath(path: string, kustomize: Kustomize): Promise<ParsedManif
     code: 'manifest-folder',
     message: 'This folder is a Helm chart',
     place: showPath(path),
-    next: 'Name it under `chart:` in place of `manifests:`.',
+    next: 'Put its path under `chart:` instead of `manifests:`.',
   })
 }
 

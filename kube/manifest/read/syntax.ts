@@ -63,11 +63,11 @@ const hiddenCauses = [
   [
     /\{\{(?<=^[ -]*(?:[\w./-]+: +)?..)/m,
     '{{ }} belongs to a template, which must be rendered first',
-    'For a Helm chart, name the folder of its Chart.yaml under `chart:`. If this is text, put it in quotes.',
+    'For a Helm chart, set `chart:` to the folder of its Chart.yaml. If this is text, put it in quotes.',
   ],
 ] as const
 
-/** Looks for such a cause in a document. Block scalars are left out, because they may hold any text. */
+/** Looks for one of `hiddenCauses` in a document. Block scalars are left out, because they may hold any text. */
 export function findHiddenCause(file: string, { range: [start, , end] }: Document.Parsed): TextError | undefined {
   const blockScalar = /^( *)\S.* [|>][-+]?\n(?:\1 .*\n|\n)+/gm
   const text = file.slice(start, end).replace(blockScalar, block => '\n'.repeat(block.length))
@@ -86,8 +86,8 @@ export function joinJsonStream(text: string): string | undefined {
 }
 
 /**
- * Between quotes or brackets, go-yaml ignores indentation, which the specification requires. Adds it: that changes
- * neither values nor line numbers.
+ * Between quotes or brackets, go-yaml ignores indentation, which the specification requires. Adds the indentation,
+ * which changes neither values nor line numbers.
  */
 export function indentFlowNodes(text: string): string {
   let result = ''

@@ -86,7 +86,7 @@ export function toJson(root: ParsedNode | null, { keepsText, note }: Conversion)
     return value
   }
 
-  /** The last value of a key counts, even if it comes from a merge key. */
+  /** The last value of a key wins, even if it comes from a merge key. */
   function convertMap({ items }: YAMLMap.Parsed, depth: number): Mapping {
     const entries: [string, Json][] = []
     const seen = new Set<string>()
@@ -99,7 +99,7 @@ export function toJson(root: ParsedNode | null, { keepsText, note }: Conversion)
         continue
       }
       const name = convertKey(key, depth)
-      if (seen.has(name)) note(key.range[0], `The key ${name} is repeated; its last value counts`)
+      if (seen.has(name)) note(key.range[0], `The key ${name} is repeated; its last value is used`)
       seen.add(name)
       keys.push(name)
       entries.push([name, convert(value, depth)])
