@@ -23,8 +23,8 @@ export function parsePackages(text: string): readonly OfferedPackage[] {
 }
 
 /**
- * Reads the list in a folder of a repository, compressed if available. It is only used to choose a version: apt on the
- * hosts checks its signature and installs from it.
+ * Downloads the `Packages` index in a repository folder, compressed if available. It is only used to choose a version:
+ * apt on the hosts checks its signature and installs from it.
  */
 export async function fetchPackages(folder: string, signal: AbortSignal): Promise<readonly OfferedPackage[]> {
   const compressed = await fetchFile(`${folder}/Packages.gz`, signal)
@@ -37,7 +37,7 @@ export async function fetchPackages(folder: string, signal: AbortSignal): Promis
 
 const unzip = promisify<Buffer, Buffer>(gunzip)
 
-/** Undefined if the server does not have it. */
+/** Undefined if the server does not have the file. */
 async function fetchFile(url: string, signal: AbortSignal): Promise<Buffer | undefined> {
   const { ok, status, body } = await httpGet(url, signal)
   if (status === 404) return undefined

@@ -1,4 +1,4 @@
-// What the nodes have installed from upstream. If that is all they need, a run does not ask upstream.
+// What the nodes have installed from upstream. If that is all they need, a run does not contact upstream.
 import type { Reach } from '../engine/resource/probe.ts'
 import { type Answer, present, unknown } from '../engine/resource/resource.ts'
 import { dpkgProbe, type PackagesState } from '../engine/resources/dpkg-probe.ts'
@@ -10,7 +10,7 @@ import { minorOf, versions } from './versions.ts'
 
 export interface Installed {
   readonly packages: PackagesState
-  /** Empty if the node lacks one. */
+  /** apt signing keys; an empty string for a key that the node lacks. */
   readonly keys: Readonly<Record<Vendor, string>>
 }
 
@@ -42,7 +42,10 @@ export async function readInstalled(reach: Pick<Reach, 'readOn'>, host: string):
   return present({ packages: packages.state, keys: { kubernetes: keyOf('kubernetes'), docker: keyOf('docker') } })
 }
 
-/** Upstream with the nodes' own keys. Undefined unless each has all its packages, and the same pinned keys. */
+/**
+ * The upstream source, with the signing keys read from the nodes. Undefined unless every node has all packages and the
+ * same pinned keys.
+ */
 export function findInstalledSource(
   nodes: readonly Answer<Installed>[],
   origins: Origins,

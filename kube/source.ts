@@ -17,9 +17,9 @@ export interface AptOrigin {
   readonly fingerprint: string
 }
 
-/** Another registry for the images of an upstream name. */
+/** A mirror of an upstream registry. */
 export interface RegistryMirror {
-  /** `https://10.77.0.1:5000`, or with the path of that name: `https://10.77.0.1:5000/v2/ghcr.io`. */
+  /** `https://10.77.0.1:5000`, or with a path for the upstream registry: `https://10.77.0.1:5000/v2/ghcr.io`. */
   readonly url: string
   /** PEM of the CA that signed its TLS certificate. */
   readonly ca: string
@@ -38,7 +38,7 @@ export interface Source {
   readonly mirrors: Readonly<Record<string, RegistryMirror>>
   /** Mirror only: .deb files on this machine, for a release of Debian. */
   readonly listHaproxyPackages?: (codename: string) => Promise<readonly string[]>
-  /** Mirror only: where this machine has the program, once it is built. */
+  /** Mirror only: the path of crictl on this machine, once it is built. */
   readonly crictlPath?: string
 }
 
@@ -68,18 +68,18 @@ export const kubernetesVars = {
   },
 }
 
-/** The version of Kubernetes that the inventory names, if any. */
+/** The version of Kubernetes pinned in the inventory, if any. */
 export function pinnedVersion({ lab }: Pick<RoleView, 'lab'>): string | undefined {
   const [host] = lab.hostsOf(controlPlaneGroup)
   // YAML reads 1.37 as a number, and roles are evaluated before that is reported.
   return (host && String(lab.varsOf(host, kubernetesVars).version)) || undefined
 }
 
-/** With upstream and without a pin, only its minor is certain. */
+/** The pinned or default Kubernetes version. With upstream and no pin, the installed patch may differ. */
 export const desiredVersion = (view: Pick<RoleView, 'lab'>): string =>
   pinnedVersion(view) ?? versions.kubernetes.version
 
-/** The version that a host gets. The mirror has one of each; upstream may have newer patches. */
+/** The version that a host gets. The mirror has one version per product; upstream may have newer patches. */
 export function versionOf(view: RoleView, product: keyof PackageVersions): Eventual<string> {
   const pinned = product === 'kubernetes' && pinnedVersion(view)
   if (pinned) return pinned
@@ -102,7 +102,7 @@ export function kubernetesImage(view: RoleView, name: keyof ReturnType<typeof ku
   })
 }
 
-/** A package in that version. With upstream, an installed patch of the same minor is kept. */
+/** A package in the version from `versionOf`. With upstream, an installed patch of the same minor is kept. */
 export function packageOf(view: RoleView, product: keyof PackageVersions, name: string): AptPackage {
   const version = versionOf(view, product)
   if (!(version instanceof Late)) return { name, version: `${version}-*` }

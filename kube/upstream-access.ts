@@ -12,7 +12,7 @@ import type { RoleView } from '../engine/play/role.ts'
 import type { PullSettings } from './registry/inspect.ts'
 import { upstreamVars } from './upstream.ts'
 
-/** On a host: the variables of containerd and of builds, in a form that both sh and systemd read. */
+/** Each host's environment file for containerd and builds, in a format that both sh and systemd read. */
 export const hostEnvironment = '/etc/andamio/upstream.env'
 
 const matching = (pattern: RegExp, what: string) =>
@@ -39,7 +39,7 @@ export const accessFields = {
   proxy: strictObject('expected { url: http://HOST:PORT }', {
     url: serverUrl(/^https?:\/\/[\w.:[\]-]+\/?$/, 'http://proxy.example.edu:3128').refine(
       url => !isLoopback(new URL(url)),
-      { error: 'is a loopback address, which on a host means that host' },
+      { error: 'is a loopback address, so each host would connect to itself' },
     ),
     noProxy: listOf('names', matching(/^[\w.:/-]+$/, 'a host, a .domain or a network')).optional(),
     ...credentials,
@@ -90,7 +90,7 @@ export function readAccess(view: RoleView): UpstreamAccess {
   }
 }
 
-/** Has the passwords masked in all output, also by commands that do not use them: builds and logs may show them. */
+/** Masks the passwords in all output, even for commands that do not use them: builds and logs may show them. */
 export function maskPasswords({ hosts }: Pick<LabHosts, 'hosts'>): void {
   const files = hosts.flatMap(({ vars }) => {
     const { proxy, registries = {} } = accessSchema.safeParse({ ...upstreamVars, ...vars.upstream }).data ?? {}
@@ -100,7 +100,7 @@ export function maskPasswords({ hosts }: Pick<LabHosts, 'hosts'>): void {
     try {
       secretFile(file).reveal()
     } catch {
-      // The commands that need the file report it.
+      // The commands that need the file report the error.
     }
   }
 }

@@ -80,7 +80,7 @@ async function findRenewedKey(expired: string, url: string, fingerprint: string,
       found.abort()
       return key
     } catch (error) {
-      const context = `the key has expired, and its extension may be at ${later}: `
+      const context = `the key has expired, and a renewed key may be at ${later}: `
       return error instanceof KeyNotFound ? error : new KeyUnreadable(later, error, context)
     }
   }
@@ -100,7 +100,7 @@ async function findRenewedKey(expired: string, url: string, fingerprint: string,
 const signatureTag = 2
 
 /**
- * One key with the self-signatures of both, as `gpg --import` would keep them. A renewal replaces the self-signature.
+ * Merges the self-signatures of two copies of a key, like `gpg --import`. A renewal replaces the self-signature.
  * gpgv needs the new one; sqv, which apt uses in Debian 13, needs the one from the time when a list was signed.
  */
 function mergeKeys(earlier: string, later: string): string {

@@ -9,7 +9,7 @@ import type { AptOrigin, PackageVersions, Source } from './source.ts'
 import { type KeyUnreadable, readKey } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
-/** A repository's server whose key must still be read. */
+/** An apt repository whose signing key has not been downloaded yet. */
 export interface KeyedOrigin {
   readonly url: string
   readonly keyUrl: string
@@ -62,7 +62,7 @@ export function originsFrom(given: Partial<Record<string, Json>> = {}): Origins 
 
 /** Alternatives for a lab that cannot reach upstream. */
 export interface UpstreamAlternatives {
-  /** Its hosts can install from a mirror on this machine. */
+  /** The lab's hosts can install from a mirror on this machine. */
   readonly mirror: boolean
 }
 
@@ -105,11 +105,11 @@ function unreadableKeysError(failed: readonly KeyFailure[], { mirror }: Upstream
     cause: [...new Set(failed.map(({ error }) => error.message))].join('; '),
     next: mirror
       ? `${advice} Or use an inventory with \`source: mirror\`, which needs no internet.`
-      : `${advice} If only a copy of it is reachable, set that: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
+      : `${advice} If only a copy of the repository is reachable, set its URLs: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
   })
 }
 
-/** Repositories have separate packages for each of these. */
+/** An architecture and OS release. Repositories have separate packages for each platform. */
 export type Platform = Pick<HostFacts, 'arch'> & { readonly os: Pick<HostFacts['os'], 'id' | 'codename'> }
 
 /** Package lists of upstream today, and those that could not be read. */
@@ -142,12 +142,12 @@ export async function fetchPackageLists(
       try {
         return await fetchPackages(`${base}/${folder}`, signal)
       } catch (error) {
-        // A list that is too slow counts as unread.
+        // A list whose download times out counts as unread.
         if (signal.reason?.name !== 'TimeoutError') signal.throwIfAborted()
         causes.push(explainRequestError(error).cause)
       }
     }
-    unread.push(`${folder} (${causes[0] ?? 'the inventory names only the address of a key'})`)
+    unread.push(`${folder} (${causes[0] ?? 'the inventory sets only a key URL'})`)
     return undefined
   }
   const folders = [...new Set(platforms.map(dockerFolder))]
@@ -166,8 +166,8 @@ export async function fetchPackageLists(
 
 /**
  * URL where this machine reads a repository's lists: the one in the inventory, else the folder of the key. Hosts may
- * resolve upstream's name to another server, so if only another key is set, with an unknown layout around it, no server
- * is used: upstream itself may be unreachable from here, or have other packages than the hosts see.
+ * resolve upstream's name to another server, so if only the key URL is overridden, and its path has an unknown layout,
+ * no server is used: upstream itself may be unreachable from here, or have other packages than the hosts see.
  */
 function baseUrlsOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, below: RegExp): readonly string[] {
   const besideKey = below.test(keyUrl) ? [keyUrl.replace(below, '')] : []

@@ -1,5 +1,5 @@
 /**
- * All versions that a lab is built from, with the end of their support, and the versions that they need of each other.
+ * All versions that a lab is built from, with the end of their support, and their compatibility.
  * Roles, the mirror and `up`'s end-of-life warning read only this file. The mirror builds exactly these. With `source:
  * upstream`, Kubernetes, containerd and the CNI plugins are the newest patches of these minors that upstream offers
  * (upstream.ts). An inventory may pin another version of Kubernetes.
@@ -48,7 +48,7 @@ interface KubernetesMinor {
   /** The versions that its kubeadm uses by default. */
   readonly etcd: string
   readonly coredns: string
-  /** Several members of etcd must all have this patch before their rolling upgrade (etcd's upgrade guide). */
+  /** With several etcd members, all must run this patch before the rolling upgrade (etcd's upgrade guide). */
   readonly etcdBefore?: string
   /** Patches that the mirror can build. */
   readonly patches: readonly string[]
@@ -89,8 +89,8 @@ export const images = {
 } as const
 
 /**
- * Flannel 0.28.4 panics, and restarts, if its link is deleted (flannel-io/flannel#2433). The mirror keeps that version, so
- * that labs and archives of earlier releases need no compiler.
+ * Flannel 0.28.4 panics, and restarts, if its network interface is deleted (flannel-io/flannel#2433). The mirror keeps
+ * that version, so that labs and archives of earlier releases need no compiler.
  */
 export const upstreamFlannel = '0.28.5'
 
@@ -131,7 +131,7 @@ const otherProducts = ({ provider, source, kubernetes }: LabProducts): readonly 
   ...(provider === 'local' || provider === 'docker' ? (['debian'] as const) : []),
 ]
 
-/** For what the lab runs, from 60 days before the end of its support: one line for Kubernetes, one for all else. */
+/** Warns from 60 days before a product's support ends: one line for Kubernetes, one for the lab's other products. */
 export function endOfLifeWarnings(now: Date, lab: LabProducts): readonly string[] {
   const daysLeft = ({ supportEnds }: Product): number => (Date.parse(supportEnds) + day - now.getTime()) / day
   const isNearEndOfLife = (product: Product): boolean => daysLeft(product) <= warningDays

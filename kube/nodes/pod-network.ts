@@ -1,4 +1,4 @@
-/** Addresses of pods. kubeadm gives each node a part of it, and Flannel must use the same. */
+/** The pod CIDR. kubeadm gives each node a part of it, and Flannel must use the same CIDR. */
 export const podSubnet = '10.244.0.0/16'
 /** Each node gets a /24, the default of kube-controller-manager (`--node-cidr-mask-size-ipv4`). */
 export const maxNodes = 256
@@ -13,7 +13,7 @@ done
 rm -rf /run/flannel /var/lib/cni /etc/cni/net.d/10-flannel.conflist`
 
 /**
- * Rules for systemd-tmpfiles. The plugins do not sync their records, so a power failure leaves those of new pods empty.
+ * Rules for systemd-tmpfiles. CNI plugins do not fsync, so a power failure leaves the state files of new pods empty.
  * Flannel then fails to remove the pod's old network, for ever, and the pod neither starts nor ends.
  */
 export const cniCleanupRules = `# No pod's network survives a boot, so its records are removed.

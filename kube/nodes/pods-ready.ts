@@ -18,7 +18,7 @@ interface PodsReadyOptions {
   readonly limitSeconds?: number
 }
 
-/** Number of ready pods, and the reasons of the others. */
+/** Number of ready pods, and why each other pod is not ready. */
 type Pods = { readonly ready: number; readonly trouble: readonly string[] }
 
 /** Waits until pods are ready, and reports which are not and why: an image that cannot be pulled, a failing probe. */
@@ -58,7 +58,7 @@ export function podsReady(options: PodsReadyOptions): Resource<Pods, ClusterWrit
         const found = summarize(pods)
         if (isSatisfied(found)) return true
         const problems = await diagnosePods(on, pods)
-        return problems.length > 0 ? problems.join('; ') : `${found.ready} of ${atLeast} pods are there`
+        return problems.length > 0 ? problems.join('; ') : `${found.ready} of ${atLeast} pods exist`
       })
     },
   }
@@ -68,7 +68,7 @@ export function podsReady(options: PodsReadyOptions): Resource<Pods, ClusterWrit
 const maxMessageLength = 240
 
 /**
- * Reasons why pods are not ready, one text each. For a container that ended with an error it has the last line of its log.
+ * Reasons why pods are not ready, one per pod. A failed container's reason includes its last log line.
  * If the containers have no reason, the last warning about the pod is used: a missing network or volume, a failing probe.
  * This takes another request for each of those pods, so use it for waits and not for probes.
  */

@@ -9,7 +9,7 @@ import { controlPlaneGroup } from '../api/cluster.ts'
 /** kubeadm's default. */
 export const defaultServiceSubnet: Cidr = '10.96.0.0/12'
 
-/** Name and variables of the role that keeps packets to Services on their node. */
+/** Name and variables of the role that stops packets for Service IPs from leaving a node. */
 export const serviceNetworkVars = {
   name: 'service-network',
   vars: {
@@ -22,13 +22,13 @@ export const serviceNetworkVars = {
 
 export const serviceSubnetFact = defineFact<Cidr>('service subnet')
 
-/** The range that the inventory names, if any. */
+/** The Service CIDR set in the inventory, if any. */
 export function pinnedServiceSubnet({ lab }: Pick<RoleView, 'lab'>): Cidr | undefined {
   const [host] = lab.hostsOf(controlPlaneGroup)
   return (host && String(lab.varsOf(host, serviceNetworkVars).subnet)) || undefined
 }
 
-/** Without the step `surveyControlPlane`, only the inventory can name another range than the default. */
+/** Without the step `surveyControlPlane`, only the inventory can override the default range. */
 export function serviceSubnetOf({ lab }: Pick<RoleView, 'lab'>): Cidr {
   const known = lab.fact(serviceSubnetFact).value ?? pinnedServiceSubnet({ lab })
   if (known) return known
@@ -40,8 +40,8 @@ export function serviceSubnetOf({ lab }: Pick<RoleView, 'lab'>): Cidr {
   throw usageError({
     code: 'network-overlap',
     message: `The default Service range ${defaultServiceSubnet} contains ${inside}`,
-    cause: 'This playbook does not read which range the cluster has.',
-    next: 'Name the range in vars: { service-network: { subnet } }, or begin the playbook with phases.surveyLab().',
+    cause: 'This playbook does not read the Service range from the cluster.',
+    next: 'Set the range in vars: { service-network: { subnet } }, or begin the playbook with phases.surveyLab().',
   })
 }
 

@@ -26,7 +26,7 @@ export interface NodesWriter extends NodesReader {
    * `rollout-stopped` for all that follow.
    */
   runSerially<T>(host: string, change: () => Promise<T>): Promise<T>
-  /** Does `work` only the first time that the run asks for this name. */
+  /** Runs `work` once per name and run; later calls share its result. */
   once(name: string, work: () => Promise<unknown>): Promise<unknown>
 }
 
@@ -106,17 +106,20 @@ const rolloutStopped = (host: string, failedOn: string): AndamioError =>
     next: `Fix the error of ${failedOn}, then run the same command again.`,
   })
 
-/** Texts by their paths. A file that is missing or empty has no entry. */
+/** File contents, keyed by path. A file that is missing or empty has no entry. */
 export type Files = ReadonlyMap<string, string>
 
-/** Prints the lines of files that match `pattern`, each after its path. One process, however many files there are. */
+/**
+ * Prints the lines of files that match `pattern`, each prefixed with its path. One process, however many files there
+ * are.
+ */
 export const filesScript = (paths: readonly string[], pattern = ''): string =>
   sh`grep -HasE -e ${pattern} -- ${paths} || :`
 
-/** The kernel keeps this much of a program's name. */
+/** The kernel truncates a process name (`comm`) to 15 characters. */
 const commOf = (program: string): string => program.slice(0, 15)
 
-/** Prints, as the file `running`, which of these programs run. One process, where pidof would read all of /proc for each. */
+/** Prints `running:NAME` for each running program, for `parseFiles`. pidof would scan /proc once per program. */
 export const runningScript = (programs: readonly string[]): string =>
   sh`for name in $(grep -hxsF ${programs.flatMap(name => ['-e', commOf(name)])} /proc/[0-9]*/comm); do echo "running:$name"; done`
 

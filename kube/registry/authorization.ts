@@ -20,7 +20,7 @@ interface Token {
   readonly text: string
   /** The expiry time, on the clock of `performance.now()`. */
   readonly expiresAt: number
-  /** Number of requests that it was used for. */
+  /** Number of requests that have used the token. */
   uses: number
 }
 
@@ -62,8 +62,8 @@ export class Authorization {
   }
 
   /**
-   * Handles the challenge of a 401. Returns true if a retry may succeed: it is the first challenge, it wants a scope
-   * that the token lacks, or it refuses a token that it accepted before.
+   * Handles the challenge of a 401. Returns true if a retry may succeed: this is the first challenge, or the registry
+   * wants a scope that the token lacks or refuses a token that it accepted before.
    */
   handleChallenge(repository: string, wwwAuthenticate = ''): boolean {
     if (!this.#challenge) {
@@ -102,8 +102,8 @@ export class Authorization {
     const options = { authorization: basicAuthorization(this.#login), ca: this.#ca }
     const { status, body } = await httpGet(url.href, withTimeout(undefined, timeoutSeconds * 1000), options)
     if (status === 200) return body.toString()
-    if (status === 429 || status >= 500) throw new Error(`${url.host} gave no token: it answered ${status}`)
-    throw new LoginRefused(`${url.host} gives no token for this account: it answered ${status}`)
+    if (status === 429 || status >= 500) throw new Error(`${url.host} issued no token: it answered ${status}`)
+    throw new LoginRefused(`${url.host} refused a token for this account: it answered ${status}`)
   }
 }
 
@@ -113,7 +113,7 @@ export const basicAuthorization = ({ user, password }: Login): string =>
 export function parseToken(body: string, realm: URL): { readonly text: string; readonly seconds: number } {
   const response = tokenResponse.parse(JSON.parse(body))
   const text = response.token ?? response.access_token
-  if (text === undefined) throw new Error(`${realm.host} gave no token`)
+  if (text === undefined) throw new Error(`${realm.host} issued no token`)
   return { text, seconds: response.expires_in }
 }
 

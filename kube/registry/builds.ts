@@ -26,14 +26,17 @@ const buildLog = z.object({
   /** Oldest first. */
   builds: z.array(build),
   pushesSinceCollection: z.number(),
-  /** The tags that each backup needs, by its time. Stored with the builds, so that they cannot be lost alone. */
+  /**
+   * The tags that each backup needs, keyed by backup time. Stored with the builds, so that both can only be lost
+   * together.
+   */
   backups: z.record(z.string(), z.array(z.string())).default({}),
 })
 type BuildLog = z.infer<typeof buildLog>
 
 const fileIn = (stateFolder: string): string => join(stateFolder, 'builds.json')
 
-/** A damaged record counts as empty, which keeps its images. */
+/** A corrupt log counts as empty, so none of its images is deleted. */
 export const readBuildLog = async (stateFolder: string): Promise<BuildLog> =>
   (await readPrivateJson(fileIn(stateFolder), buildLog).catch(() => undefined)) ?? {
     builds: [],
@@ -68,7 +71,7 @@ export function findReferencedBuilds(objects: readonly unknown[], builds: readon
   return builds.filter(({ tag, digest }) => text.includes(tag) || text.includes(digest))
 }
 
-/** The builds that workloads, their history or custom resources name. Throws if any of those cannot be listed. */
+/** The builds that workloads, their history or custom resources reference. Throws if any of those cannot be listed. */
 export async function findUsedBuilds(reader: ClusterReader, builds: readonly Build[]): Promise<readonly Build[]> {
   const kinds = [...kindsWithImages, ...(await reader.otherKinds()).filter(isCustom)]
   const used = await Promise.all(kinds.map(async kind => findReferencedBuilds(await reader.list(kind), builds)))

@@ -16,7 +16,7 @@ interface RegistryEndpoint {
   /** PEM; Node's default CAs if missing. */
   readonly ca?: string
   readonly login?: Login
-  /** Opens a stream to it, if this machine cannot reach it directly. */
+  /** Opens a stream to the registry, if this machine cannot reach it directly. */
   readonly tunnel?: Tunnel | undefined
   /** For a registry outside the lab. */
   readonly proxyAgent?: http.Agent | undefined
@@ -46,7 +46,7 @@ export class RegistryError extends Error {
 
 interface Request {
   readonly method: string
-  /** Path on the registry itself, or the full URL of another server that it has named. */
+  /** Path on the registry itself, or the full URL of another server from a Location header. */
   readonly path: string | URL
   /** Repository that the request is for, whatever its path; empty for the registry as a whole. */
   readonly repository: string
@@ -258,7 +258,7 @@ const isMissing = ({ status }: Response): boolean => status === 404
 
 const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '')
 
-/** Keeps the existing query unchanged, because it is the registry's own. */
+/** Keeps the existing query unchanged, because it is opaque to clients. */
 const withQuery = (to: string | URL, more: string): string | URL => {
   const text = `${to}${String(to).includes('?') ? '&' : '?'}${more}`
   return to instanceof URL ? new URL(text) : text

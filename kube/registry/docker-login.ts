@@ -17,7 +17,7 @@ const config = z.object({
   credsStore: z.string().optional(),
 })
 
-/** Docker stores the login for Docker Hub under the address of its first API. */
+/** Docker stores the login for Docker Hub under the URL of the v1 API. */
 export const dockerHub = 'https://index.docker.io/v1/'
 
 /** The login that `docker login` or `podman login` has stored on this machine for a registry, if there is one. */

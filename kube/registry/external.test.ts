@@ -95,17 +95,17 @@ test('reports a wrong password without a retry', async () => {
   const writer = writerFor('registry')
   expect(await reader.digestOf('somebody/probe', 'x')).toMatchObject({
     is: 'unknown',
-    why: expect.stringContaining('gives no token for this account: it answered 401'),
+    why: expect.stringContaining('refused a token for this account: it answered 401'),
   })
   const before = requests.length
-  await expect(writer.push('somebody/probe', 'x', built)).rejects.toThrow('gives no token')
+  await expect(writer.push('somebody/probe', 'x', built)).rejects.toThrow('refused a token')
   await close()
   expect(requests.length - before).toBeLessThanOrEqual(2)
 })
 
 test.each([
   ['a missing password file', { passwordFile: '/nowhere/password' }, 'ENOENT'],
-  ['no password file', { passwordFile: '' }, 'none is named'],
+  ['no password file', { passwordFile: '' }, 'no file is set'],
   ['a relative path', { passwordFile: 'password' }, 'is relative'],
 ])('refuses %s before it sends a request', async (_, over, cause) => {
   await expect(open(over)).rejects.toMatchObject({
@@ -145,9 +145,9 @@ test.each([
 })
 
 test.each([
-  ['neither an account nor a user', { account: '' }, 'no account is named'],
-  ['a login name in place of an account', { account: 'org+robot' }, 'if it is the name that logs in, set user'],
-  ['a user name that basic authentication cannot carry', { user: 'a:b' }, 'has no colon'],
+  ['neither an account nor a user', { account: '' }, 'account is not set'],
+  ['a login name in place of an account', { account: 'org+robot' }, 'if it is the login name, set user'],
+  ['a user name that basic authentication cannot carry', { user: 'a:b' }, 'cannot contain colons'],
   ['a registry with a path', { registry: 'r.example.org/team' }, 'is not a host name'],
   ['a registry with a scheme', { registry: 'https://r.example.org' }, 'is not a host name'],
 ])('refuses %s', (_, over, cause) => {

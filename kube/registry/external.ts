@@ -27,7 +27,7 @@ export interface ExternalRegistry {
 /** Repository names in the distribution specification. */
 const repository = /^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*(\/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*$/
 const host = /^([A-Za-z0-9.-]+|\[[0-9a-fA-F:]+\])(:\d+)?$/
-/** RFC 7617: no colon in a user name, and no control characters in either. */
+/** RFC 7617: a user name must not contain a colon or control characters. */
 const invalidUser = /[:\u0000-\u001f\u007f]/
 
 /** Throws `registry-access` if nothing could be pushed with these settings. */
@@ -37,17 +37,17 @@ export function checkAccount({ registry, account, user = '' }: ExternalRegistry)
     throw accessError(
       registry,
       placeOf('registry'),
-      `${registry} is not a host name with an optional port; what follows it is the account`,
+      `${registry} is not a host name with an optional port; put any path in account`,
     )
-  if (account === '' && user === '') throw accessError(registry, placeOf('account'), 'no account is named')
+  if (account === '' && user === '') throw accessError(registry, placeOf('account'), 'account is not set')
   if (account !== '' && !repository.test(account))
     throw accessError(
       registry,
       placeOf('account'),
-      `${account} cannot begin the name of an image, which has lower-case letters and digits; if it is the name that logs in, set user`,
+      `${account} is not a valid image name prefix (lower-case letters and digits); if it is the login name, set user`,
     )
   if (invalidUser.test(user))
-    throw accessError(registry, placeOf('user'), 'a user name has no colon and no control characters')
+    throw accessError(registry, placeOf('user'), 'a user name cannot contain colons or control characters')
 }
 
 /** Reads the account's login and the registry's CA. Throws `registry-access`. */
@@ -107,7 +107,7 @@ function pathOf(registry: string, variable: string, file: string): string {
   throw accessError(
     registry,
     `vars: { images: { ${variable} } }`,
-    `${file === '' ? 'none is named' : `${file} is relative`}`,
+    `${file === '' ? 'no file is set' : `${file} is relative`}`,
   )
 }
 

@@ -14,8 +14,8 @@ import { Secret } from '../../engine/shell/secret.ts'
 
 /**
  * The lab's own registry, on its host in the group `registry`. Two listeners share one folder: the one for pulls needs
- * no password and is read-only; the one for pushes needs a password. The program can only protect all requests or none,
- * so with a single listener the nodes would have to know the password for pushes.
+ * no password and is read-only; the one for pushes needs a password. docker-registry can only authenticate all requests
+ * or none, so with a single listener the nodes would have to know the password for pushes.
  */
 export const labRegistry = {
   /** Host name in image names, `registry.lab.internal/probe:<tag>`: configured in the nodes' containerd, not in DNS. */

@@ -8,7 +8,7 @@ import { manifestTypes, RegistryError } from './client.ts'
 export interface PullSettings {
   /** `https://cache.example.edu`, or with a path: `https://harbor.example.edu/v2/hub`. */
   readonly mirror?: string | undefined
-  /** For the mirror if there is one, like `ca`. */
+  /** `login` and `ca` apply to the mirror if one is set, otherwise to the registry. */
   readonly login?: Login | undefined
   readonly ca?: string | undefined
 }
@@ -29,7 +29,7 @@ const manifest = z.union([
   z.object({ config: z.object({ digest: z.string() }) }),
 ])
 
-/** `reference` is a complete name. Throws `RegistryError` for a rate limit or a refused login. */
+/** `reference` is fully qualified. Throws `RegistryError` for a rate limit or a refused login. */
 export async function inspectImage(
   reference: string,
   architecture: string,
@@ -56,7 +56,7 @@ export async function inspectImage(
     const isHidden = response.headers['www-authenticate']?.includes('insufficient_scope')
     if (isHidden && isOfficial && !settings.mirror) return { architectures: [] }
   }
-  // A web filter may answer 404 too, but with a page.
+  // A web filter may answer 404 too, but with an HTML page.
   if (response.status === 404 && !response.headers['content-type']?.includes('html')) return { architectures: [] }
   const text = textOf(response, origin)
   const pullsLeft = Number.parseInt(String(response.headers['ratelimit-remaining']), 10)
@@ -88,7 +88,9 @@ async function authorize(
   return `Bearer ${parseToken(textOf(response, url.origin), url).text}`
 }
 
-/** A 403 that blocks this IP address. Private images are denied in JSON, and registry.k8s.io has none of those. */
+/**
+ * A 403 that blocks this IP address. A 403 for a private image has a JSON body; registry.k8s.io has no private images.
+ */
 export class AddressRefused extends Error {}
 
 function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {

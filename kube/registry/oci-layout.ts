@@ -50,7 +50,7 @@ export async function imageOf(folder: string, { mediaType, digest }: Descriptor)
   return { manifest: { mediaType, content, digest }, blobs }
 }
 
-/** If no manifest names a platform, there is only one image, built for the requested one. */
+/** If no manifest names a platform, there is only one image, built for the requested platform. */
 function choose(manifests: readonly Descriptor[], platform: string): Descriptor {
   const named = manifests.find(({ platform: of }) => of && `${of.os}/${of.architecture}` === platform)
   const chosen = named ?? manifests.find(({ platform: of }) => !of)

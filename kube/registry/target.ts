@@ -69,7 +69,7 @@ function createSession(
     writerFor: () => ({
       ...retryingWriter(pusher, lab.signal),
       async record({ name, tag }) {
-        // The probe that follows reports a registry that does not answer.
+        // Errors are ignored here: the next probe reports an unreachable registry.
         const digest = await puller.digestOf(name, tag).catch(() => undefined)
         if (digest) await recordBuild(lab.stateFolder, { name, tag, digest, time: new Date().toISOString() })
       },

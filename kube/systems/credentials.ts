@@ -24,7 +24,7 @@ export const certificateDays = 90
 /** For systems that want tokens only. */
 const noCertificate: ServerCertificate = { certificate: '', key: new Secret('', { mixed: true }) }
 
-/** Name of the fact that provides them to roles: `credentials of the file manager`. */
+/** Name of the fact that provides a system's credentials to roles: `credentials of the file manager`. */
 export const credentialsFact = (system: string): Fact<Credentials> =>
   defineFact(`credentials of the ${system.replaceAll('-', ' ')}`)
 
@@ -66,7 +66,7 @@ export class CredentialsStore {
     return authority && certificate && tokens && credentials(authority.certificate, certificate, tokens)
   }
 
-  /** Stored credentials that are valid. Reads only. */
+  /** Reports which stored credentials are valid. Changes nothing. */
   async state(): Promise<{ certificate: boolean; tokens: boolean }> {
     const authority = await loadExistingCa(this.#folder)
     const certificate = authority && (await this.#existingCertificate(authority))

@@ -7,17 +7,17 @@ import { type AnySystem, ownFolder, type UsedSystem } from './system.ts'
 
 export interface SystemImage {
   readonly system: string
-  /** What the system's templates or objects call it. */
+  /** The image's name in the system's templates or objects. */
   readonly key: string
   readonly context: ImageContext
 }
 
 /**
  * The images of these systems and apps, or of the one called `only`. An image that several of them use is listed for
- * each. Different images have different names: where two want the same, the system's name is put in front.
+ * each. Different images have different names: on a collision, the name is prefixed with the system's name.
  */
 export function systemImages(systems: readonly UsedSystem[], platform: string, only?: string): readonly SystemImage[] {
-  // The images of this project keep their names.
+  // andamio's built-in images keep their names.
   const shipped = ['probe', ...systems.flatMap(({ system, use }) => (system.folder ? [] : (use.images ?? [])))]
   const sources = new Map<string, unknown>(shipped.map(path => [repositoryName(path), undefined]))
   const reserve = (system: string, name: string, source: unknown): string => {
@@ -66,7 +66,7 @@ export function imagesOfSystem(
 ) {
   const own = systems.find(({ system }) => system.name === name)
   const references = new Map<string, string>()
-  /** `it.image(key)` in templates: the system's own image, else another system's, else one of this project. */
+  /** `it.image(key)` in templates: the system's own image, else another system's, else a built-in image. */
   function image(key: string): string {
     const known = references.get(key)
     if (known !== undefined) return known
@@ -78,7 +78,7 @@ export function imagesOfSystem(
   }
   const keys = own ? [...Object.keys(own.use.builds ?? {}), ...listUntemplatedImages(own)] : []
   const usesIn = own?.use.builds ? imageUsesIn : containersIn
-  /** Returns the object with built images in place of the names that it has for them. */
+  /** Returns the object with its image names replaced by the references of the built images. */
   function replace(object: AnyObject): AnyObject {
     if (!usesIn(object).some(container => keyFor(container.image, keys))) return object
     const copy = structuredClone(object)
@@ -145,7 +145,7 @@ const withoutHub = (image: string): string => image.replace(/^(index\.)?docker\.
 /** `docker.io/ana/web:1.0` -> `ana/web`. Placeholders such as `${REGISTRY}/web:<tag>` are allowed. */
 export const repositoryOf = (image: string): string => withoutHub(image).replace(/[:@][^/]*$/, '')
 
-/** The key that stands for an image: one with its tag, or else one without any. */
+/** Finds the key that matches an image: a key with the same tag wins over a key without a tag. */
 export const keyFor = (image: string, keys: readonly string[]): string | undefined =>
   keys.find(key => [withoutHub(image), `${withoutHub(image)}:latest`].includes(withoutHub(key))) ??
   keys.find(key => withoutHub(key) === repositoryOf(image))

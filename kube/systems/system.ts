@@ -21,32 +21,32 @@ export interface Use {
   readonly manifests?: readonly string[]
   /** Apps only: the images to build, keyed by their names in the manifests. */
   readonly builds?: Readonly<Record<string, AppImage>>
-  /** Of an app: its objects, which are not templates. */
+  /** Apps only: the parsed objects, which are not templates. */
   readonly documents?: readonly ParsedObject[]
-  /** Of an app: the namespace of objects that name none. */
+  /** Apps only: the default namespace of the objects. */
   readonly namespace?: string
   /** Data for templates of manifests, as `it.NAME.…`; dashed names are in camel case: `it.fileManager`. */
   readonly data?: TemplateData
   /** Created once, kept in the lab's state folder, and available to templates as `it.NAME.credentials.…`. */
   readonly credentials?: CredentialsSpec
   readonly storage?: Storage
-  /** Ports that it answers on at each worker, besides NodePorts, with what they are for: `{ HTTPS: 443 }`. */
+  /** Ports that the system listens on at each worker, besides NodePorts, keyed by purpose: `{ HTTPS: 443 }`. */
   readonly opens?: Readonly<Record<string, number>>
-  /** The same for ports at each control plane, which only the nodes use. */
+  /** Like `opens`, for ports on each control plane; only the nodes use them. */
   readonly opensOnControlPlanes?: Readonly<Record<string, number>>
-  /** Why it cannot work with a provider. `up` builds no new lab there, and warns about an existing one. */
+  /** Why the system cannot work with a provider. `up` builds no new lab there, and warns about an existing one. */
   readonly unsupportedOn?: { readonly ec2?: Failure }
   readonly needs?: {
     /** Number of hosts in the group `workers`. */
     readonly workers?: number
-    /** A host in the group `storage`; a folder of its export needs one, too. */
+    /** A host in the group `storage`; implied by `storage: { shared }`. */
     readonly storage?: boolean
   }
   /** Effect of `verify --disturb` on users, printed before the prompt. Without it there are no disruptive checks. */
   readonly disturbs?: string
   /** Effect of `demo` on users, printed before the prompt. Without it the system has no demo. */
   readonly shows?: string
-  /** A risk of these variables: printed at the end of every `up`. */
+  /** A warning about the chosen variables: printed at the end of every `up`. */
   readonly warning?: string
   /** How to start using the system, from a node's address or with a command for this lab: printed at the end of `up`. */
   next?(node: string, commandFor: (playbook: string, ...args: string[]) => string): string
@@ -62,7 +62,7 @@ export interface CredentialsSpec {
 /** Storage of the system's data: a folder of the NFS export, or one on the disk of the first or of each worker. */
 export type Storage = { readonly shared: string } | { readonly firstWorker: string } | { readonly eachWorker: string }
 
-/** Data for roles, and the systems of this lab that require this one. */
+/** A role's view, plus the systems of this lab that require this one. */
 export interface SystemView extends RoleView {
   readonly requiredBy: readonly string[]
 }
@@ -99,13 +99,13 @@ export interface System<V extends Vars = Vars> {
   readonly vars: V
   /** Names of systems that are installed before it. */
   readonly requires?: readonly string[]
-  /** Folders of the nodes with its data. They outlive the system, so a backup saves them even while it is switched off. */
+  /** The system's data folders on the nodes. They outlive it, so a backup saves them even while it is disabled. */
   readonly dataFolders?: readonly string[]
   /**
    * Returns the system's needs; undefined if the lab does not have it. Throws a usage error for an invalid variable.
    */
   use(vars: Resolved<V>, view: SystemView): Use | undefined
-  /** Its cheapest request, which `up` and `status` send through each node. Stores nothing, and throws if it fails. */
+  /** A cheap health request that `up` and `status` send through each node. Stores nothing, and throws if it fails. */
   readonly request?: (run: Run, node: string) => Promise<void>
   /** Checks of `verify`. */
   readonly checks?: Checks<V>
@@ -113,9 +113,9 @@ export interface System<V extends Vars = Vars> {
   readonly disruptiveChecks?: Checks<V>
   /** Scenes of `demo`. */
   readonly demo?: Checks<V>
-  /** What its users need on this machine, besides the file with the token `client`. */
+  /** What the system's users need on this machine, besides the file with the token `client`. */
   readonly access?: Access
-  /** Folder with its images/ and manifests/; defaults to the project's own. */
+  /** Folder with its images/ and manifests/; defaults to andamio's. */
   readonly folder?: URL
 }
 
@@ -192,7 +192,7 @@ export const systemsOf = (view: RoleView): readonly UsedSystem[] =>
   usedSystems(view.lab.fact(systemsFact).value ?? [], view)
 
 /**
- * Throws `system-invalid` if one requires an unknown system, one that its variables disable, or itself through others.
+ * Throws `system-invalid` if a required system is unknown or disabled in vars, or the requirements form a cycle.
  */
 export function usedSystems(known: readonly AnySystem[], view: RoleView): readonly UsedSystem[] {
   const byName = new Map(known.map(system => [system.name, system]))
@@ -222,7 +222,7 @@ export function usedSystems(known: readonly AnySystem[], view: RoleView): readon
     const use = useOf(system)
     if (use) return { system, use }
     const by = requiredBy.get(system.name)?.join(' and ')
-    throw invalid(`${by} requires the system ${system.name}, which its variables leave out`, system.name)
+    throw invalid(`${by} requires the system ${system.name}, which is disabled in vars`, system.name)
   })
 }
 
@@ -231,12 +231,12 @@ const invalid = (message: string, name?: string) =>
     code: 'system-invalid',
     message,
     place: name === undefined ? 'systems' : `vars: { ${name}: { ... } }`,
-    next: 'Correct `requires` of the system, or the variables of the required one.',
+    next: 'Correct `requires` of the system, or the variables of the required system.',
   })
 
 /** `it.fileManager` for the system file-manager. */
 export const dataName = (name: string): string => name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-/** Folder of the system's own images or manifests; undefined if they are the project's. */
+/** Folder of the system's own images or manifests; undefined for a built-in system. */
 export const ownFolder = ({ folder }: AnySystem, kind: 'images' | 'manifests', name: string): string | undefined =>
   folder && fileURLToPath(new URL(`${kind}/${name}`, folder))

@@ -15,7 +15,7 @@ import { drainNode, isEvictable } from '../kubeadm/node-lifecycle.ts'
 import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
 
 export interface DrainObstacles {
-  /** Each with its reason. */
+  /** One message for each object that blocks the drain. */
   readonly blocking: readonly string[]
   readonly losses: readonly HostLoss[]
 }
@@ -52,7 +52,7 @@ export async function findDrainObstacles(
   }
 }
 
-/** Marks a cordon of ours, which a resumed upgrade undoes too. */
+/** Marks a node that the upgrade has cordoned, so that a resumed upgrade also uncordons it. */
 const cordonAnnotation = 'andamio.dev/cordoned-for-upgrade'
 const replaceTimeoutSeconds = 600
 
@@ -83,7 +83,7 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
   })
 }
 
-/** The controllers of pods on the host that have fewer ready pods than before, and one that is not ready. */
+/** The controllers of pods on the host that have fewer ready pods than before, and at least one unready pod. */
 export function findDegradedWorkloads(host: string, before: readonly Pod[], now: readonly Pod[]): readonly string[] {
   const owners = before.flatMap(pod => (pod.spec.nodeName === host && controllerOf(pod)) || [])
   return [...new Map(owners.map(owner => [owner.uid, owner])).values()].flatMap(({ uid, kind, name }) => {

@@ -9,7 +9,8 @@ const annotationOf = ({ metadata }: Pod, name: string) => metadata.annotations?.
  * A kubelet of another minor may compute other hashes for the same manifests, and then restarts every static pod, some
  * seconds after it has reported its version. Returns true if each has a ready mirror pod with the kubelet's hash.
  *
- * The API server is not enough: without the controller manager, a Service keeps the endpoints of the next drain's pods.
+ * Waiting for the API server is not enough: without the controller manager, pods evicted by the next drain would stay
+ * in their Services' endpoints.
  */
 export async function checkMirrorPods(api: ClusterReader, node: string): Promise<true | string> {
   try {

@@ -33,7 +33,7 @@ export async function readInstalled(nodes: NodesReader, host: string): Promise<A
   return answer.is === 'present' ? present(parseInstalled(answer.state)) : answer
 }
 
-/** Replaces packages that we hold, and holds them again. */
+/** Installs this version of packages that are on hold (`apt-mark hold`), and holds them again. */
 export async function installHeld(on: HostShell, names: readonly Program[], version: string): Promise<void> {
   const packages = names.map(name => `${name}=${version}-*`)
   const flags = ['--no-install-recommends', '--no-remove', '--allow-change-held-packages', '--allow-downgrades']
@@ -48,8 +48,8 @@ export async function installHeld(on: HostShell, names: readonly Program[], vers
 }
 
 /**
- * The packages of a host that has no running node to upgrade. Those of a disk image or of the lab before a restore are
- * replaced; a minor that we never install is someone's own choice, and is refused as usual.
+ * The packages of a host that has no running node to upgrade. Versions left by a disk image or from before a restore
+ * are replaced; a minor that andamio never installs was chosen by someone else, and is refused as usual.
  */
 export function pinnedPackages(version: string, plugins: AptPackage): Resource<PackagesState> {
   const packages = aptPackages([...programs.map(name => ({ name, version: `${version}-*` })), plugins])

@@ -109,7 +109,7 @@ export function findMissingPin(view: View, running: string | undefined): Failure
     return undefined
   return {
     code: 'version-not-pinned',
-    message: `The lab runs Kubernetes ${running}, which the inventory does not name`,
+    message: `The lab runs Kubernetes ${running}, but the inventory pins no version`,
     next: `Set vars: { kubernetes: { version: ${running} } }.`,
   }
 }

@@ -36,8 +36,8 @@ const diffVersion = (attribute: string, before: string, after: string): readonly
 
 /**
  * Replaces kubeadm on a control plane that runs the version `from`, and then its static pods by a rolling restart. It
- * does not read the packages again: it could find the new kubeadm of a killed run whose apt has gone on, and skip the
- * pods.
+ * does not read the packages again: apt may have finished installing kubeadm after a run was killed, and the pods would
+ * then be skipped.
  */
 export function controlPlaneUpgrade(
   { host, version, settings }: HostUpgrade,
@@ -60,7 +60,7 @@ pidof etcd | xargs -r kill || :
 while pidof -q etcd; do sleep 1; done
 systemctl start kubelet`
 
-/** The same for a member of an external etcd, with all its packages: it has no node to drain. */
+/** Upgrades a member of an external etcd, including all its packages: the host has no node to drain. */
 export function etcdUpgrade(
   { host, version, settings }: HostUpgrade,
   installed: Installed,
@@ -113,7 +113,7 @@ export function nodeUpgrade(
         if (!(await applySettings(nodes, settings))) await on.run(restartKubelet, { what: 'restart the kubelet' })
         await api.until(`${host} to be ready with the new kubelet`, readyLimitSeconds, async () => {
           const node = await api.get<Node>({ apiVersion: 'v1', kind: 'Node', name: host })
-          if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'it has not reported yet'
+          if (node?.status.nodeInfo?.kubeletVersion !== `v${version}`) return 'new version not reported yet'
           if (!nodeReadiness(node).ready) return nodeReadiness(node).why
           return node.metadata.labels?.[controlPlaneRole] === undefined || checkMirrorPods(api, host)
         })

@@ -44,11 +44,11 @@ export interface App extends Findings {
 
 type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> &
   Pick<ChartSource, 'kubernetesVersion'> & {
-    /** The variable of the system `ingress`. */
+    /** The value of `vars.ingress.gatewayApi`. */
     readonly gatewayApi?: string
   }
 
-/** Reads and renders all apps. Bad input does not throw: it is in `mistakes`. */
+/** Reads and renders all apps. Bad input does not throw: it is reported in `mistakes`. */
 export async function readApps(
   { apps = {}, file, groups, kubernetesVersion, gatewayApi }: AppsOfLab,
   progress?: Progress,
@@ -167,7 +167,7 @@ export const noManifestsError = (folder: string) =>
     message: 'The folder has no manifests, kustomization or chart',
     place: showPath(folder),
     cause: 'Hidden folders, node_modules and vendor are not searched. `init` converts a Compose file.',
-    next: 'Name another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
+    next: 'Choose another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
   })
 
 function chooseDeployment(folder: string, base: string, { place, notes }: Findings): Deployment {
@@ -184,7 +184,8 @@ function chooseDeployment(folder: string, base: string, { place, notes }: Findin
         .join('\n'),
       next: "Write one of these as the app's entry.",
     })
-  if (skipped.length > 0) notes.push(`leaves out ${skipped.map(showPath).join(', ')}; \`manifests:\` can name them`)
+  if (skipped.length > 0)
+    notes.push(`leaves out ${skipped.map(showPath).join(', ')}; add them to \`manifests:\` if needed`)
   return first
 }
 

@@ -166,7 +166,7 @@ function describeUnsetArgs([first, ...others]: ReturnType<typeof findUnsetArgs>)
   ]
 }
 
-/** Warns of containers that declare no `EXPOSE` port, unless a setting may change the program's port. */
+/** Warns of containers whose ports match no `EXPOSE` port, unless a setting may change the program's port. */
 function findUnexposedPorts(
   build: ImageBuild,
   documents: readonly ParsedObject[],
@@ -186,7 +186,7 @@ function findUnexposedPorts(
       const numbers: readonly string[] = JSON.stringify(settings).match(/\d+/g) ?? []
       if (ports.some(({ value }) => numbers.includes(String(value)))) return []
       if (ports.some(({ value }) => mayListenOn(build, Number(value), documents))) return []
-      return `${locate(document, ports[0].path)}: the container has the port ${ports[0].value}, but ${showPath(build.dockerfile)}:${first.line} exposes ${first.text}. Write the port that the program listens on in both, and as the Service's targetPort`
+      return `${locate(document, ports[0].path)}: the container has the port ${ports[0].value}, but ${showPath(build.dockerfile)}:${first.line} exposes ${first.text}. Use the program's listening port in both files, and as the Service's targetPort`
     }),
   )
 }
@@ -261,7 +261,7 @@ function findDroppedOptions(
     if (!proposal?.target && !proposal?.args) return []
     const dropped = [proposal.target ? `the target ${proposal.target}` : [], Object.keys(proposal.args ?? {})].flat()
     const fix = formatImage(key, { ...proposal, context: build.folder }, base)
-    return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to keep it so`
+    return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to silence this warning`
   })
 }
 
@@ -289,7 +289,7 @@ function checkPulled(
         code: 'app-invalid',
         message: `${JSON.stringify(image)} is not the name of an image, and nothing builds it`,
         place,
-        next: `Correct the name, or say where it is built: ${fix}`,
+        next: `Correct the name, or set its build context: ${fix}`,
       })
     else if (sign)
       unbuilt.set(image, {
@@ -307,5 +307,5 @@ function findSignOfOwnImage({ image, imagePullPolicy }: Container, built: readon
   if (imagePullPolicy === 'Never') return 'its imagePullPolicy is Never'
   if (/^([^/]*$|localhost\b|127\.)/.test(image)) return 'it has the name of a local image'
   const sibling = built.find(key => accountOf(key) === accountOf(image))
-  return sibling && `it has the account of ${sibling}`
+  return sibling && `it shares the registry account of ${sibling}`
 }

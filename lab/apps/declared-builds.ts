@@ -1,4 +1,6 @@
-/** Reads which images a project says that it builds: in Compose files, skaffold.yaml, CI workflows, scripts and READMEs. */
+/**
+ * Reads the image builds that a project declares in Compose files, skaffold.yaml, CI workflows, scripts and READMEs.
+ */
 import { readFileSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -11,12 +13,12 @@ export interface DeclaredBuild {
   readonly context: string
   readonly image: string | undefined
   readonly service?: string
-  /** The file that declares it. */
+  /** The file that declares the build. */
   readonly file: string
   readonly target: string | undefined
-  /** Without those whose values come from the environment. */
+  /** Build arguments, except those whose values come from the environment. */
   readonly args: Readonly<Record<string, string>>
-  /** From a command, whose working directory is assumed to be the project's. */
+  /** Parsed from a `docker build` command, which is assumed to run in the project root. */
   readonly isGuess?: true
 }
 

@@ -124,7 +124,7 @@ export function matchDockerfiles(
   const taken: typeof pairs = []
   const nameOf = (image: string) => basename(repositoryOf(image))
   for (const pair of pairs) {
-    // Once `shop/api` has api/Dockerfile, `other/api-exporter` does not get it.
+    // Once `shop/api` has api/Dockerfile, `other/api-exporter` does not match that Dockerfile.
     const competes = ({ image, file }: typeof pair) =>
       image === pair.image || (file === pair.file && nameOf(image) !== nameOf(pair.image))
     if (!taken.some(better => better.fit > pair.fit && competes(better))) taken.push(pair)
@@ -150,7 +150,7 @@ export function missingSources(sources: readonly string[], folder: string): read
   )
 }
 
-/** Files that a command needs: after `COPY . .` nothing else says which folder is meant. */
+/** Files that a command needs: after `COPY . .` nothing else says which folder is the build context. */
 const filesOfCommands = {
   'requirements.txt': /-r requirements\.txt/,
   'package.json': /\b(npm|yarn|pnpm) /,
@@ -158,7 +158,10 @@ const filesOfCommands = {
   'pom.xml': /\bmvnw? /,
 }
 
-/** The first folder that has what the Dockerfile needs: a declared one, its own, one above it, or one beside it. */
+/**
+ * The first folder that has what the Dockerfile needs: a declared context, the Dockerfile's folder, an ancestor, or a
+ * likely source folder.
+ */
 export function findContext(
   { path, name, declared }: FoundDockerfile,
   root: string,

@@ -33,7 +33,7 @@ export function readEnvFile(path: string, warn?: (message: string) => void): Rec
     number += line.split('\n').length - 1
     if (name === undefined) continue
     if ((double ?? single ?? plain) === undefined) {
-      // Compose would take the value from its environment. The name may be the rest of a secret.
+      // Compose would take the value from its environment. The name is not printed: it may be part of a secret.
       warn?.(`${place}: this line has no value, and is skipped. Write NAME=value`)
       continue
     }
@@ -51,7 +51,7 @@ export function readEnvFile(path: string, warn?: (message: string) => void): Rec
   return Object.fromEntries(variables)
 }
 
-/** The file that a project commits in place of this one: `.env.example`, `.env.dev-sample`. */
+/** The template that a project commits instead of the env file: `.env.example`, `.env.dev-sample`. */
 export const findExample = (file: string): string | undefined =>
   ['example', 'sample', 'template', 'dist']
     .flatMap(suffix => ['.', '-', '_', ''].map(separator => file + separator + suffix))

@@ -66,7 +66,7 @@ function warnOfMissingService(objects: readonly AnyObject[], lab: Objects): read
   if (!server || lab.objects.some(object => object.kind === 'Service' || portsOf(object, 'hostPort').length > 0))
     return []
   return [
-    `${describe(server)} has a port, but no Service leads to it, so the app gets no address. Add one of type NodePort`,
+    `${describe(server)} has a port, but no Service exposes it, so the app gets no address. Add one of type NodePort`,
   ]
 }
 
@@ -131,7 +131,7 @@ export function bindVolumes(apps: readonly (readonly AnyObject[])[]): ReadonlySe
 function adaptClaim(claim: ClaimSpec, owner: AnyObject, lab: PlatformContext, { notes, warnings }: Findings): boolean {
   const name = claim.storageClassName ?? undefined
   if (lab.boundClaims.has(claim)) {
-    // With a default class in the cluster, it would get a new, empty volume.
+    // With a default class in the cluster, the claim would get a new, empty volume.
     claim.storageClassName ??= ''
     return false
   }
@@ -166,7 +166,7 @@ export const wantsNginx = (objects: readonly AnyObject[]): boolean =>
     object => object.kind === 'Ingress' && classOf(object) !== 'traefik' && !hasOwnController(object, { objects }),
   )
 
-/** Returns whether the system `ingress` serves it. */
+/** Returns whether the system `ingress` serves the Ingress. */
 function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warnings }: Findings): boolean {
   if (hasOwnController(ingress, lab)) return false
   const annotations = ingress.metadata.annotations ?? {}
@@ -180,7 +180,7 @@ function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warning
   const ignored = Object.keys(annotations).filter(
     key => isNginxAnnotation(key) && !(isForNginx && isSupportedAnnotation(key)),
   )
-  // With a snippet, the provider would reject the whole Ingress.
+  // With a snippet annotation, Traefik's nginx provider would reject the whole Ingress.
   if (isForNginx) for (const key of ignored) Reflect.deleteProperty(annotations, key)
   if (isForNginx) warnings.push(...warnOfMissingAuthSecret(ingress, lab.objects))
   const isUndecided = lab.ingress === undefined && name !== 'traefik'
@@ -190,7 +190,7 @@ function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warning
   if (ignored.length > 0) warnings.push(`Traefik ignores ${ignored.join(', ')} of ${describe(ingress)}. ${next}`)
   else if (isUndecided && listAt(ingress.spec, 'tls').length === 0)
     warnings.push(
-      `${describe(ingress)} has no \`tls\`, but HTTP is redirected to HTTPS. ${next} for plain HTTP, or \`ingress: traefik\` to keep this`,
+      `${describe(ingress)} has no \`tls\`, but HTTP is redirected to HTTPS. ${next} for plain HTTP, or \`ingress: traefik\` to keep the redirect`,
     )
   return true
 }

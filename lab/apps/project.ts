@@ -20,13 +20,13 @@ import { containersIn } from '../../kube/systems/images.ts'
 
 export interface UnbuiltImage {
   readonly warning: string
-  /** What to add to the app's entry, so that it is built. */
+  /** What to add to the app's entry, so that the image is built. */
   readonly fix: string
 }
 
 /** Collects what is found while an app is read. */
 export interface Findings {
-  /** The app's place in the inventory. */
+  /** The app's location in the inventory. */
   readonly place: string
   readonly mistakes: Failure[]
   readonly warnings: string[]
@@ -52,7 +52,7 @@ export function listProjectFiles(root: string): readonly string[] {
         code: 'app-invalid',
         message: `The folder has more than ${limits.folderEntries} entries`,
         place: showPath(root),
-        next: 'Name the parts of the app under `manifests:` and `images:`, so that nothing is searched.',
+        next: 'List the paths under `manifests:` and `images:`, so that the folder is not searched.',
       })
   }
   return files.sort()
@@ -141,7 +141,9 @@ function chooseSources(all: Sources, root: string): Sources {
   return inUse.filter(source => usual.includes(source) || (source.path === root && !runsApp))
 }
 
-/** Overlays that are not environments are variations of their base, unless its name says that it is only a base. */
+/**
+ * Offers the overlays' shared base as a deployment of its own, unless its name (base, common, shared) rules that out.
+ */
 function findNamedBase(overlays: readonly (readonly string[])[]): readonly (readonly string[])[] {
   const bases = [...new Set(overlays.flat().flatMap(findBases))]
   const [only, other] = bases

@@ -12,7 +12,7 @@ import { type BuildOptions, type FoundDockerfile, findContext, matchDockerfiles,
 /** With absolute paths. */
 export interface Proposal extends ImageEntry {
   readonly dockerfile: string
-  /** The file that its target and its arguments come from. */
+  /** The file that the target and the build arguments come from. */
   readonly declaredIn: string
   readonly isVariant: boolean
 }
@@ -63,7 +63,7 @@ export function proposeBuilds(
 /** `ghcr.io/ana/web:1` -> `ghcr.io/ana`. */
 export const accountOf = (image: string): string => dirname(repositoryOf(image))
 
-/** Whether the name of the image is this one, or ends with it. */
+/** Whether the image's name equals or ends with `name`. */
 const matchesName = ({ image }: Container, name = ''): boolean => scoreMatch({ name, declared: [] }, { image }) >= 40
 
 /** Prefers plain Dockerfiles, then shallow paths: a project may contain a copy of itself. */
@@ -132,7 +132,7 @@ function guessContext(file: FoundDockerfile, root: string, options: BuildOptions
 interface Outline {
   /** Undefined for a stage without a name. */
   readonly stages: readonly (string | undefined)[]
-  /** With their defaults. */
+  /** Each `ARG` with its default value. */
   readonly args: ReadonlyMap<string, string | undefined>
   /** An argument without a default that names the folder to copy: `COPY $SERVICE/ .` */
   readonly folderArg?: string | undefined

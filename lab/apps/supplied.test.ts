@@ -116,7 +116,7 @@ test.each([
   [{ envFile: ['a'] }, /is not a file/],
   [{ files: ['large'] }, /at most 1 MiB/],
   [{ files: ['a/x', 'b/x'] }, /Two sources have the key x/],
-  [{ files: ['s.age#db'] }, /would show the encrypted value/],
+  [{ files: ['s.age#db'] }, /would expose the decrypted value/],
 ])('%j is a mistake', async (source, message) => {
   const files = { empty: '# none', large: Buffer.alloc(2 ** 20 + 1), 'a/x': '', 'b/x': '', 's.age': '' }
   expect((await read({ configMaps: { conf: source } }, files)).mistakes).toMatchObject([

@@ -51,8 +51,9 @@ const kinds = { secrets: 'Secret', configMaps: 'ConfigMap' } as const
 const maxBytes = 2 ** 20
 
 /**
- * Adds the entry's Secrets and ConfigMaps to each namespace whose objects refer to them. One that the manifests define
- * keeps its other keys. An unreadable source is an error, so the cluster's object is neither emptied nor pruned.
+ * Adds the entry's Secrets and ConfigMaps to each namespace whose objects refer to them. An object that the manifests
+ * also define keeps its other keys. An unreadable source is an error, so the cluster's object is neither emptied nor
+ * pruned.
  */
 export async function addSecretsAndConfigMaps(
   documents: readonly ParsedObject[],
@@ -183,8 +184,9 @@ async function readData(
   for (const [key, path] of listKeys(source, resolve)) {
     const [file, name] = splitAgePath(path)
     if (data.has(key)) throw invalid(`Two sources have the key ${key}`, 'Choose the keys with `files: { KEY: PATH }`.')
-    if (path.endsWith('.age')) throw invalid(`${showPath(path)} is encrypted`, 'Name one of its values: FILE.age#NAME.')
-    if (file && kind !== 'Secret') throw invalid('A ConfigMap would show the encrypted value', 'Move it to `secrets`.')
+    if (path.endsWith('.age')) throw invalid(`${showPath(path)} is encrypted`, 'Select a value: FILE.age#NAME.')
+    if (file && kind !== 'Secret')
+      throw invalid('A ConfigMap would expose the decrypted value', 'Move it to `secrets`.')
     data.set(
       key,
       file && name

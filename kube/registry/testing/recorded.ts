@@ -1,5 +1,6 @@
 /** Recorded responses of a registry: its challenge, where uploads continue, and how it reports an existing blob. */
 export interface RecordedRegistry {
+  /** Name of the registry. */
   readonly of: string
   /** Program and version, or the date for a hosted one, and how it was recorded or where it was published. */
   readonly source: string

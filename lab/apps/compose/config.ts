@@ -93,7 +93,7 @@ export interface Service {
 
 export interface ComposeProject {
   readonly file: string
-  /** The `.env` beside it, which may not exist. */
+  /** The `.env` beside the Compose file, which may not exist. */
   readonly envFile: string
   readonly services: ByName<Service>
   readonly volumes?: ByName<{ readonly external?: boolean; readonly driver_opts?: object }>
@@ -227,8 +227,8 @@ export function mentionExample(envFile: string): string {
 const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(labels|logging|x-)/
 
 /**
- * A name without a value inherits it from the shell. Compose's output omits such names under `args` and in included
- * files, so the project's files are searched too.
+ * A variable listed without a value inherits its value from the shell. Compose's output omits such names under `args`
+ * and in included files, so the project's files are searched too.
  */
 function listPassThroughVariables(written: Model, files: readonly string[]): readonly string[] {
   const others = listProjectFiles(dirname(files[0] ?? '')).filter(
@@ -329,12 +329,12 @@ function noServiceError(file: string, { services = {} }: Model, envFile: string)
   const example = existsSync(envFile) ? undefined : findExample(envFile)
   return usageError({
     code: 'compose-invalid',
-    message: 'Every service of the Compose file has a profile, and none of these is selected',
+    message: 'Every service of the Compose file has a profile, and no profile is selected',
     place: showPath(file),
     cause: `The profiles are ${profiles.join(', ')}.`,
     next:
       example && /^(export )?COMPOSE_PROFILES=/m.test(readText(example))
-        ? `Copy ${showPath(example)}, which selects some, to ${showPath(envFile)}, and run the command again.`
+        ? `Copy ${showPath(example)}, which selects profiles, to ${showPath(envFile)}, and run the command again.`
         : `Choose one, or several with commas, by running the command with COMPOSE_PROFILES=${quote(profiles[0])} before it.`,
   })
 }

@@ -81,7 +81,7 @@ function supplyEnvFile(scope: ServiceContext, file: string, keys?: readonly stri
   )
   warnOf(
     (value = '') => [...value.matchAll(/\$(\{)?(\w+)/g)].some(([, brace, name = '']) => brace || values?.[name]),
-    list => `write out ${list}: variables in an env file are not expanded`,
+    list => `use literal values for ${list}: variables in an env file are not expanded`,
   )
   return scope.addSecretOrConfigMap('secrets', file, { envFile: [file] })
 }
@@ -114,7 +114,10 @@ function convertHealthCheck(scope: ServiceContext, envNameOf: (key: string) => s
   })
 }
 
-/** Only for a built image with one port: a second may be a debugger's, and a database's may be declared wrongly. */
+/**
+ * Only for a built image with one port: a second port may be a debugger's, and a pulled database image may have the
+ * wrong port declared.
+ */
 function probePort({ build, healthcheck, ports: [port, another] = [] }: Service): Probe | undefined {
   if (!build || healthcheck || another || port?.protocol !== 'tcp') return undefined
   return { tcpSocket: { port: port.target }, periodSeconds: 2 }
@@ -122,7 +125,7 @@ function probePort({ build, healthcheck, ports: [port, another] = [] }: Service)
 
 export const mebibytesOf = (bytes: string): string => `${Math.ceil(Number(bytes) / 2 ** 20)}Mi`
 
-/** Kubernetes takes a limit as the request, unless one is given. Under Compose a limit reserves nothing. */
+/** In Kubernetes a missing request defaults to the limit. Under Compose a limit reserves nothing. */
 function convertResources({ deploy, cpus, mem_limit, mem_reservation }: Service): Container['resources'] {
   const convert = ({ cpus, memory }: ResourceQuantities) =>
     compact<Record<string, string>>({
@@ -139,7 +142,7 @@ function convertSecurity({ service, warn }: ServiceContext): SecurityContext {
   const [user, group] = service.user?.split(':').map(id => Number(id === 'root' ? 0 : id)) ?? []
   const isNumeric = ![user, group].some(Number.isNaN)
   const written = service.user?.replace(placeholders, (_, variable) => `$${variable}`)
-  if (!isNumeric) warn(`user ${written} is not carried over: set securityContext.runAsUser to its number`)
+  if (!isNumeric) warn(`user ${written} is not carried over: set securityContext.runAsUser to its UID`)
   const [add, drop] = [service.cap_add, service.cap_drop].map(names => names?.map(name => name.replace(/^CAP_/, '')))
   return compact<SecurityContext>({
     ...(isNumeric && { runAsUser: user, runAsGroup: group }),

@@ -159,7 +159,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     })
     const example = { '.env-sample': 'export COMPOSE_PROFILES=app' }
     await expect(convert({ web: { image: 'web', profiles: ['app'] } }, example)).rejects.toMatchObject({
-      failure: { next: expect.stringContaining('.env-sample, which selects some') },
+      failure: { next: expect.stringContaining('.env-sample, which selects profiles') },
     })
   })
 

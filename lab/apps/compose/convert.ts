@@ -28,11 +28,11 @@ import { NameAllocator, type ServiceContext } from './scope.ts'
 
 /** Paths are absolute. */
 export interface Conversion {
-  /** Texts by file name. */
+  /** File contents, keyed by file name. */
   readonly files: Map<string, string>
   readonly objects: AnyObject[]
   readonly images: Map<string, ImageEntry>
-  /** Images that might be taken for the project's own. */
+  /** Pulled images that might be mistaken for the project's own. */
   readonly pull: readonly string[]
   readonly secrets: Record<string, DataEntry>
   readonly configMaps: Record<string, DataEntry>
@@ -146,7 +146,7 @@ function describeRenamed(
     const places = [...manifests, ...(inFiles.get(host) ?? [])]
     if (places.length === 0) return []
     const more = places.length > 5 ? ` and ${places.length - 5} more` : ''
-    return `Kubernetes forbids the host name ${host}. Where it means the host, write ${name}: ${places.slice(0, 5).join(', ')}${more}`
+    return `Kubernetes forbids the host name ${host}. Where it is used as a host name, write ${name}: ${places.slice(0, 5).join(', ')}${more}`
   })
 }
 
@@ -164,7 +164,7 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
     enableServiceLinks: false,
     // The token's mount would be inside Compose's /run/secrets.
     automountServiceAccountToken: service.secrets && false,
-    // A pod finds itself by this name before it is ready, and brokers name their data after it.
+    // A pod can resolve its own hostname before it is ready, and message brokers name their data after it.
     hostname: replicas === 1 && (isHeadless(service) || service.healthcheck) ? name : undefined,
     restartPolicy: isJob(project, key) ? 'OnFailure' : undefined,
     terminationGracePeriodSeconds: secondsOf(service.stop_grace_period ?? '10s'),
@@ -184,7 +184,7 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
   const minReadySeconds = container.readinessProbe ? undefined : 10
   const services = [...network.services].filter(([alias]) => {
     const isTaken = objects.some(({ kind, metadata }) => kind === 'Service' && metadata.name === alias)
-    if (isTaken) warn(`the shared host name ${alias} leads only to another service`)
+    if (isTaken) warn(`the shared host name ${alias} resolves only to another service`)
     return !isTaken
   })
   return [
@@ -198,7 +198,7 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
   ]
 }
 
-/** Returns the name for the manifest, and adds its build to `images`. `copied` are mounts that go into the image. */
+/** Returns the manifest's image name, and adds its build to `images`. `copied` are mounts that go into the image. */
 function convertImage(scope: ServiceContext, copied: readonly Mount[], { images, files }: Conversion): string {
   const { project, service, name } = scope
   const declared = convertBuild(scope)

@@ -9,7 +9,7 @@ import type { ServiceContext } from './scope.ts'
 
 /**
  * Compose does not restart a service that exits, but a Deployment does. Only its code shows whether it exits, so this
- * assumes that any program of the project may, unless it looks like a server.
+ * assumes that any of the project's programs may exit, unless it looks like a server.
  */
 function mayExit(scope: ServiceContext, key: string): boolean {
   const { project } = scope
@@ -46,7 +46,7 @@ function listWaitArguments(scope: ServiceContext): readonly string[] {
     if (!other || (other.deploy?.replicas ?? other.scale) === 0) return []
     const port = listPorts(other).find(({ protocol }) => protocol === 'tcp')?.target
     if (isJob(project, key))
-      warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails before`)
+      warn(`it does not wait for the Job ${name} to complete, and is restarted if it fails meanwhile`)
     else if (condition !== 'service_healthy') return isHeadless(other) && !mayExit(scope, key) ? `started:${name}` : []
     else if (isHeadless(other)) return `healthy:${name}`
     else if (port) return `healthy:${name}:${port}`

@@ -39,7 +39,7 @@ export function inspectDockerfile(
   }
 }
 
-/** Whether a mount puts sources over their copies in the image, as for development. */
+/** Whether a mount hides source code that the image already contains, as is common in development. */
 export function isSourceMount({ type, source = '' }: Mount, scope: ServiceContext): boolean {
   const folders = type === 'bind' && isFolder(source) ? (inspectDockerfile(scope)?.copied.filter(isFolder) ?? []) : []
   return folders.some(folder => isInside(source, folder) || isInside(folder, source))
@@ -51,7 +51,7 @@ export function convertBuild(scope: ServiceContext): ImageEntry | undefined {
   const build = findBuild(scope)
   if (!build) return undefined
   const { context, dockerfile = 'Dockerfile', target } = build
-  if (!isAbsolute(context)) warn(`clone ${context}, and name that folder under \`images:\``)
+  if (!isAbsolute(context)) warn(`clone ${context}, and set that folder under \`images:\``)
   const args = Object.entries(build.args ?? {}).flatMap(([arg, value]) => {
     if (!value?.match(placeholders)) return value === null ? [] : [[arg, unescapeDollars(value)]]
     warn(`the build argument ${arg} comes from a variable, and may be secret: add it to the image's \`args\` yourself`)
@@ -74,7 +74,7 @@ export function findOutdatedCopy(dockerfile: string, text: string): readonly str
   ]
 }
 
-/** A new Dockerfile for the service's image with these mounts copied in; undefined if none can be. */
+/** A new Dockerfile for the service's image with these mounts copied in; undefined if no mount can be copied. */
 export function extendImage(
   scope: ServiceContext,
   build: ImageEntry | undefined,

@@ -98,7 +98,7 @@ function convertMount(mount: Mount, scope: ServiceContext): MountResult | typeof
 const dataFolder =
   /^\/(var\/lib\/[^/]+|var\/(log|opt)(\/.*)?|(data|bitnami)(\/.*)?)\/?$|(data|\b(uploads?|logs?|storage|media))\/?$/
 
-/** Docker fills a new volume with what the image has at its place. For a built image, an init container does that. */
+/** Docker fills a new volume from the image's files at the mount path. For built images, an init container does so. */
 export function seedVolumes(
   scope: ServiceContext,
   image: string,

@@ -55,7 +55,10 @@ function toServicePorts(ports: readonly Port[]): NonNullable<ServiceSpec['ports'
   }))
 }
 
-/** Adds to `expose` the ports of built services that nginx's files name, so that these get a stable address. */
+/**
+ * Adds to `expose` the ports of built services that appear in nginx configs, so that those services get a stable
+ * address.
+ */
 export function exposeProxiedPorts(project: ComposeProject, root: string): ComposeProject {
   const files = listProjectFiles(root).filter(file => /\.conf(\.template)?$/.test(file))
   const settings = files.map(readOrEmpty).join('\n')
@@ -66,7 +69,7 @@ export function exposeProxiedPorts(project: ComposeProject, root: string): Compo
   return { ...project, services: Object.fromEntries(services) }
 }
 
-/** The ports of a service that others have in their settings, as in `API=http://api:9000`. */
+/** The ports of a service that other services' settings refer to, as in `API=http://api:9000`. */
 function findUsedPorts(project: ComposeProject, key: string, settings: string): readonly Port[] {
   const names = [key, ...listAliases(project, key)]
   return [...settings.matchAll(/([\w.-]+):([1-9]\d{1,4})(?![\w@])/g)]
@@ -118,7 +121,7 @@ export function renameHosts(value: string, { renamed }: ServiceContext, variable
 export const mentionsHost = (text: string, host: string): boolean =>
   new RegExp(`(?<![\\w.-]|[^/]/)${host.replace(/[^\w-]/g, '\\$&')}(?![\\w-])`).test(text)
 
-/** The first line of each of the project's files that still has a forbidden host name, by that name. */
+/** Maps each forbidden host name to its first occurrence (`file:line`) in each project file. */
 export function findHostUses(root: string, hosts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const uses = new Map(hosts.map(host => [host, [] as string[]]))
   for (const file of hosts.length > 0 ? listProjectFiles(root) : []) {

@@ -29,15 +29,15 @@ export interface ServiceContext {
   /** The folder of the project. */
   readonly root: string
   readonly service: Service
-  /** Its name in the Compose file. */
+  /** The service's name in the Compose file. */
   readonly key: string
-  /** Its name in Kubernetes. */
+  /** The service's name in Kubernetes. */
   readonly name: string
   /** Assigns the names of Kubernetes Services. */
   readonly hosts: NameAllocator
   /** Each host name that Kubernetes forbids, with the name of its Service. */
   readonly renamed: ReadonlyMap<string, string>
-  /** Adds an object to the entry, and returns its name, which is made from `path`. */
+  /** Adds an object to the app's inventory entry, and returns its name, which is made from `path`. */
   addSecretOrConfigMap(field: 'secrets' | 'configMaps', path: string, entry: DataEntry): string
   /** Adds a PersistentVolumeClaim for a volume or a folder, and returns its name. */
   addClaim(source: string): string

@@ -18,7 +18,7 @@ export interface Candidate {
   readonly name: string
   readonly objects: readonly AnyObject[]
   readonly mistakes: readonly Failure[]
-  /** The names of the Dockerfiles that its images are named after. */
+  /** The names of the Dockerfiles that match the candidate's images. */
   readonly builds: readonly string[]
 }
 
@@ -32,7 +32,7 @@ export interface Project {
 }
 
 export interface Choice {
-  /** Together they run most of the project's own images. */
+  /** The chosen candidates, which together run most of the project's own images. */
   readonly parts: readonly Candidate[]
   /** Alternatives that have errors, and might otherwise have been chosen. */
   readonly unreadable: readonly Candidate[]
@@ -86,7 +86,7 @@ function readUnrendered(deployment: Deployment): readonly AnyObject[] {
     .flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
 }
 
-/** Paths of a deployment, in different top folders of the project, that run the same image: perhaps the app twice. */
+/** Paths of a deployment, in different top folders of the project, that run the same image: they may be duplicates. */
 export function findOverlappingFolders(root: string, deployment: Deployment): readonly string[] {
   const paths =
     'manifests' in deployment && deployment.manifests.length > 1 ? deployment.manifests.filter(isFolder) : []

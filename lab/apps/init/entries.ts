@@ -48,7 +48,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   if (fromCompose)
     throw usageError({
       message: `${showPath(root)} has no Compose file`,
-      next: 'Leave out --compose, or name the file in COMPOSE_FILE.',
+      next: 'Leave out --compose, or set COMPOSE_FILE.',
     })
   const { parts, unreadable } = await chooseParts(project, choices)
   if (parts.length === 0) throw noManifestsError(root)
@@ -61,7 +61,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   const unused = warnings.length > 0 ? [] : dockerfiles.filter(({ path }) => !used.includes(path))
   if (proposals.size === 0 && unused.some(({ declared }) => declared.some(({ service }) => service)))
     warnings.push(
-      "these manifests run none of the project's images. For its Compose file, delete the inventory and run init --compose",
+      "these manifests run none of the project's images. To use the Compose file, delete the inventory and run init --compose",
     )
   for (const { deployment, mistakes } of unreadable)
     warnings.push(
@@ -130,7 +130,7 @@ function describeMistakes({ deployment, mistakes }: Candidate, base: string): re
   const what = formatDeployment(deployment, base)
   if (download)
     return [
-      `${what} could not be read, because a download failed (${download.message}). With a network, delete the inventory and run init again`,
+      `${what} could not be read, because a download failed (${download.message}). Once online, delete the inventory and run init again`,
     ]
   return mistakes.length > 0
     ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists${describeFirst(mistakes)}`]
@@ -188,7 +188,7 @@ function findBuildErrors(key: string, image: ImageEntry): readonly string[] {
   }
 }
 
-/** Manifests of an earlier conversion are kept, and get their entry again. */
+/** Manifests of an earlier conversion are kept, and only their inventory entry is drafted again. */
 async function draftFromCompose(
   { root, name }: Project,
   composeFiles: readonly string[],

@@ -1,4 +1,4 @@
-/** Finds files outside a project that it would copy into the lab. The project may be untrusted. */
+/** Finds files outside a project that deploying it would copy into the lab. The project may be untrusted. */
 import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { AppEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
@@ -41,7 +41,7 @@ export function warnOfOutsideSources(
   ]
 }
 
-/** The files and folders that rendering reads. Helm follows every link in a chart; kustomize refuses those to files. */
+/** The files and folders that rendering reads. Helm follows every link in a chart; kustomize refuses links to files. */
 function listRenderInputs(deployment: Deployment): readonly string[] {
   if ('chart' in deployment)
     return [deployment.chart, ...findSubcharts(deployment.chart)].flatMap(chart => [chart, ...listProjectFiles(chart)])
