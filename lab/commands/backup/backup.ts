@@ -45,7 +45,7 @@ import { findOmittedVolumes, findRetiredFolders, packVolume } from './volumes.ts
 export interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
   readonly out?: string | undefined
-  /** File of an age key. Default: one that the first backup creates. */
+  /** File of an age key. Default: the key that the first backup creates. */
   readonly key?: string | undefined
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean
@@ -69,7 +69,7 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
       'Take a snapshot with etcdctl.',
     )
   refuseDuringRestore(run)
-  refuseDuringDrill(run, 'A backup would keep its fault.')
+  refuseDuringDrill(run, 'A backup would include the injected fault.')
   const time = new Date().toISOString()
   const file = resolve(options.out ?? defaultFile(labKey(run.lab), time))
   const keyFile = resolve(options.key ?? defaultKeyFile())
@@ -158,7 +158,8 @@ async function findSources(run: Run) {
 }
 
 const startedEmpty =
-  "etcd has started empty, so this backup lacks the cluster's objects and does not count as the newest. Keep the earlier ones."
+  "etcd has started empty, so this backup lacks the cluster's objects and does not count as the newest. " +
+  'Keep earlier backups.'
 
 async function hasStartedEmpty(run: Run, member: string): Promise<boolean> {
   const output = expectPresent(await run.reach().readOn(member, etcdDataScript(nodePaths()), 60), "etcd's data")
@@ -171,7 +172,7 @@ async function findMember(run: Run, hosts: readonly string[]): Promise<string> {
   const { host, output } = await readOnFirst(run, hosts, alarmsScript, 'has an etcd with a quorum')
   if (!output.includes('CORRUPT')) return host
   return findMember(run, hosts.slice(hosts.indexOf(host) + 1)).catch(() => {
-    run.remind(`etcd on ${host} has the alarm CORRUPT, so this backup may be incomplete. Keep the earlier ones.`)
+    run.remind(`etcd on ${host} has the alarm CORRUPT, so this backup may be incomplete. Keep earlier backups.`)
     return host
   })
 }
@@ -190,13 +191,13 @@ async function readOnFirst(run: Run, hosts: readonly string[], script: string, w
   throw backupImpossible(`No host ${what}`, reasons.join('; '), `Find the cause: ${commandFor(run.lab, 'status')}`)
 }
 
-/** The volume folders that exist. Throws `backup-impossible` if a host that may have some does not run. */
+/** The volume folders that exist. Throws `backup-impossible` if a host that may have volumes is not running. */
 async function findVolumes(
   run: Run,
   all: readonly Volume[],
   { skipsAbsentHosts }: BackupOptions,
 ): Promise<Contents['volumes']> {
-  // A host that the inventory has just gained, perhaps by a rename, has no data yet.
+  // A host that was just added to the inventory, perhaps by a rename, has no data yet.
   const isSkipped = (host: string) =>
     run.found.get(host)?.is === 'absent' && (skipsAbsentHosts || !hasVanished(run, host))
   const folders = all.filter(({ host }) => !isSkipped(host))

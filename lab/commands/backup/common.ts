@@ -25,7 +25,7 @@ export function nfsExportOf(run: Run): Volume | undefined {
   return host === undefined ? undefined : { host, path: run.view(host).varsOf(nfsServer).path }
 }
 
-/** The folders in which the lab may keep volumes, whatever `--limit` says. None lies within another. */
+/** The folders in which the lab may keep volumes, regardless of `--limit`. Nested folders are omitted. */
 export function volumeFolders(run: Run, also: readonly Volume[] = []): readonly Volume[] {
   const { hostsOf } = run.reach()
   const all = [

@@ -17,13 +17,13 @@ const entry = z.object({
   file: z.string(),
   time: z.iso.datetime(),
   hasVolumes: z.boolean(),
-  /** Its etcd had started empty, so it is never the one to restore. */
+  /** etcd had started empty, so this backup is never suggested for a restore. */
   isEmpty: z.boolean().optional(),
   /** Releases up to 0.4.0 did not record the key's file, the size, and the hosts that were read. */
   key: z.string().optional(),
   bytes: z.number().optional(),
   hosts: z.array(z.string()).optional(),
-  /** Volumes that it lacks, and folders that changed while they were copied. */
+  /** Volumes that the backup lacks, and folders that changed while they were copied. */
   omitted: z.array(z.string()).optional(),
   inconsistent: z.array(z.string()).optional(),
 })
@@ -49,11 +49,11 @@ export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
   await writePrivateFile(historyFile(lab), `${JSON.stringify(all, undefined, 2)}\n`)
 }
 
-/** Whether the backup of this time was taken of an etcd that had started empty. */
+/** Whether the backup with this timestamp was taken of an etcd that had started empty. */
 export const isEmptyBackup = async (lab: Lab, time: string): Promise<boolean> =>
   (await readHistory(lab)).some(backup => backup.time === time && backup.isEmpty)
 
-/** The folders that changed while the backup of this time read them. */
+/** The folders that changed while the backup with this timestamp read them. */
 export const findInconsistent = async (lab: Lab, time: string): Promise<readonly string[]> =>
   (await readHistory(lab)).find(backup => backup.time === time)?.inconsistent ?? []
 

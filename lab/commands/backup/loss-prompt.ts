@@ -16,7 +16,7 @@ export function backupsOf(run: Run): Backups {
     await backup({ skipsAbsentHosts: true }).perform(run)
     return [
       ...run.reminders.slice(earlier),
-      'A backup has etcd and volumes, but no emptyDir and no other files of a host.',
+      'A backup contains etcd and volumes, but no emptyDir volumes or other host files.',
     ]
   }
   return {

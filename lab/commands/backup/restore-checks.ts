@@ -51,10 +51,10 @@ export interface RestoreOptions {
 /** The verified backup, and the hosts that receive its volumes. */
 export interface RestorePlan {
   readonly backup: Backup
-  /** The moment to which the cluster returns. */
+  /** The point in time to which the cluster is restored. */
   readonly time: Date
   readonly kubernetesVersion: string
-  /** Each with the host that gets it, and its section of the backup. */
+  /** The volumes to restore, each with its target host and its section of the archive. */
   readonly volumes: readonly (Backup['volumes'][number] & { readonly section: string })[]
   readonly snapshot: StoredSnapshot | undefined
   /** The backup's etcd had started empty, so only its volumes are useful. */
@@ -77,7 +77,8 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
   if (backup.lab !== name)
     refuse(
       `it is a backup of the lab ${backup.lab}, not of ${name}`,
-      `To restore it here, also on another provider, set lab: ${backup.lab} in ${run.lab.file}. Or give that lab's --inventory.`,
+      `To restore it here, even on another provider, set lab: ${backup.lab} in ${run.lab.file}. ` +
+        "Or give that lab's --inventory.",
     )
   if (run.hostsIn(controlPlaneGroup).length === 0)
     refuse(`no host is in the group ${controlPlaneGroup}`, 'Give the inventory of the cluster.')
@@ -87,7 +88,7 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
   const version = desiredVersion(run.view(sharedTarget))
   if (minorOf(kubernetesVersion) !== minorOf(version))
     refuse(
-      `${snapshot?.name ?? 'it'} is of Kubernetes ${kubernetesVersion}, and the lab would run ${version}`,
+      `${snapshot?.name ?? 'it'} is from Kubernetes ${kubernetesVersion}, and the lab would run ${version}`,
       advisePinning(kubernetesVersion),
     )
   const volumes = options.volumes === false || snapshot ? [] : mapVolumesToHosts(run, backup)
@@ -117,11 +118,11 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
     }
     const extract = sh`age -d -i ${backup.key.file} ${backup.file} | tar -x ${section}`
     run.remind(
-      `Not restored: the inventory has no ${place}. Put it back and restore again, or extract the files:\n${extract}`,
+      `Not restored: the inventory has no ${place}. Add it back and restore again, or extract the files:\n${extract}`,
     )
     return []
   })
-  // A backup from before a change of the storage host may have the folders of both. The export is the later one.
+  // A backup may have the folders of both the old and the new storage host. The export comes last, so it wins.
   return [...new Map(placed.map(volume => [archiveSectionOf(volume), volume])).values()]
 }
 
@@ -143,7 +144,7 @@ export async function checkHosts(
     const failure = found.is === 'present' && findMissingPin(run.view(sharedTarget), found.state.kubeadm)
     if (failure) throw usageError({ ...failure, next: advisePinning(kubernetesVersion) })
   }
-  // The snapshot, the database that is made of it, and etcd's log.
+  // The snapshot, the database restored from it, and etcd's log.
   const etcdBytes = 2 * (snapshot?.bytes ?? backup.sections[controlPlaneSection]?.bytes ?? 0) + 128e6
   for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run, host))) {
     const { freeBytes } = await readDiskUsage(run, { host, path: `${nodePaths().stateDir}/restore` })
@@ -168,7 +169,7 @@ export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly 
   // If the backup is from another cluster, data older than the backup is lost too.
   const isAnother = await hasAnotherCluster(run, backup)
   const since = isAnother ? new Date(0) : time
-  // The time of a snapshot is that of its host's clock.
+  // A snapshot's timestamp already comes from its host's clock, so no lag applies.
   const lagOf = (host: string): number => (isAnother || snapshot ? 0 : (backup.secondsBehind?.[host] ?? 0))
   const files = volumes.map(async (volume): Promise<readonly HostLoss[]> => {
     const { host, path } = volume

@@ -11,12 +11,12 @@ import { hasAnotherCluster, mismatchError, type RestorePlan } from './restore-ch
 
 interface Candidate {
   readonly config: Secret
-  /** Where it was found. */
+  /** Where the configuration was found, for messages. */
   readonly source: string
 }
 
 export interface Encryption extends Candidate {
-  /** Where the API servers will read it. */
+  /** Where the API servers will read the configuration. */
   readonly path: string
   /** The inventory names the file, so no join copies it to the other control planes. */
   readonly isUserManaged: boolean
@@ -53,7 +53,7 @@ export async function chooseEncryption(
     .map(one => ({ ...one, missing: needed.filter(key => !encryptionKeyNames(one.config.reveal()).includes(key)) }))
     .sort((a, b) => a.missing.length - b.missing.length)
   if (!best) {
-    const cause = `neither the backup nor a control plane has ${path}, the key of the Secrets`
+    const cause = `neither the backup nor a control plane has ${path}, the encryption key for Secrets`
     if (!canWait) throw mismatchError(run, backup, cause, `Copy that file to ${host}, then run the same command again.`)
     run.emit({
       type: 'notice',
@@ -65,7 +65,7 @@ export async function chooseEncryption(
   const { missing, ...found } = best
   if (snapshot && missing.length > 0) {
     const cause = `it has Secrets that are stored with ${missing.join(', ')}, which neither the backup nor the hosts have`
-    // Our key rotation purges etcd. After a manual one, etcd's file keeps traces of a key that no Secret needs.
+    // Our key rotation purges etcd. After a manual rotation, etcd's file keeps traces of a key that no Secret needs.
     if (!isUserManaged || missing.length === needed.length)
       throw unusableSnapshot(snapshot.name, cause, 'Give a backup that was made while that key was in use.')
     const what = `any Secrets that the snapshot still stores with ${missing.join(', ')}`
@@ -74,7 +74,7 @@ export async function chooseEncryption(
   return { ...found, path, isUserManaged }
 }
 
-/** The most likely first. */
+/** Returns the candidate configurations, most likely first. */
 async function findCandidates(
   run: Run,
   { backup, snapshot }: RestorePlan,

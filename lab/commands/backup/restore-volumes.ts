@@ -30,7 +30,7 @@ export async function findNewerVolumes(reader: ClusterReader, since: Date): Prom
     }))
 }
 
-/** Names each restored volume without a folder, and each folder of the provisioner without a volume. */
+/** Warns of each restored volume without a folder, and each provisioned folder without a volume. */
 export async function remindOfMismatches(run: Run): Promise<void> {
   const volumes = await listVolumes(run)
   if (!volumes) return

@@ -73,7 +73,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
       await restoreState(run, plan, options)
     }),
     beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.encryption, titles.volumes], async run => {
-      // Again, for the hosts that were started or created since.
+      // Check again, because hosts may have been started or created since `begin`.
       if (!run.options.check) {
         await checkHosts(run, plan)
         encryption ??= await chooseEncryption(run, plan)
@@ -95,7 +95,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
   }
 }
 
-/** A restore without volumes relies on those of the hosts. */
+/** A restore without volumes relies on the volumes that are still on the hosts. */
 async function checkSkippedVolumes(run: Run, { backup, volumes }: RestorePlan): Promise<void> {
   run.setFact(fillsExportFact, volumes.length > 0)
   if (volumes.length > 0) return
@@ -147,7 +147,7 @@ function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = t
   ])
 }
 
-/** Prefers a member that still has etcd data. It is replaced last, so that the lab never looks as if it had no cluster. */
+/** Prefers a member that still has etcd data. It is replaced last, so the lab never appears to have no cluster. */
 async function chooseMember(run: Run): Promise<string> {
   const hosts = etcdHostsOf(run.reach())
   for (const host of hosts) {

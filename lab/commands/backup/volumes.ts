@@ -30,7 +30,7 @@ export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
   const folders = retired.map(async host => {
     if (run.found.get(host)?.is !== 'running') {
       run.remind(
-        `Not in the backup: ${host}, which has left the inventory and is not running. Put it back and run up first.`,
+        `Not in the backup: ${host}, which has left the inventory and is not running. Add it back and run up first.`,
       )
       return []
     }
@@ -59,7 +59,7 @@ export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): 
   }
 }
 
-/** The volume's section. If pods write to it, that is a crash-consistent copy, or the run warns that it is not. */
+/** Packs the volume's archive section. If pods write to the volume, uses a crash-consistent copy, or else warns. */
 export async function* packVolume(
   run: Run,
   volume: Volume & { readonly diskBytes: number },
@@ -91,7 +91,7 @@ export async function* packVolume(
       warnOfChanges(changed)
       yield* packFolder(on, sh`cd ${folderOfCopy()}`, archiveSectionOf(volume))
     } finally {
-      // After a lost connection, the next backup removes it.
+      // After a lost connection, the next backup removes the copy.
       await removeCopy(on, { trims: run.lab.provider === 'local' }).catch(() => undefined)
     }
     return
@@ -108,7 +108,7 @@ export async function* packVolume(
   warnOfChanges(changed)
 }
 
-/** These hosts' disks are on this machine, and may report more free space than it has. */
+/** These hosts' disks are on this machine, and may report more free space than this machine has. */
 const hasDisksHere = ({ lab }: Run): boolean => ['local', 'docker', 'vagrant', 'multipass'].includes(lab.provider)
 
 /** Space reserved for the hosts' writes during a backup. */

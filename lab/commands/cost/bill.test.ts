@@ -85,7 +85,7 @@ test('reports the known prices of a lab with a host of unknown price', async () 
   const { usdPerHour: _, ...unpriced } = host('nfs', { type: 'x9.huge' })
   expect(await eventsOf(cost(), billed(host('cp'), unpriced))).toContainEqual(
     expect.objectContaining({
-      text: expect.stringContaining('about 0.50 USD an hour besides x9.huge, whose price is not known, never ends'),
+      text: expect.stringContaining('about 0.50 USD an hour excluding x9.huge, whose price is not known, never ends'),
     }),
   )
 })

@@ -10,7 +10,7 @@ export interface BilledLab {
   readonly lab: string
   readonly id: string
   readonly hosts: readonly string[]
-  /** Those of `hosts` that are stopped: no timer runs on them any more, and their disks remain. */
+  /** Those of `hosts` that are stopped: their expiry timers no longer run, and their disks remain. */
   readonly stopped: readonly string[]
   /** Disks that are not attached to a host. */
   readonly leftDisks: readonly Pick<BilledDisk, 'disk' | 'gibibytes'>[]
@@ -20,7 +20,7 @@ export interface BilledLab {
   readonly expires: string | null
   /** Null if one of the prices is not known. */
   readonly usdPerHour: number | null
-  /** Sum of the known prices, and the types without one. */
+  /** Sum of the known prices, and the instance types without a known price. */
   readonly usdPerHourKnown: number
   readonly unpriced: readonly string[]
   /** Since the last start of each host, or the creation of each disk. */
@@ -133,7 +133,7 @@ function describeCost(billed: BilledLab): string {
   const { lab, id, hosts, leftDisks, since, usdPerHour, usdSoFar, usdPerHourKnown, unpriced } = billed
   const price =
     usdPerHour === null || usdSoFar === null
-      ? `about ${usdPerHourKnown.toFixed(2)} USD an hour besides ${unpriced.join(' and ')}, whose price is not known`
+      ? `about ${usdPerHourKnown.toFixed(2)} USD an hour excluding ${unpriced.join(' and ')}, whose price is not known`
       : `about ${usdPerHour.toFixed(2)} USD an hour, ${usdSoFar.toFixed(2)} USD so far`
   const disks = leftDisks.map(({ disk, gibibytes }) => `${disk} of ${gibibytes} GiB`).join(' and ')
   const left = disks === '' ? '' : `, ${disks} not attached to a host,`

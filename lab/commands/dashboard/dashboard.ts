@@ -12,7 +12,7 @@ import { clientPorts } from '../../inventory/client-ports.ts'
 const maxTokenMinutes = 24 * 60
 const httpsPort = 443
 
-/** Prints the address of the dashboard, and a new token of its viewer. */
+/** Prints the address of the dashboard, and a new token for its viewer ServiceAccount. */
 export function dashboard(minutes = '60'): Step {
   if (!/^\d+$/.test(minutes) || Number(minutes) < minTokenMinutes || Number(minutes) > maxTokenMinutes)
     throw usageError({
@@ -28,7 +28,7 @@ export function dashboard(minutes = '60'): Step {
       if (!ingress || !(await cluster.get(viewer)))
         throw usageError({
           code: 'system-unknown',
-          message: 'This lab has no dashboard, which is a part of the system monitoring',
+          message: 'This lab has no dashboard, which is part of the `monitoring` system',
           place: run.lab.file,
           next: `Set vars: { monitoring: { installed: true, privateLogs: true } }, then run ${commandFor(run.lab, 'up')}`,
         })
@@ -36,7 +36,9 @@ export function dashboard(minutes = '60'): Step {
       const isDirect = await run.ports.isDirect(ingress.target, httpsPort)
       const host = `monitoring.${domainOf(run.view(sharedTarget))}`
       const url = `https://${host}${isDirect ? '' : `:${toUnprivilegedPort(httpsPort)}`}/#workloads`
-      const forwarding = `Only SSH reaches the lab: let ${host} resolve to 127.0.0.1, and keep this running: ${commandFor(run.lab, 'forward')}`
+      const forwarding =
+        `The lab is reachable only by SSH: make ${host} resolve to 127.0.0.1, ` +
+        `and keep this running: ${commandFor(run.lab, 'forward')}`
       const lines = [
         ...(isDirect ? [] : [forwarding]),
         `Open ${url} and paste this token. It is read-only in the cluster, may silence alerts, and expires at ${expires}.`,

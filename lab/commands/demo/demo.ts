@@ -11,7 +11,7 @@ import { findPodData } from '../../steps/pod-data.ts'
 interface Show {
   /** Waits for Enter before each scene but the first. */
   readonly pause: boolean
-  /** Name of the only system to show; all of them without it. */
+  /** Name of the only system to show; default: all systems. */
   readonly system?: string | undefined
 }
 
@@ -35,7 +35,7 @@ const nothingToShow = ({ lab: { name, file } }: Run, system: string | undefined)
     code: 'nothing-to-show',
     message: `${system ?? name} has no demo`,
     place: file,
-    next: 'Switch one on in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
+    next: 'Enable a system with a demo in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
   })
 
 const noTerminal = (): AndamioError =>

@@ -13,7 +13,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 
-/** Commands run on every host, by the file that gets their output. They only read. */
+/** Read-only commands to run on every host, keyed by their output file. */
 const hostCommands: Readonly<Record<string, string>> = {
   'units-failed.txt': 'systemctl list-units --failed --no-pager --no-legend',
   'kubelet.log': 'journalctl -u kubelet --no-pager -n 400',
@@ -72,7 +72,7 @@ export const gatherDiagnostics = (run: Run): Promise<readonly Diagnostics[]> =>
 export interface Diagnostics {
   readonly from: string
   readonly parts: readonly Part[]
-  /** Why nothing was collected here; the parts then contain only that. */
+  /** Why nothing was collected here; `parts` then contains only the reason. */
   readonly why?: string
 }
 
@@ -99,7 +99,7 @@ interface Part {
   readonly content: string
 }
 
-/** Collects the files of a host; the reason if it does not answer. */
+/** Collects the files of a host, or the reason why it does not answer. */
 async function gatherHost(run: Run, host: string): Promise<Diagnostics> {
   const found = run.found.get(host) ?? { is: 'absent' }
   if (found.is !== 'running')

@@ -45,7 +45,7 @@ export function doctor(plays: readonly Step[]): Step {
   }
 }
 
-/** A firewall that keeps this machine out does not stop `up`, which changes its rules before it connects. */
+/** A firewall that blocks this machine does not stop `up`, which updates the firewall's rules before it connects. */
 async function findLockout(run: Run): Promise<Failure | undefined> {
   const [host] = [...run.found].find(([, found]) => found.is === 'running' && found.endpoint.findLockout) ?? []
   const error = host && (await run.session(host).catch((error: unknown) => error))

@@ -42,7 +42,7 @@ export const hostChecks: readonly Check[] = [
       if (facts.length === 0) return noneRunning
       const ids = findDuplicates(facts.map(([host, { machineId }]) => [host, machineId]))
       const next = 'Give each copy its own id: rm /etc/machine-id && systemd-machine-id-setup, then reboot.'
-      expect(ids.length === 0, `copies of one machine, by /etc/machine-id: ${ids.join(', ')}`, next)
+      expect(ids.length === 0, `cloned machines with the same /etc/machine-id: ${ids.join(', ')}`, next)
       const addresses = findDuplicates(
         facts.flatMap(([host, { addresses }]) =>
           addresses.filter(isHostInterface).map(({ address }) => [host, address] as const),
@@ -81,7 +81,7 @@ export const hostChecks: readonly Check[] = [
       const summary = `${soonest.path} on ${soonest.host} ${soonest.days < 0 ? 'has expired' : `expires in ${Math.floor(soonest.days)} days`}`
       const next = soonest.path.endsWith('.crt')
         ? `Renew it on ${soonest.host}: kubeadm certs renew all, then restart the control plane's pods.`
-        : 'up fetches the key again if its publisher has extended it; the variables of `upstream` set another key.'
+        : 'up fetches the key again if its publisher has extended its expiry; or set another key in vars.upstream.'
       expect(soonest.days > (soonest.path.endsWith('.crt') ? warnDays : 0), summary, next)
       return summary
     },
@@ -193,7 +193,7 @@ export function findSkippedHosts(run: Pick<Run, 'lab' | 'found' | 'failures'>): 
 }
 
 function describeState(found: Found): string {
-  if (found.is === 'unknown') return `is not known: ${found.why}`
+  if (found.is === 'unknown') return `is in an unknown state: ${found.why}`
   const why = ('why' in found && found.why) || undefined
   return found.is === 'stopped'
     ? `is stopped${why ? ` (${why})` : ''}, and up will start it`

@@ -38,7 +38,7 @@ it('reports a kernel limit that up will raise, and fails if hosts already run be
     cp: { is: 'running', address: '10.0.0.1', endpoint: { host: 'cp', address: '10.0.0.1' } as never },
   })
   await expect(look('limits', local, running)).rejects.toMatchObject({
-    message: expect.stringContaining('programs of the hosts can hang'),
+    message: expect.stringContaining('programs on the hosts may hang'),
     next: 'Run up: it raises the limit to 1073741824.',
   })
 })

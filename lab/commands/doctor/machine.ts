@@ -60,11 +60,11 @@ export const machineChecks: readonly Check[] = [
         requiredMapCount(lab.hosts.map(({ size }) => size as HostFieldsOf<'local'>)),
       ]
       if (has >= needs) return `${name} is ${has}`
-      if (!isRoot()) return `${name} is ${has}; the sudo command for the hosts raises it to ${needs}`
+      if (!isRoot()) return `${name} is ${has}; the sudo setup command raises it to ${needs}`
       const running = [...(await provider.find()).values()].some(({ is }) => is === 'running')
       const next = `Run up: it raises the limit to ${needs}.`
-      expect(!running, `${name} is ${has}, so that programs of the hosts can hang`, next)
-      return `${name} is ${has}; up raises it to ${needs}, and down restores it with the last lab`
+      expect(!running, `${name} is ${has}, so programs on the hosts may hang`, next)
+      return `${name} is ${has}; up raises it to ${needs}, and down restores it when the last lab is removed`
     },
   },
   {
@@ -77,7 +77,7 @@ export const machineChecks: readonly Check[] = [
       const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !kept.includes(step))
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
-      // The check of the provider reports what a user's machine lacks.
+      // If this machine still needs the provider's setup, the `provider` check reports that.
       if (!archive && !(await run.provider.findSetup?.())) await checkMachine()
       if (!archive) checkCacheFolder(cacheFolder(), missing)
       const free = await freeBytesAt(cacheFolder())
@@ -126,7 +126,7 @@ export const machineChecks: readonly Check[] = [
       const found = await certificatesIn(stateFolder)
       const [soonest] = found
       if (soonest === undefined) return 'there are none yet'
-      const next = 'up renews server certificates. If a certificate authority has expired: down, then up.'
+      const next = 'up renews server certificates. If a CA has expired, run down, then up.'
       expect(soonest.days > 0, `${soonest.path} has expired`, next)
       return `${counted(found.length, 'certificate')}, the first expires in ${Math.floor(soonest.days)} days`
     },

@@ -17,7 +17,7 @@ interface Link {
   readonly what: string
 }
 
-/** Connections that the lab needs between hosts that answer, one for each port. */
+/** Connections that the lab needs between reachable hosts, one for each port. */
 export function requiredLinks(
   run: Pick<Run, 'lab' | 'found'>,
   hosts: readonly string[],
@@ -108,7 +108,7 @@ export const udpProbeScript =
 const kubeletPorts = [10250]
 const controlPlanePorts = [...kubeletPorts, 6443, 2379, 2380, 10257, 10259]
 
-/** Listening local ports, in hexadecimal: state 0A in /proc/net/tcp and tcp6. */
+/** Parses the listening ports (state 0A) from /proc/net/tcp and tcp6, which list them in hexadecimal. */
 export const listening = (table: string): ReadonlySet<number> =>
   new Set(
     [...table.matchAll(/^\s*\d+: [\dA-F]+:([\dA-F]{4}) [\dA-F]+:0000 0A /gm)].map(([, hex = '']) =>
@@ -118,7 +118,7 @@ export const listening = (table: string): ReadonlySet<number> =>
 
 const script = 'if [ -e /etc/kubernetes/kubelet.conf ]; then echo joined; fi; cat /proc/net/tcp /proc/net/tcp6'
 
-/** Checks the ports that kubeadm needs; on a node it is the cluster itself that listens. */
+/** Lists the ports that kubeadm needs and that are in use. Skips joined nodes, where Kubernetes itself uses them. */
 async function findUsedPorts(run: Run, host: string): Promise<readonly string[]> {
   const answer = await run.reach().readOn(host, script)
   if (answer.is !== 'present' || answer.state.startsWith('joined')) return []
@@ -136,6 +136,6 @@ export const portsCheck: Check = {
     const found = (await Promise.all(nodes.map(host => findUsedPorts(run, host)))).flat()
     const next = 'Find the program that listens there (ss -lntp) and stop it; kubeadm refuses ports in use.'
     expect(found.length === 0, `in use: ${found.join(', ')}`, next)
-    return 'or used by the cluster itself'
+    return 'free, or used by the cluster itself'
   },
 }

@@ -26,7 +26,7 @@ export const confirmDown = (): Step =>
         byName: true,
       })
       removeExportMarkers(run, hosts)
-      // The lookups and a backup have used hosts that are about to be removed.
+      // The loss checks and any backup have opened connections to hosts that are about to be removed.
       await run.lease?.release()
       await run.disconnect()
     },

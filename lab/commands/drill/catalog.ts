@@ -17,7 +17,7 @@ import type { ObservedCluster } from '../status/state.ts'
 export interface Drill {
   readonly name: string
   readonly summary: string
-  /** What a user would report. Several drills share one, so that it does not give the cause away. */
+  /** What a user would report. Several drills share a symptom, so that it does not give the cause away. */
   readonly symptom: string
   /** From the first step of the runbook to the repair. */
   readonly hints: readonly string[]
@@ -31,7 +31,7 @@ const hostsIn = ({ lab }: Run, group: string): readonly string[] => lab.groups.g
 const controlPlanes = (run: Run) => hostsIn(run, controlPlaneGroup)
 const wholeLab = (run: Run) => ({ ...run.reach(), hostsOf: (group: string) => hostsIn(run, group) })
 
-/** Workers that have no other job. */
+/** Workers that are not also control plane, storage or registry hosts. */
 const plainWorkers = (run: Run): readonly string[] =>
   hostsIn(run, 'workers').filter(host =>
     [controlPlaneGroup, 'storage', 'registry'].every(group => !hostsIn(run, group).includes(host)),
@@ -50,7 +50,7 @@ const stop = (name: HostComponent['name'], hosts: readonly string[]): readonly F
 
 const unless = (isMet: boolean, need: string): string | undefined => (isMet ? undefined : need)
 
-/** A healthy lab has the objects of its addons. */
+/** The object exists, because drills start only on a healthy lab. */
 const addonObject = async (run: Run, ref: ObjectRef) => (await (await clusterOf(run)).get(ref)) as AnyObject
 
 const asObject = (object: KubeObject) => object as AnyObject
@@ -92,7 +92,7 @@ const runbooks = {
     symptom: 'The cluster works, but monitoring says that the control plane has lost redundancy.',
     first:
       'Compare the hosts: kubectl -n kube-system get pods -o wide. A kubelet that has lost its API server cannot update ' +
-      'that list, so also look there: ps -C etcd,kube-apiserver,kube-scheduler',
+      'that list, so also check on the hosts: ps -C etcd,kube-apiserver,kube-scheduler',
   },
   api: {
     symptom: 'kubectl gets no answer, but the applications still run.',
@@ -114,7 +114,7 @@ const runbooks = {
   dns: {
     symptom: 'Names do not resolve in pods.',
     first:
-      'Look at the servers and at their Service: kubectl -n kube-system get pods,endpointslices -l k8s-app=kube-dns',
+      'Look at the DNS pods and their Service: kubectl -n kube-system get pods,endpointslices -l k8s-app=kube-dns',
   },
 }
 
@@ -175,7 +175,7 @@ export const drills: readonly Drill[] = [
     summary: 'the leading scheduler stops, and another takes over',
     ...runbook(
       'redundancy',
-      `Another one is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
+      `Another scheduler is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
       `On the control plane without a scheduler: ${moveBack('kube-scheduler')}`,
     ),
     findMissingRequirement: run => unless(controlPlanes(run).length > 1, '3 control planes'),
@@ -189,7 +189,8 @@ export const drills: readonly Drill[] = [
     summary: 'every scheduler crashes at its start',
     ...runbook(
       'pods',
-      'No scheduler has seen a Pending pod without events. Read: kubectl -n kube-system logs -l component=kube-scheduler',
+      'A Pending pod without events has not been seen by any scheduler. ' +
+        'Read: kubectl -n kube-system logs -l component=kube-scheduler',
       'On every control plane, correct --kubeconfg in /etc/kubernetes/manifests/kube-scheduler.yaml',
     ),
     plan: run => controlPlanes(run).map(host => ({ kind: 'misspelled-flag', host, name: 'kube-scheduler' })),
@@ -236,7 +237,7 @@ export const drills: readonly Drill[] = [
     summary: 'a worker is powered off, and its pods move',
     ...runbook(
       'node',
-      'A kubelet that has stopped posting its status may have no host. Try SSH.',
+      'If a kubelet has stopped posting its status, its host may be down. Try SSH.',
       'Start the host with up.',
     ),
     findMissingRequirement: run =>

@@ -3,7 +3,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { drills } from './catalog.ts'
 import { requireHealthyLab, startDrill, undoDrill } from './lifecycle.ts'
 
-/** One for each runbook that needs no restart of the control plane. */
+/** One drill for each runbook that needs no restart of the control plane. */
 const quick = ['cordon', 'kubelet', 'service-selector', 'dns-service']
 
 /** Runs each possible drill: injects its fault, waits until `status` reports the cause, and undoes it. */

@@ -64,7 +64,7 @@ function list(run: Run): void {
       needs: needs ?? null,
     })
   }
-  const next = `Start one by its name, or without knowing which: ${commandFor(run.lab, 'drill', 'random')}`
+  const next = `Start one by its name, or at random: ${commandFor(run.lab, 'drill', 'random')}`
   print(run, `\n${isDrillActive(run) ? `A drill is active.\n${endDrillHint(run)}` : next}`)
 }
 
@@ -77,7 +77,7 @@ function choose(run: Run, named: Drill | undefined): Drill {
     code: 'drill-impossible',
     message: `${named ? `The drill ${named.name}` : 'A drill'} needs ${findUnmetRequirement(run, wanted.at(-1) as Drill)}; nothing was changed`,
     place: run.lab.file,
-    next: `Choose another: ${commandFor(run.lab, 'drill')}\nThe lab of --inventory ha has the hosts for all.`,
+    next: `Choose another: ${commandFor(run.lab, 'drill')}\nWith --inventory ha, every drill is possible.`,
   })
 }
 
@@ -139,8 +139,8 @@ async function hint(run: Run): Promise<void> {
   print(run, symptom, { symptom })
   for (const [index, text] of hints.slice(0, hintsShown).entries())
     print(run, `Hint ${index + 1} of ${hints.length}: ${text}`, { hint: text })
-  if (hintsShown === hints.length - 1) print(run, 'The next hint is the repair.')
-  if (hintsShown === hints.length) print(run, `For the exact place: ${commandFor(run.lab, 'status')}`)
+  if (hintsShown === hints.length - 1) print(run, 'The next hint gives the solution.')
+  if (hintsShown === hints.length) print(run, `To locate the fault: ${commandFor(run.lab, 'status')}`)
 }
 
 const repairTimeoutSeconds = 180
@@ -165,7 +165,7 @@ async function checkRepair(run: Run): Promise<void> {
     throw error instanceof CheckFailed ? notRepaired(`The fault is gone, but: ${error.message}`) : error
   }
   if (!run.options.check) {
-    // A repair by `up` leaves the old manifest beside the new one, and `status` might suggest it one day.
+    // A repair by `up` leaves the old manifest beside the new one, and `status` might later suggest the old one.
     await undoFaults(
       run,
       faults.filter(({ kind }) => kind === 'stopped'),

@@ -48,7 +48,7 @@ export async function startDrill(run: Run, { name }: Drill, faults: readonly Fau
   return causes
 }
 
-/** Waits until the lab is healthy and no cause names a part that was broken. */
+/** Waits until the lab is healthy and `status` reports no cause for any target of the faults. */
 export const waitForHealthyLab = (run: Run, faults: readonly Fault[], limitSeconds: number): Promise<number> =>
   until(run, 'the lab to recover', limitSeconds, async () => {
     const state = await readState(run)

@@ -89,7 +89,7 @@ async function runOn(run: Run, host: string, script: string, timeoutSeconds: num
   }
 }
 
-/** The most common result comes first, so that the exceptions stay on the screen. */
+/** The most common result comes first, so that the outliers stay on the screen. */
 function groupByResult(
   results: readonly Result[],
 ): readonly (Omit<Result, 'host'> & { readonly hosts: readonly string[] })[] {

@@ -37,7 +37,7 @@ export function forward(args: readonly string[] = []): Step {
               localPort: toUnprivilegedPort(each.port),
             }))
       if (forwards.length === 0)
-        throw usageError({ message: 'The lab has no NodePort', next: 'Name a port, such as 8080:default/web:80.' })
+        throw usageError({ message: 'The lab has no NodePort', next: 'Specify a port, such as 8080:default/web:80.' })
       for (const each of forwards) await listen(run, each, forwards, args)
       const lines = [
         'Forwarding until Ctrl-C:',
@@ -93,7 +93,7 @@ function resolveSpec(
   }
   const { clusterIP = 'None', ports = [] } = service.spec
   if (clusterIP === 'None')
-    throw usageError({ message: `The Service ${name} has no cluster IP`, next: 'Name a Service that is not headless.' })
+    throw usageError({ message: `The Service ${name} has no cluster IP`, next: 'Use a Service that is not headless.' })
   if (ports.some(each => each.port === port)) return { target: clusterIP, port, description: name }
   throw usageError({
     message: `The Service ${name} has no port ${port}`,
@@ -114,7 +114,7 @@ async function listen(run: Run, one: Forward, all: readonly Forward[], args: rea
       const spec = args[index] ?? String(each.port)
       return each === one ? spec.replace(/^(\d+:)?/, `${10_000 + (localPort % 50_000)}:`) : spec
     })
-    const advice = code === 'EADDRINUSE' ? `Stop the program that has it (lsof -i :${localPort}), or use` : 'Use'
+    const advice = code === 'EADDRINUSE' ? `Stop the program that uses it (lsof -i :${localPort}), or use` : 'Use'
     throw new AndamioError({
       code: 'local-port-unavailable',
       message: `Cannot forward the local port ${localPort} to ${describe(one)}`,

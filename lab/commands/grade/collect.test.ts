@@ -43,7 +43,7 @@ async function collect(files: Files, options: CollectOptions & { rubric?: Rubric
   return { ...collection, lines: rows.map(row => columns.map(at => row[at]).join(' | ')) }
 }
 
-const none = 'there is no result as JSON'
+const none = 'there is no JSON result file'
 
 test("the teacher's README and an earlier CSV are no submissions", async () => {
   const { lines } = await collect({ 'ana.json': ana, 'README.md': '', 'grades.csv': '' })
@@ -223,12 +223,12 @@ describe('with a roster', () => {
     const { csv, unmarked } = await collectWith(roster, files, 'Student shop')
     expect(parse(csv, { bom: true }).map(row => row.at(-1))).toEqual(['Student shop (77)', '1.50', '1.5', '1.00', ''])
     expect(unmarked).toEqual([expect.stringContaining('Li, Bo (102): edited'), 'Young, Cy (103): nothing was graded'])
-    await expect(collectWith(roster, files, 'ID')).rejects.toThrow('tells who a student is')
+    await expect(collectWith(roster, files, 'ID')).rejects.toThrow('identifies students')
   })
 
   test.each([
-    ['Ana,ana@student.example.org\nBo,bo@student.example.org', 'no line has the heading'],
-    ['', 'no line has the heading'],
+    ['Ana,ana@student.example.org\nBo,bo@student.example.org', 'no line has a column heading'],
+    ['', 'no line has a column heading'],
     ['Name,ID\n', 'it has no students'],
     ['Name,ID\nMuñoz, Ana,7\nBo,8\nCy,9', 'more cells than headings'],
     ['Name,ID\n"Ana,7\nBo,8', 'Quote Not Closed'],

@@ -56,9 +56,9 @@ export async function collectResults(
   if (version === undefined || results.length === 0)
     throw usageError({
       code: 'no-results',
-      message: `${folder} has no result of grade`,
+      message: `${folder} has no grading results`,
       cause: truncateList(listProblems(submissions), 10).map(cleanText).join('\n'),
-      next: 'Name the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
+      next: 'Pass the folder or ZIP with the JSON files that grade --out has written. Unpack other archives first.',
     })
   return tabulateResults(submissions, version, { ...options, rubric, total: 'self-reported points' })
 }
@@ -66,7 +66,7 @@ export async function collectResults(
 const listProblems = (submissions: readonly Submission[]): readonly string[] =>
   submissions.flatMap(({ problems }) => problems.map(({ file, why }) => `${file}: ${why}`))
 
-/** `total` is the heading of the points, and `rubric` the one that the teacher has named. */
+/** `total` is the heading of the points column; `rubric` is set if the teacher specified a rubric. */
 export function tabulateResults(
   submissions: readonly Submission[],
   version: RubricVersion,
@@ -89,7 +89,7 @@ export function tabulateResults(
   const table = roster ? joinRoster(roster, rows, head, column) : undefined
   const otherVersions = others.flatMap(({ result }) =>
     result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(version)
-      ? `If ${result.rubric.sha256} is your own earlier version, add it to the rubric's list replaces.`
+      ? `If ${result.rubric.sha256} is your own earlier version, add it under replaces: in the rubric.`
       : [],
   )
   return {
@@ -135,7 +135,7 @@ function describeEdit({ total, checks }: SubmittedResult): string {
   return total && total.earned !== earned ? `edited: its total is ${total.earned}, but its checks give ${earned}` : ''
 }
 
-/** The results by student, then the submissions without one. */
+/** The results sorted by student, then the submissions without a result. */
 function listRows(submissions: readonly Submission[], version: RubricVersion): readonly Row[] {
   const names = submissions.flatMap(({ results }) => results.map(({ student }) => student.toLowerCase()))
   function describeVersion(result: SubmittedResult): string {
@@ -261,8 +261,8 @@ function findColumn({ head, identifying }: Roster, column: string): number {
   const at = head.findIndex(name => [name, name.replace(/ \(\d+\)$/, '')].some(one => one.toLowerCase() === wanted))
   if (identifying.includes(at))
     throw usageError({
-      message: `The column ${column} of the roster tells who a student is`,
-      next: 'Name the column for the points, such as Grade.',
+      message: `The column ${column} of the roster identifies students`,
+      next: 'Choose the column for the points, such as Grade.',
     })
   return at < 0 ? head.length : at
 }
@@ -288,6 +288,6 @@ function formatCsv(rows: readonly (readonly Cell[])[], delimiter = ',', decimalM
   return `\uFEFF${rows.map(row => `${head.map((_, i) => formatCell(row[i])).join(delimiter)}\r\n`).join('')}`
 }
 
-/** How an earlier CSV of `--collect` begins, which may be overwritten. */
+/** Matches the start of a CSV from an earlier `--collect`, which may be overwritten. */
 export const csvStart = (roster: Roster | undefined): RegExp =>
   roster ? /^\uFEFF("[^\n]*"|[,;\t|])/ : /^\uFEFF"student",/

@@ -35,7 +35,7 @@ export type Expected = Scalar | readonly Scalar[] | Conditions | Fields
 export type Fields = { readonly [path: string]: Expected | readonly Fields[] | undefined }
 
 const hasKeys = (map: object): boolean => Object.keys(map).length > 0
-const scalar = z.union([z.string(), z.number(), z.boolean()], { error: 'a text, a number, true or false' })
+const scalar = z.union([z.string(), z.number(), z.boolean()], { error: 'a string, a number, true or false' })
 const scalars = z.array(scalar, { error: 'a list of values' }).min(1, { error: 'at least one value' })
 const anAmount = { error: 'a number, or a quantity such as 512Mi' }
 const amount = z.union([z.number(), z.string().regex(quantityPattern, anAmount)], anAmount)
@@ -51,7 +51,7 @@ const alternatives = <T extends z.ZodType>(each: T) =>
 const conditionsOf = (inner: z.ZodType<Expected>) => ({
   atLeast: amount.optional(),
   atMost: amount.optional(),
-  contains: z.string({ error: 'a text' }).min(1, { error: 'a text' }).optional(),
+  contains: z.string({ error: 'a string' }).min(1, { error: 'a string' }).optional(),
   oneOf: scalars.optional(),
   allOf: scalars.optional().describe('Values that a list must have, in any order.'),
   exists: z.boolean({ error: 'true or false' }).optional(),
@@ -113,9 +113,9 @@ interface Mismatch {
 }
 
 interface Verdict {
-  /** None if it has passed. */
+  /** Empty if the comparison passed. */
   readonly mismatches: readonly Mismatch[]
-  /** Where it has passed in a way that the rubric's author may not have meant. */
+  /** Conditions that passed in a way that the rubric's author may not have meant. */
   readonly warnings: readonly string[]
 }
 
@@ -158,7 +158,7 @@ function evaluateAnyOf(found: Found, anyOf: readonly Expected[]): Verdict {
 const itemsOf = ({ fields }: Found, wanted: Expected): readonly Field[] =>
   listPaths(wanted).length > 0 ? fields.filter(isPresent) : fields
 
-/** Reports the nearest item: it has the fewest mismatches, and if possible the first field, such as the name. */
+/** Reports the closest item: fewest mismatches, preferring a match on the first field, such as the name. */
 function evaluateSome(found: Found, wanted: Expected): Verdict {
   const first = isMap(wanted) ? Object.fromEntries(fieldsIn(wanted).slice(0, 1)) : {}
   const ranked = itemsOf(found, wanted).map(field => {
@@ -173,7 +173,7 @@ function evaluateEvery(found: Found, wanted: Expected): Verdict {
   if (items.length === 0) return fail(`${found.path} is missing`, [])
   const skipped = found.fields.find(field => !items.includes(field))
   const warnings = skipped
-    ? [`${skipped.path} is missing, so every skips it; to fail, put every at the outer list`]
+    ? [`${skipped.path} is missing, so "every" skips it; to fail instead, put "every" on the outer list`]
     : []
   return combine([...items.map(field => evaluate(toFound(field), wanted)), pass(...warnings)])
 }
@@ -268,7 +268,7 @@ export interface Comparison {
   readonly warnings: readonly string[]
 }
 
-/** `kind` is that of an object of Kubernetes. */
+/** Pass `kind` if `value` is a Kubernetes object. */
 export function compare(value: unknown, wanted: Fields, kind?: string): Comparison {
   const root = toFound(rootField(value, kind))
   const verdict = evaluate(root, wanted)

@@ -1,4 +1,4 @@
-// Reads the fields of an object by the paths of a rubric, and compares their values as Kubernetes means them.
+// Reads the fields of an object by the paths of a rubric, and compares their values with Kubernetes semantics.
 import { posix } from 'node:path'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { parseQuantity } from '../../../kube/manifest/quantity.ts'
@@ -10,7 +10,7 @@ export type Scalar = string | number | boolean
 export interface Field {
   /** For messages: `spec.containers[name=web].image`. */
   readonly path: string
-  /** With the kind, and without items: `Pod.spec.containers.image`. */
+  /** The path with the kind, and without item selectors: `Pod.spec.containers.image`. */
   readonly key: string
   readonly value: unknown
   /** For a missing field: the zero value that the API omits. */
@@ -27,7 +27,7 @@ export const itemSelector = /\[(?:(\d+)|\*|([^\]=]+)=([^\]]*))\]/g
 export const withoutItems = (path: string): string => path.replace(itemSelector, '')
 
 /**
- * The fields at a path. A list stands for its items, and an item that lacks the field gives one without a value. Keys
+ * The fields at a path. A list stands for its items, and an item that lacks the field yields an undefined value. Keys
  * may contain dots, as those of labels and ConfigMaps do.
  */
 export function readFields(parent: Field, path: string): readonly Field[] {
@@ -128,6 +128,6 @@ const confidentialKey =
 const freeTextKey = /\.(args|command)$|\.(data|annotations)\./
 const credentials = /passw|requirepass|(secret|token|key)\s*[=:]|:\/\/[^\s/]*:[^\s/]+@/i
 
-/** Whether a result must name neither the values of this field nor what the rubric expects there. */
+/** Whether a result must hide both the actual and the expected values of this field. */
 export const isConfidential = (key: string, texts: readonly unknown[]): boolean =>
   confidentialKey.test(key) || (freeTextKey.test(key) && texts.some(text => credentials.test(String(text))))

@@ -21,7 +21,7 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
       message: 'The kubeconfig cannot be used',
       place: file,
       cause: error.message,
-      next: 'Name a file with an https server, and a client certificate or a token, as kind and minikube write it.',
+      next: 'Use a file with an https server, and a client certificate or a token, as kind and minikube write it.',
     })
   })
   const client = new ApiClient(new Transport(endpoint), undefined, undefined, { failsFast: true })
@@ -49,10 +49,10 @@ const shape = z.object({
 
 /** With `tokenFile`, a kubeconfig could send any file of this machine to its server. */
 const unsupported: Readonly<Record<string, string>> = {
-  exec: 'grade starts no program',
+  exec: 'grade runs no program',
   'auth-provider': 'grade uses no plugin',
   tokenFile: 'write the token into the kubeconfig',
-  'insecure-skip-tls-verify': "name the cluster's CA in its place",
+  'insecure-skip-tls-verify': "set certificate-authority instead",
   'proxy-url': 'grade uses no proxy',
   as: 'grade does not impersonate',
 }

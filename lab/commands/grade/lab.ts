@@ -131,7 +131,7 @@ class GradedLab implements GradingTarget {
       if ('verify' in check) return await this.#verify(idsOf(check))
       return await checkRequest(this.#run, check, await this.#objects.select({ ...check, get: check.http }))
     } catch (error) {
-      // These forms also fail because a host is down, which must not cost points.
+      // `verify` and `http` checks also fail when a host is down, which must not cost points.
       if (error instanceof CheckFailed && !this.#run.signal.aborted) await this.#requireLab()
       throw error
     }

@@ -18,7 +18,7 @@ export interface Mark {
   readonly saw: string
   /** What to do if it did not pass. */
   readonly hint?: string | undefined
-  /** For the rubric's author: the check may not mean what it seems to. They do not change the outcome. */
+  /** For the rubric's author: the check may not mean what it seems to. Warnings do not change the outcome. */
   readonly warnings?: readonly string[] | undefined
 }
 

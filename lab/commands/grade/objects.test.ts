@@ -161,7 +161,7 @@ test.each([
   ['spec.containers.name: { oneOf: [app] }', 'only 1 of 2 items'],
   [`${privileged}: true`, 'write { every: true } for all, or { some: true } for one'],
   ['spec.containers.resources.limits.cpu: [1]', 'spec.containers[name=log].resources.limits.cpu is missing'],
-  ['spec.containers.securityContext: { every: { privileged: true } }', 'every skips it'],
+  ['spec.containers.securityContext: { every: { privileged: true } }', '"every" skips it'],
 ])('%s passes as it always has, with a warning', (fields, warning) => {
   expect(judge(`expect: { ${fields} }`, [stored]).split('\n')).toEqual([
     expect.stringMatching(/^passed/),

@@ -49,7 +49,7 @@ export class ClusterObjects {
   /** Runs the check and returns a summary. Throws `CheckFailed`. */
   async evaluate(check: CheckOf<'get'>, warn: Warn): Promise<string> {
     const [kindName = ''] = check.get.split('/')
-    // Only a name with its group can be that of a CRD which is not installed; any other is probably a typo.
+    // Only a group-qualified name can refer to a CRD that is not installed; other unknown names are probably a typo.
     if (permitsNone(check.count) && kindName.includes('.') && !(await this.#findKind(kindName))) {
       warn(await this.#describeUnknownKind(kindName))
       return `${kindName}: 0 found`
@@ -103,7 +103,7 @@ export class ClusterObjects {
     return this.#kinds
   }
 
-  /** The schema of a group has megabytes, so it is read only for paths that no object has. */
+  /** An API group's schema is megabytes in size, so it is read only for paths that no object has. */
   async #checkFieldNames(check: CheckOf<'get'>, kind: ServedKind, { objects }: Selection): Promise<readonly string[]> {
     const paths = [check.where, check.expect, check.distinct]
       .flatMap(listPaths)
@@ -115,7 +115,7 @@ export class ClusterObjects {
     this.#schemas.set(apiVersion, schema)
     return schema.then(
       document => findUnknownFields(document, kind, paths),
-      error => [`the names of fields were not checked: ${failureOf(error).message}`],
+      error => [`field names were not checked: ${failureOf(error).message}`],
     )
   }
 }

@@ -16,7 +16,7 @@ type HttpCheck = CheckOf<'http'>
 const limitMs = 15_000
 const maxBodyBytes = 10e6
 
-/** One node is enough: a Service with `externalTrafficPolicy: Local` answers only where its pods run. */
+/** Passes if any node does: a Service with `externalTrafficPolicy: Local` answers only where its pods run. */
 export async function checkRequest(
   run: Run,
   check: HttpCheck,
@@ -50,7 +50,7 @@ function findHost(ingress: AnyObject, { host }: HttpCheck, asked: string): Origi
 }
 
 async function request(run: Run, check: HttpCheck, url: string, address: string): Promise<string> {
-  // The certificate is not graded: a student's own is self-signed.
+  // The certificate is not graded: students' certificates are self-signed.
   const response = await sendRequest('GET', url, { run, address, limitMs, insecure: true })
   const secure = new URL(url).href.replace(/^http:/, 'https:')
   if (url.startsWith('http:') && response.headers.location === secure && check.expect.status !== response.statusCode) {

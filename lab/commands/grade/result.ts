@@ -16,7 +16,7 @@ export const resultFormat = 'andamio-result/1'
 /** The file of `--out`. Fields are only ever added. */
 export interface Result {
   readonly format: typeof resultFormat
-  /** False from `--submissions`. Not verified: the owner of the file can change every field. */
+  /** False if graded with `--submissions`. Not verified: the owner of the file can change every field. */
   readonly selfReported: boolean
   readonly student?: string | undefined
   readonly rubric: Pick<Rubric, 'name' | 'title' | 'sha256' | 'scoring'>
@@ -27,7 +27,7 @@ export interface Result {
   readonly version: string
   readonly total: Total
   readonly checks: readonly Mark[]
-  /** From `--submissions`. */
+  /** Set only by `--submissions`. */
   readonly submission?: {
     /** Hash of the submission's files, the rubric's checks and the inventory. */
     readonly hash: string | undefined
@@ -96,7 +96,7 @@ const writers = {
   junit: { begins: /^<\?xml [^>]*>\n<testsuites /, write: writeJunit },
 }
 
-/** Paths by the flags that name them. */
+/** Output paths, keyed by flag name. */
 export type ResultFiles = Readonly<Partial<Record<keyof typeof writers, string>>>
 
 const listFiles = (files: ResultFiles) =>

@@ -1,4 +1,4 @@
-// Reads the list of a class, as a platform or a spreadsheet has saved it, and finds the student of a submission in it.
+// Reads a class roster, exported by a learning platform or a spreadsheet, and matches submissions to its students.
 import { isUtf8 } from 'node:buffer'
 import { parse } from 'csv-parse/sync'
 import { usageError } from '../../../engine/errors.ts'
@@ -9,14 +9,14 @@ import type { Sender, Submission } from './submissions.ts'
 export interface Roster {
   readonly delimiter: string
   readonly head: readonly string[]
-  /** The indexes of the columns that tell who a student is. */
+  /** The indexes of the columns that identify a student. */
   readonly identifying: readonly number[]
   readonly rows: readonly RosterRow[]
 }
 
 export interface RosterRow {
   readonly cells: readonly string[]
-  /** Undefined for another row, such as Canvas's "Points Possible". */
+  /** Undefined for a row that is not a student, such as Canvas's "Points Possible". */
   readonly student: Student | undefined
 }
 
@@ -30,7 +30,7 @@ export interface Student {
   readonly ids: Readonly<Record<Sender['platform'], string | undefined>>
 }
 
-/** Without case, accents, punctuation and leading zeros. */
+/** Splits into words, ignoring case, accents, punctuation and leading zeros. */
 const splitWords = (text: string): readonly string[] =>
   text
     .normalize('NFKD')
@@ -82,7 +82,7 @@ function parseRoster(bytes: Uint8Array): Roster {
     .sort((a, b) => b.head.length - a.head.length)
   const { delimiter = ',', head = [], records = [], error } = best ?? {}
   if (error) throw error
-  if (head.length === 0) throw new Error('no line has the heading of a name, an email address or an id')
+  if (head.length === 0) throw new Error('no line has a column heading for a name, an email address or an id')
   const rows = records.map(cells => {
     if (cells.slice(head.length).some(isFilled)) throw new Error(`the row of ${cells[0]} has more cells than headings`)
     return { cells: head.map((_, i) => cells[i] ?? ''), student: readStudent(head, cells) }
@@ -117,10 +117,10 @@ function readStudent(head: readonly string[], cells: readonly string[]): Student
     cells.filter((cell, i) => types.includes(typeOf(head[i] ?? '')) && splitWords(cell).length > 0)
   const [ids, parts] = [cellsOf('id'), cellsOf('part', 'name')]
   if (ids.length + parts.length === 0 || /^points possible$/i.test(parts[0] ?? '')) return undefined
-  // Beside a column of surnames, Name is only the first name, unless it repeats them.
+  // Beside a column of surnames, Name is only the first name, unless it repeats the surnames.
   const words = [...new Set(parts.flatMap(splitWords))]
   const names = head.some(heading => typeOf(heading) === 'part') ? [parts.join(' '), words.join(' ')] : parts
-  // Canvas joins the words of a name in its files: munozana.
+  // Canvas joins the words of a name in file names: munozana.
   const joined = [parts, parts.toReversed()].map(ordered => ordered.flatMap(splitWords).join(''))
   return {
     label: parts.length > 0 ? `${parts.join(' ')}${ids[0] ? ` (${ids[0]})` : ''}` : (ids[0] ?? ''),

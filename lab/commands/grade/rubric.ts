@@ -17,7 +17,7 @@ const between = (what: string, least: number, most: number) => {
   const error = `${what} from ${least} to ${most}`
   return z.number({ error }).min(least, { error }).max(most, { error })
 }
-const text = matching('a text', /\S/)
+const text = matching('a string', /\S/)
 const name = matching('a name of letters, digits, dots and dashes', /^[A-Za-z0-9][\w.-]{0,62}$/)
 export const namespacePattern = /^[a-z0-9][a-z0-9-]*$/
 const namespace = matching('a namespace', namespacePattern)
@@ -77,7 +77,7 @@ const forms = {
   verify: strictObject('a check', {
     ...common,
     verify: z
-      .union([name, z.array(name).min(1, { error: 'at least one id' })], { error: 'an id of verify, or a list' })
+      .union([name, z.array(name).min(1, { error: 'at least one id' })], { error: 'a verify check id, or a list' })
       .describe('Checks of `andamio verify`, in order. All must pass.'),
   }),
   as: strictObject('a check', {
@@ -94,13 +94,13 @@ const rubricOf = <T extends z.ZodType>(check: T) =>
     name,
     title: text.optional(),
     namespace: namespace.optional().describe('Of the checks that name none; default: default.'),
-    replaces: listOf('hashes', matching('the SHA-256 of a rubric, as a result has it', /^[0-9a-f]{64}$/))
+    replaces: listOf('hashes', matching('the SHA-256 of a rubric, as listed in a result file', /^[0-9a-f]{64}$/))
       .optional()
       .describe('Earlier versions of this rubric, whose results keep their points in --collect.'),
     checks: listOf('checks', check).min(1, { error: 'at least one check' }),
   })
 
-/** rubrics/schema.json is generated from it. */
+/** rubrics/schema.json is generated from this schema. */
 export const rubricShape = rubricOf(z.union(Object.values(forms)))
 
 type Form = keyof typeof forms
@@ -127,7 +127,7 @@ export async function loadRubric(given: string): Promise<Rubric> {
       code: 'rubric-unreadable',
       message: `The rubric ${given} cannot be read`,
       cause: error.message,
-      next: `Name a YAML file, or a shipped rubric: ${shipped.join(', ')}.`,
+      next: `Pass a YAML file, or a shipped rubric: ${shipped.join(', ')}.`,
     })
   })
   return parseRubric(file, content)
@@ -183,12 +183,12 @@ function validateCheck(document: InventoryDocument, checks: readonly unknown[], 
   if (form === 'get' && String(check.get).includes('/') && 'selector' in check)
     document.problem([...path, 'selector'], 'a name and a selector exclude each other', 'leave out one', 'key')
   for (const mountPath of Object.keys(Object(check.mounts)).filter(key => /^\D/.test(key) && !key.startsWith('/')))
-    document.problem([...path, 'mounts', mountPath], 'is no absolute path', 'write { /PATH: { claim: NAME } }', 'key')
+    document.problem([...path, 'mounts', mountPath], 'must be absolute', 'write { /PATH: { claim: NAME } }', 'key')
   if (form !== 'as') return
-  if (!('can' in check || 'cannot' in check)) document.problem(path, 'a check with as needs can or cannot')
+  if (!('can' in check || 'cannot' in check)) document.problem(path, 'an `as` check needs `can` or `cannot`')
   for (const key of ['can', 'cannot'])
     for (const unknown of [check[key]].flat().flatMap(action => findUnknownVerb(String(action)) ?? []))
-      document.problem([...path, key], `${unknown.verb} is no verb of RBAC`, unknown.hint)
+      document.problem([...path, key], `${unknown.verb} is not an RBAC verb`, unknown.hint)
 }
 
 /** A misspelled verb is denied to everybody, so `cannot` would always pass. */

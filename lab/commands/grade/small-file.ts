@@ -7,7 +7,7 @@ export const maxTextBytes = 1e6
 export const describeSize = (bytes: number, maxBytes: number): string =>
   `it has ${megabytes(bytes)}; the limit is ${megabytes(maxBytes)}`
 
-/** Reads a file that somebody else wrote. Throws the reason if it is missing, large, a device or a pipe. */
+/** Reads a file that somebody else wrote. Throws if it is missing, too large, a device or a pipe. */
 export async function readBytes(path: string, maxBytes = maxTextBytes): Promise<Uint8Array> {
   const found = await stat(path).catch((error: NodeJS.ErrnoException) => {
     throw error.code === 'ENOENT' ? new Error('it does not exist') : error

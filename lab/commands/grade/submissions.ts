@@ -12,7 +12,7 @@ import { describeSize, maxTextBytes, readBytes } from './small-file.ts'
 
 export const cleanText = (text: string): string => oneLine(printable(clip(text, 300))).normalize()
 
-/** The parts of a result that the CSV uses. Texts from clusters are left out. */
+/** The parts of a result that the CSV uses. Text that came from a cluster is left out. */
 const resultShape = z.object({
   format: z.literal(resultFormat),
   student: z.string().default('').transform(cleanText),
@@ -26,7 +26,7 @@ const resultShape = z.object({
 
 export type SubmittedResult = z.infer<typeof resultShape> & { readonly file: string }
 
-/** Who handed something in, as the platform has named the file or folder. */
+/** The submitter, parsed from the file or folder name that the learning platform generated. */
 export interface Sender {
   readonly platform: 'moodle' | 'canvas'
   readonly name: string
@@ -96,7 +96,7 @@ export const zipName = /\.zip$/i
 const jsonName = /\.json(\.txt)?$/i
 /** Limits both a ZIP file's size and the total size of what is unpacked from it. */
 const maxZipBytes = 200e6
-/** The platform's export, a student's ZIP in it, and one more. */
+/** The platform's export, a student's ZIP in it, and one more nested ZIP. */
 export const maxZipDepth = 3
 
 /** Undefined for a file that is not read. Mail programs and editors rename result.json to result.txt, or result. */
@@ -234,6 +234,6 @@ function toSubmission(entries: readonly Entry[]): Submission {
     // A project beside a result has other JSON files.
     .filter(({ problem }) => problem !== otherFormat || results.length === 0)
     .flatMap(({ path, problem }) => (problem ? [{ file: path, why: problem }] : []))
-  if (results.length + problems.length === 0) problems.push({ file: first.path, why: 'there is no result as JSON' })
+  if (results.length + problems.length === 0) problems.push({ file: first.path, why: 'there is no JSON result file' })
   return { path: first.path, name: nameOf(first), sender, results, problems }
 }

@@ -3,9 +3,9 @@ import type { Event, Failure } from '../../../../engine/report/events.ts'
 import type { ReportedCause } from '../../status/status.ts'
 
 /**
- * - `rejected`: its files or builds have a mistake, so nothing of it runs.
- * - `partial`: it is applied, but a workload does not get ready.
- * - `unknown`: it may be the lab, the network or this machine.
+ * - `rejected`: the submission's files or builds have a mistake, so nothing is deployed.
+ * - `partial`: the submission is applied, but a workload does not become ready.
+ * - `unknown`: the cause may be the lab, the network or this machine.
  */
 export type Blame = 'rejected' | 'partial' | 'unknown'
 
@@ -46,7 +46,7 @@ export const isLabFailure = ({ code }: Failure): boolean =>
 
 const detailsOf = ({ cause, stderr = [], next }: Failure): string => [cause, ...stderr, next].join('\n')
 
-/** `root` is the submission's folder, and `apps` are the names of its entries. */
+/** `root` is the submission's folder, and `apps` are the names of its apps in the inventory. */
 export function blameFailure(failure: Failure, root: string, apps: readonly string[]): Blame {
   const { code, message, place = '' } = failure
   const details = detailsOf(failure)
@@ -78,7 +78,7 @@ export function findLabFault(events: readonly Event[]): string | undefined {
   })?.text
 }
 
-/** Whether the events of `status` have a pod that may still get ready. */
+/** Whether the events of `status` report a pod that may still become ready. */
 export const hasStartingPod = (events: readonly Event[]): boolean =>
   events.some(
     event =>
@@ -90,7 +90,7 @@ export const hasStartingPod = (events: readonly Event[]): boolean =>
 interface StatusLine {
   readonly is?: string
   readonly node?: { readonly ready?: boolean }
-  /** Of a pod that is not ready. */
+  /** Set on the line of a pod that is not ready. */
   readonly namespace?: string
   readonly trouble?: string
   readonly firewall?: object

@@ -21,7 +21,7 @@ export interface ClassOptions extends CollectOptions, Omit<GraderOptions, 'inven
   /** A folder or a ZIP. */
   readonly submissions: string
   readonly inventory: string
-  /** The folder of the marks. */
+  /** The output folder for the marks. */
   readonly out: string
 }
 
@@ -161,7 +161,7 @@ async function replaceResult(folder: string, result: Result): Promise<void> {
 const hashInputs = (files: string, { rubric, inventory, gradeArgs: [, ...flags] }: GraderOptions): string =>
   hashOf([files, rubric.scoring, inventory.hash, ...flags])
 
-/** Undefined if the files, the checks or the inventory have changed since. */
+/** Undefined if the files, the checks or the inventory have changed since the earlier result. */
 function readEarlierResult(project: Project, setup: ClassSetup): Result | undefined {
   try {
     const result = readJson<Result>(join(setup.out, folderOf(project), 'result.json'))
@@ -193,7 +193,7 @@ function summarize(result: Result | undefined): string {
 function toSubmission(project: Project, result: Result | undefined, { roster }: CollectOptions): Submission {
   if (result === undefined) return { ...project, results: [], problems: [{ file: project.path, why: waiting }] }
   const file = join(folderOf(project), 'result.html')
-  // In a roster, the platform's id might be taken for another student's own.
+  // In a roster, the platform's id might be mistaken for another student's id.
   const student = roster ? cleanText(project.name) : labelOf(project)
   const handedIn = { ...result, checks: [...result.checks], student, file }
   return { ...project, results: [handedIn], problems: [] }

@@ -11,7 +11,7 @@ import { printable } from '../../../../engine/report/text.ts'
 export interface CommandOptions {
   readonly cwd: string
   readonly env: NodeJS.ProcessEnv
-  /** The file to which its output is appended. */
+  /** The file to which the command's output is appended. */
   readonly log: string
   readonly signal?: AbortSignal | undefined
   readonly onEvent?: (event: Event) => void
@@ -20,9 +20,9 @@ export interface CommandOptions {
 export interface CommandOutcome {
   readonly exit: number | null
   readonly stderr: string
-  /** With `--json`. */
+  /** Empty unless the command ran with `--json`. */
   readonly events: readonly Event[]
-  /** At least one, unless it has exited with 0. */
+  /** At least one, unless the command exited with 0. */
   readonly failures: readonly Failure[]
 }
 
@@ -58,7 +58,7 @@ export const runCommand: RunCommand = async (args, { log, onEvent, ...options })
   return { exit: ended.code, stderr: ended.stderr, events, failures }
 }
 
-/** For commands without `--json`. */
+/** Parses the failure from stderr, for commands without `--json`. */
 function parseFailure(stderr: string, otherwise: string): Failure {
   const field = (name: string) => new RegExp(`^  ${name} +(.*)`, 'm').exec(stderr)?.[1]
   return {
@@ -76,7 +76,7 @@ export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.
   mkdirSync(home, { recursive: true })
   // Without any entry, Helm would ask the system's keychain.
   writeFileSync(noLogins, '{ "auths": { "none.invalid": {} } }')
-  // Compose may be installed there.
+  // Compose may be installed as a plugin in the teacher's Docker configuration folder.
   symlinkSync(join(DOCKER_CONFIG, 'cli-plugins'), join(home, 'cli-plugins'))
   const anonymous = {
     DOCKER_CONFIG: home,
@@ -92,7 +92,7 @@ export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.
   )
   return {
     init: { ...Object.fromEntries(harmless), ...anonymous, HOME: home, XDG_CACHE_HOME: dirname(cacheFolder()) },
-    // The provider needs the teacher's variables. Helm and kustomize pass none on.
+    // The provider needs the teacher's variables. Helm and kustomize expose none of them to manifests.
     lab: { ...process.env, ...anonymous, ANDAMIO_UNTRUSTED_BUILDS: '1' },
   }
 }

@@ -15,7 +15,7 @@ interface Format {
   pathIn(field: string, value: string): string | undefined
   /** Fields whose files have the same format. */
   readonly includes?: RegExp
-  /** Fields whose paths cannot be followed. */
+  /** Fields that are refused, because their paths cannot be checked. */
   readonly refused?: RegExp
 }
 
@@ -23,7 +23,7 @@ const composeIncludes = /^(include(\/path)?|services\/.+\/extends\/file)$/
 const composePaths =
   /^(include\/env_file|(secrets|configs)\/.+\/file|services\/[^/]+\/(env_file(\/path)?|label_file|build(\/context|\/dockerfile)?))$/
 
-/** `init` reads no mounted file from outside, so those are left to `confineApps`. */
+/** `init` reads no mounted file from outside the project, so mounts are left to `confineApps`. */
 const compose: Format = {
   pathIn: (field, value) => (composeIncludes.test(field) || composePaths.test(field) ? value : undefined),
   includes: composeIncludes,
@@ -64,7 +64,7 @@ const notPlain = /^[~/]|[:@$%\\]|^github\.com/i
 
 /**
  * Call it before any tool reads the project. Throws `NotGraded`. Compose files often lie unused beside manifests, so
- * those are removed instead, and it returns a note.
+ * if one is refused, all Compose files are removed instead, and a note is returned.
  */
 export function confineSources(root: string): readonly string[] {
   const included = new Set<string>()

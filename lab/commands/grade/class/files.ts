@@ -59,10 +59,10 @@ export class FileTree {
     try {
       const contents = unzipSync(bytes, {
         filter: ({ name, size, originalSize, attrs }) => {
-          // A file from Windows has no mode, and is executable, as in a build there.
+          // A file from Windows has no mode, and is executable, as in a Docker build on Windows.
           modes.set(name, attrs >>> 16 || 0o755)
           const parts = splitZipPath(name)
-          if (parts.includes('..')) throw new NotGraded(`${zip} has the path ${name}, which leaves its folder`)
+          if (parts.includes('..')) throw new NotGraded(`${zip} has the path ${name}, which points outside the archive`)
           if (ignored.test(parts.join('/'))) return false
           this.#count(Math.max(size, originalSize))
           const isFolder = /[\\/]$/.test(name)
@@ -77,7 +77,7 @@ export class FileTree {
     }
   }
 
-  /** Makes each link to one of these files a copy of it. Removes all other links, and returns their paths. */
+  /** Replaces each symlink to a file in this tree with a copy. Removes all other links, and returns their paths. */
   replaceLinks(): readonly string[] {
     const links = [...this.#files].filter(([, file]) => isLink(file))
     for (const [path] of links) this.#files.delete(path)

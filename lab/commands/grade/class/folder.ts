@@ -9,7 +9,7 @@ export const tableName = 'class.csv'
 const recordName = '.marks.json'
 
 interface MarksRecord {
-  /** The names of the rubric and of the submissions' folder, once something is written. */
+  /** The names of the rubric and of the submissions' folder, set when the table is first written. */
   readonly task?: string
   /** The hash of the table as it was written. */
   readonly table?: string
@@ -19,10 +19,10 @@ export const hasMarks = (folder: string): boolean => existsSync(join(folder, rec
 const readRecord = (folder: string): MarksRecord => readJson(join(folder, recordName)) ?? {}
 const isEmptyFolder = (path: string): boolean => existsSync(`${path}/.`) && readdirSync(path).length === 0
 
-/** Returns its real path. Throws `file-unwritable`. */
+/** Returns the folder's real path. Throws `file-unwritable`. */
 export function openMarksFolder(out: string, task: string): string {
   const refuse = (why: string) =>
-    usageError({ code: 'file-unwritable', message: `${out} ${why}`, next: 'Name a new folder with --out.' })
+    usageError({ code: 'file-unwritable', message: `${out} ${why}`, next: 'Choose a new folder with --out.' })
   if (!hasMarks(out)) {
     if (existsSync(out) && !isEmptyFolder(out)) throw refuse('exists, and is not a folder of earlier marks')
     mkdirSync(out, { recursive: true, mode: 0o700 })

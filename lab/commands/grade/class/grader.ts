@@ -25,7 +25,7 @@ export interface GraderOptions {
   /** The rubric's file, and flags. */
   readonly gradeArgs: readonly string[]
   readonly inventory: LabInventory
-  /** For `init`, `up` and `grade` together. */
+  /** Time limit for `init`, `up` and `grade` together. */
   readonly limitSeconds: number
   /** A scratch folder, which is emptied for each submission. */
   readonly scratch: string
@@ -63,7 +63,7 @@ export class Grader {
     this.#deadline = AbortSignal.timeout(Math.ceil(setup.limitSeconds * 1000))
   }
 
-  /** Throws the mistakes of the teacher's inventory, which would fail every submission. */
+  /** Throws if the teacher's inventory has errors, which would fail every submission. */
   async checkInventory(): Promise<void> {
     this.#setup.inventory.write()
     const { exit, failures } = await this.#run(['up', '--check', ...this.#labFlags], this.#setup.signal)
@@ -85,7 +85,7 @@ export class Grader {
     if (init.exit !== exitCode.done) return this.#markFailure(init, root, [])
     const draft = readFileSync(draftFile, 'utf8')
     const found = confineApps(parse(draft).apps, scratch, root)
-    // The name of an app is that of its Helm release, and so a part of the names that the rubric asks for.
+    // An app's name is also its Helm release name, and so appears in the object names that the rubric checks.
     const apps = Object.keys(found).length === 1 ? { app: Object.values(found)[0] } : found
     const hasGuessed = /^warning: .*(is a guess|download failed|not mounted|not carried over)/m.test(init.stderr)
     if (hasGuessed || /^ +# (or|left out:|fits no image:) /m.test(draft))
@@ -147,13 +147,13 @@ export class Grader {
     if (trouble) throw new NotGraded(`the lab has failed: ${trouble}`)
   }
 
-  /** Throws `NotGraded` unless all failures are the submission's. */
+  /** Throws `NotGraded` unless the submission caused all failures. */
   async #markFailure({ failures }: CommandOutcome, root: string, apps: readonly string[]): Promise<readonly Mark[]> {
     const blames = failures.map(failure => blameFailure(failure, root, apps))
     const failure = (failures[blames.indexOf('unknown')] ?? failures[0]) as Failure
     const note = describeFailure(failure).replaceAll(`${this.#cwd}/`, '')
     const isRejected = blames.includes('rejected')
-    // What was left out or guessed may be the cause.
+    // A rejection may be caused by omitted files or by a guess of `init`, which the notes record.
     if (blames.includes('unknown') || (isRejected && this.notes.length > 0)) throw new NotGraded(note)
     this.notes.unshift(note)
     if (isRejected) return markAll(this.#setup.rubric, 'failed', note)

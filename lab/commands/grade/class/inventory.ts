@@ -25,15 +25,15 @@ const builtinFolder = fileURLToPath(new URL('../../../../inventory', import.meta
 
 /** Settings that rule out grading, as patterns of `FIELD=VALUE`, each with its reason. */
 const unsupportedSettings: readonly (readonly [RegExp, string])[] = [
-  [/^provider=static$|^vagrant\.folder=/, "its hosts outlive the lab, and with them a student's files"],
+  [/^provider=static$|^vagrant\.folder=/, "its hosts outlive the lab, and would keep a student's files"],
   [/^provider=docker$/, 'a privileged pod on a Docker host is root on this machine'],
   [/^apps\./, 'every student would get points for its apps'],
   [/^protect=true$/, 'a protected lab cannot be removed'],
   [/^manualCluster=true$/, 'it creates no cluster'],
-  [/\.passwordFile=.|\.secret=.|\.images\.registry=./, "a student's pod could read that login on its host"],
+  [/\.passwordFile=.|\.secret=.|\.images\.registry=./, "a student's pod could read these credentials on its host"],
 ]
 
-/** `marks` is a real path. Throws a usage error. */
+/** `marks` is the real path of the marks folder. Throws a usage error. */
 export async function openLabInventory(given: string, marks: string): Promise<LabInventory> {
   const { text } = await openInventory(given, { cwd: process.cwd(), builtinFolder })
   const document = parseDocument(text, { merge: true })
@@ -43,7 +43,7 @@ export async function openLabInventory(given: string, marks: string): Promise<La
       message: 'Submissions cannot be graded on this inventory',
       place: given,
       cause,
-      next: 'Change that in a copy of it, or use --inventory single.',
+      next: 'Fix this in a copy of the inventory, or use --inventory single.',
     })
   if (document.errors[0] || !document.has('hosts'))
     throw invalidInventory(document.errors[0]?.message ?? 'it has no hosts')
@@ -55,7 +55,7 @@ export async function openLabInventory(given: string, marks: string): Promise<La
   document.set('lab', lab)
   // The sample application is the solution of a shipped rubric.
   if (document.hasIn(['vars', 'file-manager'])) document.deleteIn(['vars', 'file-manager'])
-  // The paths in an inventory are relative to it. A shipped one has none.
+  // The paths in an inventory are relative to its file, so the copy goes beside it. Built-in ones have no paths.
   const file = join(/[/\\.]/.test(given) ? dirname(resolve(given)) : marks, `.${lab}.yaml`)
   return {
     lab,

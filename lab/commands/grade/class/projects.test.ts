@@ -38,7 +38,7 @@ function claimSize(archive: Buffer, bytes: number): Buffer {
 
 test.each<[string, Files]>([
   ['ana.zip has the path ../a.yaml', { 'ana.zip': zip({ '../a.yaml': text }) }],
-  ['leaves its folder', { 'ana.zip': zip({ 'a\\..\\..\\a.yaml': text }) }],
+  ['points outside the archive', { 'ana.zip': zip({ 'a\\..\\..\\a.yaml': text }) }],
   ['it has more than 200 MB', { 'ana.zip': claimSize(zip({ 'a.yaml': [Buffer.alloc(3e5), { level: 0 }] }), 201e6) }],
   ['ana.zip cannot be unpacked', { 'ana.zip': work.subarray(0, 40) }],
   ['not unpacked: c.zip', { 'ana.zip': zip({ 'a.zip': zip({ 'b.zip': zip({ 'c.zip': work }) }) }) }],

@@ -36,7 +36,7 @@ export function listProjects(given: string, scratch: string, ownFiles: readonly 
       code: 'no-submissions',
       message: `${given} has no submissions that can be read`,
       cause: (error as Error).message,
-      next: 'Name a folder with a folder or a ZIP for each student, or the ZIP that Moodle or Canvas exports.',
+      next: 'Pass a folder with a subfolder or ZIP for each student, or the ZIP that Moodle or Canvas exports.',
     })
   }
 }
@@ -47,10 +47,10 @@ function refuseWrongLevel(root: string, entries: readonly Entry[]): void {
   const [first, second] = entries
   if (!first) throw new Error('it is empty')
   const isPart = ({ path }: Entry) => partOfProject.test(basename(path))
-  if (entries.some(isPart)) throw new Error('it is one project; name the folder above it')
+  if (entries.some(isPart)) throw new Error('it is one project; pass its parent folder')
   const inner = first.children && !second && !senderOf(first) ? listEntries(root, first.path, []) : []
   if (inner.filter(({ path, children }) => children || zipName.test(path)).length > 1 && !inner.some(isPart))
-    throw new Error(`the class seems to be in its folder ${first.path}; name that one`)
+    throw new Error(`the submissions seem to be in its folder ${first.path}; pass that folder`)
 }
 
 /** A symlink becomes a regular file that contains its target's path. */
