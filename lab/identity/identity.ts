@@ -24,7 +24,7 @@ import {
 } from './record.ts'
 
 export interface Identity extends StoredLab {
-  /** No state folder belongs to it yet. */
+  /** The lab has no state folder yet. */
   readonly isNew?: true
 }
 
@@ -40,7 +40,7 @@ interface Search {
   dockerAt(stateFolder: string): Promise<Provider>
 }
 
-/** Finds the state folder of the lab that an inventory means, or a free one. Separates labs that share a folder. */
+/** Finds the state folder of the inventory's lab, or an unused folder. Separates labs that share a folder. */
 export async function identifyLab(search: Search): Promise<Identity> {
   const { lab, emit, mode } = search
   const { name, provider } = lab
@@ -114,7 +114,7 @@ async function moveToOwnFolder(guest: StoredLab, emit: Emit): Promise<StoredLab>
     const drill = join(stateFolder(owner.key), 'drill.json')
     const text =
       `The labs ${describeLab(owner)} and ${describeLab(guest)} shared a state folder. The second now has ` +
-      `${stateFolder(key)}. Run up for each, which updates the files of its clients.` +
+      `${stateFolder(key)}. Run up for each, which updates its client configuration files.` +
       (existsSync(drill) ? ` If the active drill is on the second, move ${drill} there.` : '')
     emit({ type: 'notice', level: 'warning', text })
     return { ...guest, key }
@@ -123,7 +123,7 @@ async function moveToOwnFolder(guest: StoredLab, emit: Emit): Promise<StoredLab>
   }
 }
 
-/** Records whose folder this is, before anything else is written there. The caller holds the lab's lock. */
+/** Records which lab owns the folder, before anything else is written there. The caller holds the lab's lock. */
 export async function claimFolder(identity: Identity, provider: Provider): Promise<void> {
   const folder = stateFolder(identity.key)
   const [owner] = readLabs(identity.key)
@@ -144,7 +144,7 @@ export function recordInventory({ key }: Identity, lab: LabHosts): void {
   if (record) writeLabRecord(stateFolder(key), { ...record, inventory: pathOf(lab) })
 }
 
-/** A pipe has another real path in each run. */
+/** Resolves symlinks only for a regular file: the real path of a pipe differs in each run. */
 const pathOf = ({ file }: LabHosts): string =>
   statSync(file, { throwIfNoEntry: false })?.isFile() ? realpathSync(file) : resolve(file)
 

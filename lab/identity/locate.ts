@@ -7,7 +7,7 @@ import type { Build } from '../../engine/play/unfinished-run.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
 
-/** For a lab whose state folder is lost: returns a temporary one. */
+/** For a lab whose state folder is lost: returns a temporary state folder. */
 export type Recover = (
   providerAt: (stateFolder: string) => Promise<Provider>,
   identity: Identity,
@@ -29,7 +29,7 @@ export const createsHosts = (steps: readonly Step[]): boolean =>
 interface PlaybookInvocation {
   readonly playbook: string
   readonly buildsLab?: boolean
-  /** Another playbook, which finishes this one. */
+  /** The playbook to run if this playbook ends early. */
   readonly completedBy?: string
   readonly steps: readonly Step[]
   readonly command: string

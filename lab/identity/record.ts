@@ -64,7 +64,7 @@ export function listHostFolders(folder: string): readonly string[] {
     .filter(isFolder)
 }
 
-/** The labs in one state folder, its owner first. Releases without records let several share one. */
+/** The labs in one state folder, its owner first. Releases without records let several labs share a folder. */
 export function readLabs(key: string): readonly StoredLab[] {
   const folder = stateFolder(key)
   const [name = key, provider] = key.split('.')
@@ -83,7 +83,7 @@ function inferOwner(folder: string, [first]: readonly string[]): string | undefi
   return first ?? (existsSync(join(folder, 'pki')) && !existsSync(loginKey) ? 'static' : undefined)
 }
 
-/** Names of the state folders; a copy such as `lab.old` is not one. */
+/** Names of the state folders; ignores copies such as `lab.old`. */
 export const listKeys = (): readonly string[] =>
   foldersIn(labsFolder())
     .filter(key => /^[a-z][a-z0-9-]*(\.(local|static|ec2|vagrant|multipass|docker)(\.\d+)?)?$/.test(key))
@@ -95,7 +95,7 @@ export const listLabsNamed = (name: string): readonly StoredLab[] =>
     .filter(key => key.split('.')[0] === name)
     .flatMap(readLabs)
 
-/** All labs that this user can read; those made with sudo may be among the folders. */
+/** All labs that this user can read; skips unreadable folders, such as those created with sudo. */
 export const listLabs = (): readonly StoredLab[] =>
   listKeys().flatMap(key => {
     try {

@@ -54,7 +54,7 @@ export function moveOut(guest: StoredLab, owner: StoredLab): string {
     removeGuestFiles(host.folder)
     const providers = findProviders(host.folder)
     if (providers.includes('local')) restoreHostKey(host)
-    // A host of Docker or EC2 has only keys in its folder, so this one may be the owner's.
+    // A host of Docker or EC2 has only keys in its folder, so this folder may belong to the owner.
     const mayBeOwners = providers.length > 0 || ['docker', 'ec2'].includes(owner.provider)
     const isCopied = existsSync(join(stateFolder(key), relative(shared, host.folder)))
     if (isCopied && !mayBeOwners) rmSync(host.folder, { recursive: true })
@@ -120,7 +120,7 @@ function copyLab(guest: StoredLab, owner: StoredLab): string {
     ...listContents(shared).flatMap(entry => (isNeededBy(guest, entry) ? join(shared, entry) : [])),
     ...listHosts(shared)
       .filter(host => isHostOf(guest, host))
-      // The kernel of a local host has a folder with a socket there.
+      // Skip the folder in which a local host's kernel keeps its socket.
       .flatMap(({ folder }) =>
         foldersIn(folder).flatMap(file => (file.startsWith(`${guest.name}-`) ? [] : join(folder, file))),
       ),
@@ -128,7 +128,7 @@ function copyLab(guest: StoredLab, owner: StoredLab): string {
   for (const path of paths.filter(path => !isForeign(path))) {
     const target = join(copy, relative(shared, path))
     mkdirSync(dirname(target), { recursive: true, mode: 0o700 })
-    // A running host goes on writing to the file that it has opened.
+    // Hard-link disks, because a running host keeps writing to the open file.
     if (isDisk(path)) linkSync(path, target)
     else cpSync(path, target, { recursive: true })
   }
@@ -153,7 +153,7 @@ function isHostOf({ provider }: StoredLab, host: HostLayout): boolean {
   return provider === 'ec2' && (key === undefined || !readText(host.knownHosts).includes(key))
 }
 
-/** Puts back the key that a local host was started with. One that never started gets a new key from `up`. */
+/** Puts back the key that a local host was started with. A host that never started gets a new key from `up`. */
 function restoreHostKey(host: HostLayout): void {
   const key = readSeedKey(host)
   if (key === undefined) {

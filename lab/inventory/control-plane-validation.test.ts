@@ -49,12 +49,12 @@ test.each<[Vars[string], string]>([
   [{ schedulerFlags: { 'leader-elect': false } }, '--leader-elect cannot be set'],
   [{ etcdFlags: { 'data-dir': '/srv/etcd' } }, '--data-dir cannot be set'],
   [{ etcdFlags: { 'initial-cluster-state': 'new' } }, '--initial-cluster-state cannot be set'],
-  [{ schedulerFlags: { '--v': 1 } }, '--v has dashes in front'],
-  [{ apiServerFlags: { 'api-audiences': ['a', 'b'] } }, '--api-audiences has no single value'],
+  [{ schedulerFlags: { '--v': 1 } }, '--v has leading dashes'],
+  [{ apiServerFlags: { 'api-audiences': ['a', 'b'] } }, '--api-audiences must be a scalar value'],
   [{ apiServerMounts: ['var/log'] }, 'var/log is not the absolute path of a folder'],
   [{ encryptSecrets: 'no' }, 'expected true or false, got no'],
   [{ encryptSecrets: true, apiServerFlags: { 'encryption-provider-config': '/a' } }, 'config is set too'],
-  [{ encryptionKey: 0 }, '0 is not a generation'],
+  [{ encryptionKey: 0 }, '0 is not a valid key number'],
 ])('refuses %j', (vars, message) => {
   expect(refusals(labWith(1, { 'control-plane': vars }))).toEqual([expect.stringContaining(message)])
 })

@@ -14,8 +14,8 @@ import { controlPlane } from '../../roles/control-plane/role.ts'
 /** Flags that the lab depends on, or that cannot change in a running cluster, and why. */
 const reservedFlags: readonly (readonly [RegExp, string])[] = [
   [/^(service-cluster-ip-range|cluster-cidr|node-cidr-mask-size.*)$/, 'the subnets of a cluster cannot change'],
-  [/^(advertise-address|secure-port|(listen|advertise|initial)-.*|name|data-dir)$/, 'it follows from the hosts'],
-  [/^leader-elect$/, 'it follows from the number of control planes'],
+  [/^(advertise-address|secure-port|(listen|advertise|initial)-.*|name|data-dir)$/, 'it is derived from the hosts'],
+  [/^leader-elect$/, 'it is derived from the number of control planes'],
 ]
 
 const flagVariables = ['apiServerFlags', 'controllerManagerFlags', 'schedulerFlags', 'etcdFlags'] as const
@@ -76,10 +76,10 @@ function validateVars(lab: LabHosts, host: string, refuse: ReportInventoryProble
   for (const variable of flagVariables)
     for (const [flag, value] of Object.entries(vars[variable])) {
       const [, reason] = reservedFlags.find(([pattern]) => pattern.test(flag)) ?? []
-      if (flag.startsWith('-')) reject(variable, `${flag} has dashes in front`, `write ${flag.replace(/^-+/, '')}`)
+      if (flag.startsWith('-')) reject(variable, `${flag} has leading dashes`, `write ${flag.replace(/^-+/, '')}`)
       else if (reason) reject(variable, `--${flag} cannot be set`, reason)
       else if (typeof value === 'object')
-        reject(variable, `--${flag} has no single value`, 'write it as on the command line: a,b')
+        reject(variable, `--${flag} must be a scalar value`, 'write it as on the command line: a,b')
     }
   for (const path of vars.apiServerMounts.filter(path => !/^(\/[\w.-]+)+$/.test(path)))
     reject('apiServerMounts', `${path} is not the absolute path of a folder`, 'such as /var/log/kubernetes')
@@ -88,7 +88,7 @@ function validateVars(lab: LabHosts, host: string, refuse: ReportInventoryProble
   if (vars.encryptSecrets && encryptionFlag in vars.apiServerFlags)
     reject('encryptSecrets', `--${encryptionFlag} is set too`, 'keep one of the two')
   if (!Number.isInteger(vars.encryptionKey) || vars.encryptionKey < 1)
-    reject('encryptionKey', `${vars.encryptionKey} is not a generation`, 'count from 1')
+    reject('encryptionKey', `${vars.encryptionKey} is not a valid key number`, 'use a whole number from 1 up')
   const { proxyMode } = view.varsOf(addons)
   if (proxyMode === 'ipvs' && lab.source === 'mirror')
     refuse(host, "the mirror's kube-proxy lacks ipset, which ipvs needs", 'use nftables', {
@@ -110,7 +110,7 @@ export function validateKubernetesVersion(lab: LabHosts, refuse: ReportInventory
     refuse(host, problem, next, { role: kubernetesVars.name, variable: 'version' })
   for (const host of lab.groups.get('cluster') ?? [])
     if (String(inventoryVarsOf(lab, host, kubernetesVars.name).version ?? '') !== (pinned ?? ''))
-      reject(host, `has another version than ${first}`, 'nodes share their version: set it under vars')
+      reject(host, `has a different version from ${first}`, 'nodes share their version: set it under vars')
   if (pinned === undefined) return
   const known = `this release knows ${mirroredPatches.join(', ')}`
   if (!/^\d+\.\d+\.\d+$/.test(pinned)) reject(first, `${pinned} is not a complete version`, known)

@@ -32,7 +32,7 @@ export interface Machine {
 /** What `init` writes; the default inventory in its folder. */
 export const projectInventory = 'andamio.yaml'
 
-/** The lab of local.yaml. Those of the Docker inventories have the names of their files. */
+/** The lab name in local.yaml. The Docker labs are named after their inventory files. */
 const localLab = 'lab'
 const dockerInventories = ['docker', 'small']
 /** Below this, the lab of docker.yaml has too little memory for its builds. */
@@ -89,7 +89,7 @@ export const describeIgnoredInventory = (ignored: string, used: string, lab: str
   `this command is for the lab ${lab}. Choose with --inventory ${ignored} or --inventory ${used}`
 
 /**
- * The inventory of a command that names none. Unless root can run local hosts or a lab exists, `up` uses Docker, and
+ * Chooses the inventory if none is given. Unless root can run local hosts or a lab exists, `up` uses Docker, and
  * later commands use that lab. If neither works, `up` throws `local-hosts-impossible` with the choices for this machine.
  */
 export async function chooseInventory(
@@ -111,7 +111,7 @@ export async function chooseInventory(
     if (listLabsWithHosts().length > 0)
       throw new AndamioError({
         ...unsupportedMachine('no inventory was named'),
-        message: 'A plain up builds no second lab',
+        message: 'Without --inventory, up does not build a second lab',
         next: `${found.obstacle}\nFor a new lab of local hosts: ${commandFor({ asked: { inventory: defaultInventory } }, 'up')}`,
       })
     announce(

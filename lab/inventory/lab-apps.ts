@@ -44,7 +44,7 @@ export function validateApps({ apps = {} }: LabHosts, refuse: ReportInventoryPro
     const path = ['apps', name]
     if (!appName.test(name))
       refuse(path, 'is not a valid name', 'use up to 40 lower-case letters, digits and dashes, with a letter first')
-    if (isReservedName(name)) refuse(path, 'is the name of a part of andamio', `call the app ${name}-app`)
+    if (isReservedName(name)) refuse(path, 'is a name reserved by andamio', `call the app ${name}-app`)
     if (!entry.folder && !entry.manifests && !entry.chart)
       refuse(path, 'names nothing to deploy', 'give `folder`, `manifests` or `chart`')
     for (const field of ['repository', 'version', 'values', 'valuesFiles'] as const)
@@ -55,7 +55,7 @@ export function validateApps({ apps = {} }: LabHosts, refuse: ReportInventoryPro
 const appliesManifests = (steps: readonly Step[]): boolean =>
   steps.some(step => step.roles.some(({ name }) => name === roles.manifests.name))
 
-/** Reads the inventory's apps, if the playbook has any use for them. Bad input is in their `mistakes`. */
+/** Reads the inventory's apps, if the playbook needs them. Input errors are collected in each app's `mistakes`. */
 export async function loadApps(
   lab: LabHosts,
   playbook: { readonly ignoresApps?: boolean; readonly steps: readonly Step[] },

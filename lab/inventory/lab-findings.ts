@@ -29,7 +29,7 @@ const listValid = (findings: readonly Finding[]): readonly Finding[] => findings
 /** Downgrades an error to a warning if the cluster might resolve it but could not be queried. */
 function downgradeUnconfirmed(finding: Finding): Finding {
   if (!finding.isResolved || !isError(finding)) return finding
-  const next = `${finding.next}\nThis will fail unless the cluster has it already; the plan could not ask.`
+  const next = `${finding.next}\nThis will fail unless the cluster has it already; the cluster could not be queried.`
   return { ...finding, severity: 'warning', next }
 }
 
@@ -59,7 +59,7 @@ export function throwFileErrors(
   } catch (error) {
     const unread = readInvalidManifests(mistakes)
     const mayBeUnread = ({ missing }: Finding) => unread.some(words => missing?.every(word => words.has(word)))
-    // An entry supplies the object, from a file that cannot be read.
+    // An app's inventory entry supplies the object, from a file that cannot be read.
     const isSupplied = ({ missing: [kind, name] = [] }: Finding) =>
       mistakes.some(({ place }) => place?.toLowerCase().endsWith(`.${kind}s.${name}`.toLowerCase()))
     const known = listValid(findings).filter(finding => !mayBeUnread(finding) && !isSupplied(finding))
@@ -83,7 +83,7 @@ function readInvalidManifests(mistakes: readonly Failure[]): readonly ReadonlySe
 /** Warnings for images that nothing builds, keyed by image. */
 type Unbuilt = ReadonlyMap<string, { readonly advice: UnsentNotice; readonly fix: string }>
 
-/** If a registry lacks an unbuilt image, that finding takes the place of the advice, and gets its fix. */
+/** If a registry lacks an unbuilt image, reports that finding, with the fix from `unbuilt`, instead of the advice. */
 function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new Map()): void {
   for (const [image, { advice }] of unbuilt)
     if (!findings.some(({ unknownImage }) => unknownImage === image)) run.emit(advice)

@@ -12,8 +12,9 @@ import { planNodes } from './resource-requests.ts'
 
 /** A container image or a Dockerfile's base image that the app does not build. */
 export interface AppImageUse extends Pick<Finding, 'declared' | 'path' | 'place'> {
+  /** The image name as written in the manifest or Dockerfile. */
   readonly written: string
-  /** Its complete name. */
+  /** The fully qualified image name. */
   readonly reference: string
   readonly isMirrored: boolean
   /** For a base image: the Dockerfile that names it. */

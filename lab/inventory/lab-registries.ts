@@ -89,7 +89,7 @@ function isAirGapped({ source, vars }: LabHosts): boolean {
   return source === 'upstream' && vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
 }
 
-/** Leaves out the images that a node has pulled, and the bases of those that are built already. */
+/** Leaves out the images that a node has pulled, and the base images of images that are already built. */
 async function selectMissing(
   run: Run,
   uses: readonly AppImageUse[],
@@ -199,11 +199,11 @@ function adjustForPuller(
     return hasOwnRoute ? { is: 'unknown', why: `${result.why} on this machine` } : result
   }
   if (result.is === 'unknown' || result.is === 'foreign') return result
-  if (mirror) return { is: 'unknown', why: `${mirror} does not offer it` }
+  if (mirror) return { is: 'unknown', why: `${mirror} does not serve the image` }
   // Registries hide private images from a request without their login.
   const mayLogIn = use.dockerfile || hasPullSecret(use.declared)
   if (mayLogIn && !isOfficial) return { is: 'offered' }
-  return login && result.is === 'private' ? { is: 'unknown', why: 'the login is refused for it' } : result
+  return login && result.is === 'private' ? { is: 'unknown', why: 'the configured login was refused' } : result
 }
 
 /** A ServiceAccount of the app may also have `imagePullSecrets`. */
@@ -242,7 +242,7 @@ function describe(result: Availability, first: AppImageUse, uses: readonly AppIm
       return {
         ...finding,
         message: `${namesOf(uses)} cannot be pulled: this machine does not reach ${registries} (${result.why})`,
-        next: ['Connect to the internet, or do without:', ...listAlternatives(uses, entry)].join('\n- '),
+        next: ['Connect to the internet, or work offline:', ...listAlternatives(uses, entry)].join('\n- '),
       }
     case 'foreign':
       return {
@@ -270,13 +270,15 @@ function listAlternatives(uses: readonly AppImageUse[], entry: string): readonly
   const [bases, podImages] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
   const baseAdvice = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, some]) =>
     nearest
-      ? `write \`FROM ${nearest}\`, the mirror's nearest, at ${[...new Set(some.map(({ place }) => place))].join(', ')}`
+      ? `write \`FROM ${nearest}\`, the closest mirrored image, at ` +
+        [...new Set(some.map(({ place }) => place))].join(', ')
       : `the mirror has nothing like ${namesOf(some)}: start \`FROM debian:13\` and install what you need`,
   )
   const others = [...indexBy(podImages, use => [nearestImage(use.reference)])].map(([nearest, some]) => {
     const key = repositoryOf(some[0]?.written ?? '')
     return nearest
-      ? `build ${namesOf(some)} \`FROM ${nearest}\`, the mirror's nearest, ${entry}: \`images: { ${key}: FOLDER }\``
+      ? `build ${namesOf(some)} \`FROM ${nearest}\`, the closest mirrored image, ${entry}: ` +
+          `\`images: { ${key}: FOLDER }\``
       : `take ${namesOf(some)} from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
   })
   return [...baseAdvice, ...others]

@@ -26,7 +26,7 @@ import * as all from './systems.ts'
 export const systems: readonly AnySystem[] = Object.values(all)
 
 /**
- * Loads systems from folders named in the inventory, absolute, in `~` or relative to it. Each has a `system.mjs` that
+ * Loads systems from the inventory's folders (absolute, in `~` or relative to its file). Each has a `system.mjs` that
  * exports `({ defineSystem, resources }) => defineSystem({ ... })`. Their code runs with the rights of the user.
  */
 export async function loadSystems({ systems: folders = [], file }: LabHosts): Promise<readonly AnySystem[]> {
@@ -46,7 +46,7 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
     })
     const system: AnySystem | undefined = typeof make === 'function' ? await make({ defineSystem, resources }) : make
     if (typeof system?.name !== 'string' || typeof system.use !== 'function')
-      throw invalid(`${program} exports no system with a name and a function use`)
+      throw invalid(`${program} exports no system with a name and a use() function`)
     assertKnownFields(system)
     if (systems.some(({ name }) => name === system.name)) throw invalid(`There is a system ${system.name} already`)
     return { ...system, vars: system.vars ?? {}, folder: pathToFileURL(`${folder}/`) }
@@ -67,7 +67,7 @@ async function explainLoadError({ message }: Error, program: string): Promise<st
 /** Systems that this lab uses, each after those that it requires. */
 export const systemsIn = (run: Run): readonly UsedSystem[] => systemsOf(run.view(sharedTarget))
 
-/** The system of this name, or all without a name. Throws `system-unknown` if the lab does not run it. */
+/** The system of this name, or all if no name is given. Throws `system-unknown` if the lab does not run it. */
 export function chosenSystems(run: Run, name: string | undefined): readonly UsedSystem[] {
   const systems = systemsIn(run)
   if (name === undefined) return systems

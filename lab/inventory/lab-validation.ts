@@ -57,7 +57,8 @@ export function labValidator(
       if (tooMany !== undefined)
         refuse(
           tooMany,
-          `makes ${nodes.size} nodes with the others, and the network of the pods (${podSubnet}) has room for ${maxNodes}`,
+          `is over the limit: the lab has ${nodes.size} nodes, and the pod network (${podSubnet}) ` +
+            `has room for ${maxNodes}`,
           'remove hosts from control-plane and workers that need not be nodes',
         )
       validateNodeAddresses(lab, refuse)
@@ -116,7 +117,7 @@ function validateValues(role: Role, known: readonly AnySystem[], lab: LabHosts, 
 
 /**
  * Nodes, their registry and their storage reach each other by IPv4, because the service network is IPv4 only. Each
- * needs an address of its own, even if ports of one address lead to several of them.
+ * needs an address of its own, even if SSH reaches several hosts through ports of one address.
  */
 function validateNodeAddresses(lab: LabHosts, refuse: ReportInventoryProblem): void {
   if (lab.provider !== 'static') return

@@ -18,7 +18,7 @@ export function validateNetworks(lab: LabHosts, refuse: ReportInventoryProblem):
   const pinned = pinnedServiceSubnet(inventoryView(lab, ''))
   for (const host of lab.groups.get('cluster') ?? [])
     if (String(inventoryVarsOf(lab, host, role).subnet ?? '') !== (pinned ?? ''))
-      reject(host, `has another Service range than ${first}`, 'nodes share their range: set it under vars')
+      reject(host, `has a different Service range from ${first}`, 'nodes share their range: set it under vars')
   if (pinned === undefined) return
   const problem = findSubnetProblem(pinned)
   if (problem) reject(first, `${pinned} ${problem}`, 'such as 10.245.0.0/16; leave it out to get a free range')
@@ -31,8 +31,8 @@ const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16']
 function findSubnetProblem(subnet: string): string | undefined {
   const [, address = '', bits] = /^(.*)\/([1-9]\d?)$/.exec(subnet) ?? []
   if (!isIPv4(address)) return 'is not an IPv4 network'
-  // kubeadm accepts no larger one.
-  if (Number(bits) < 12 || Number(bits) > 24) return 'is not of a size from /12 to /24'
+  // kubeadm accepts no range larger than /12.
+  if (Number(bits) < 12 || Number(bits) > 24) return 'must have a prefix length from /12 to /24'
   if (addressIn(subnet, 0) !== address) return `is an address in ${addressIn(subnet, 0)}/${bits}, not a network`
   if (!privateNetworks.some(network => overlaps(address, network))) return `is outside ${privateNetworks.join(', ')}`
   return overlaps(subnet, podSubnet) ? `overlaps with the network of the pods, ${podSubnet}` : undefined

@@ -14,7 +14,7 @@ export interface OwnRoles {
   readonly hasCluster: boolean
   /** The inventory has `manualCluster: true`, which also changes the steps of `up`. */
   readonly isClusterManual?: boolean
-  /** One for each entry; none if one of them could not be loaded. */
+  /** One role per entry; empty if any role could not be loaded. */
   readonly roles: readonly Assignment['role'][]
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[]

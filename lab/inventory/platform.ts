@@ -35,7 +35,7 @@ export async function findPlatform(run: Run): Promise<void> {
   if (found.length > 1 && given === undefined && !(await hasMixedCluster(run, platforms)))
     throw usageError({
       code: 'architectures-mixed',
-      message: 'The nodes have different CPU architectures, and images are built for one',
+      message: 'The nodes have different CPU architectures, and images are built for only one',
       place: run.lab.file,
       cause,
       next: `Use hosts of one architecture. If your pods run on one kind only, name it: vars: { images: { platform: ${amd64} } }.`,
@@ -72,7 +72,7 @@ async function architectureOf(run: Run, host: string): Promise<string | undefine
   return (await unlessAborted(AbortSignal.timeout(loginMs), facts, () => undefined)).arch
 }
 
-/** Whether a cluster may already run on hosts of both architectures: it is not refused. */
+/** Whether a cluster may already run on hosts of both architectures. Such a cluster is still accepted. */
 async function hasMixedCluster(run: Run, platforms: ReadonlyMap<string, string>): Promise<boolean> {
   const existing = [...platforms].filter(([host]) => run.found.get(host)?.is !== 'absent')
   const [controlPlane] = run.lab.groups.get(controlPlaneGroup) ?? []

@@ -29,7 +29,7 @@ const burstable: Readonly<Record<string, readonly [gibibytes: number, cpus: numb
   xlarge: [16, 4],
 }
 
-/** Bytes and millicores; infinite if the inventory does not tell. */
+/** Bytes and millicores; infinite if the inventory gives no size. */
 function sizeOf({ size: { memory, cpus, type } }: InventoryHost): Amounts {
   const [, name = ''] = /^t[234][ag]?\.(\w+)$/.exec(String(type)) ?? []
   const [gibibytes = Number.POSITIVE_INFINITY, vcpus = Number.POSITIVE_INFINITY] = burstable[name] ?? []
@@ -140,7 +140,9 @@ export function findResourceShortage(
         code,
         message: `An update of ${showRef(refOf(blocked.workload))} will stay Pending`,
         place: lab.file,
-        cause: `it starts one more pod of ${show(blocked.requests, resources)}, and the workers have ${formatFreeResources(resources)} for all pods`,
+        cause:
+          `a rolling update starts one more pod requesting ${show(blocked.requests, resources)}, ` +
+          `and the workers have ${formatFreeResources(resources)} for all pods`,
         next: `${adviseOnWorkers(more)}, or write \`strategy: { rollingUpdate: { maxUnavailable: 1 } }\` under its \`spec\`.`,
       }
   }
@@ -170,7 +172,7 @@ export function findWorkerSize(lab: Lab, objects: readonly AnyObject[]): WorkerS
   })
 }
 
-/** A worker with these fields, except those that would make it smaller. */
+/** Applies the size `fields` to a worker, skipping any that would shrink it. */
 export function enlargeWorker(host: InventoryHost, fields: WorkerSize): InventoryHost {
   const isSmaller = (size: WorkerSize) =>
     (['memory', 'cpu'] as const).some(

@@ -12,7 +12,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { resolveInventoryPath } from '../../providers/static/static.ts'
 
 /**
- * Returns the lab with a `Secret` in place of each name. Throws `secret-unreadable` only for the roles that are
+ * Returns the lab with a `Secret` in place of each reference. Throws `secret-unreadable` only for the roles that are
  * `played`, so that `down`, `ssh` and `--skip` need no key.
  */
 export async function decryptVars(lab: LabHosts, options: VarsOptions, played: readonly string[]): Promise<LabHosts> {

@@ -5,7 +5,7 @@ import type { RunTraits } from '../../engine/play/run-parts.ts'
 export interface About extends OptionsFor {
   /** Reads only: takes no lock, and always runs in check mode. */
   readonly readOnly?: boolean
-  /** The playbook's own flag with which it also changes things, and then takes the lock. */
+  /** A flag that lets a read-only playbook change the lab; the run then takes the lock. */
   readonly actsWith?: string
   /**
    * Output of a playbook that always runs in check mode. `drift` reports differences and what could not be checked;
@@ -14,9 +14,9 @@ export interface About extends OptionsFor {
   readonly tells?: 'drift' | 'findings'
   /** Seconds to retry an unreachable host; 30 by default. One attempt times out after 10 s. */
   readonly patienceSeconds?: number
-  /** Its own flags `--app` and `--watch` mean what they do for `up`. */
+  /** The playbook's `--app` and `--watch` flags work as in `up`. */
   readonly editLoop?: boolean
-  /** Its own flag `--orphans` means what it does for `down`. */
+  /** The playbook's `--orphans` flag works as in `down`. */
   readonly removesOrphans?: boolean
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean
@@ -28,8 +28,8 @@ export interface About extends OptionsFor {
  */
 export interface Traits extends RunTraits {
   readonly removesLab?: boolean
-  /** It must stay quick, and work without the files of the apps. */
+  /** The command must stay fast, and work without the apps' files. */
   readonly ignoresApps?: boolean
-  /** The command that finishes an interrupted run, if that must not be repeated. */
+  /** The command that finishes an interrupted run, if the original command must not be repeated. */
   readonly completedBy?: string
 }

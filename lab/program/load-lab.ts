@@ -167,13 +167,13 @@ async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<rea
   try {
     const given = await make()
     if (given === undefined)
-      throw new PlaybookError(`the playbook ${name} gives no steps`, 'Return a list: [play(...)].')
+      throw new PlaybookError(`the playbook ${name} returns no steps`, 'Return a list: [play(...)].')
     const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
     const invalidIndex = list.findIndex(
       ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
     )
     if (invalidIndex >= 0)
-      throw new PlaybookError(`the playbook ${name}: number ${invalidIndex + 1} of its steps is not a step`)
+      throw new PlaybookError(`the playbook ${name}: item ${invalidIndex + 1} of its list is not a step`)
     return list
   } catch (error) {
     const mistake = error instanceof AndamioError ? undefined : playbookFailure(error)

@@ -47,7 +47,7 @@ export interface ClusterPlays {
 }
 
 export interface Phases {
-  /** Asks about costs and losses, checks the sources of packages, and builds the mirror if it is one of them. */
+  /** Asks the user to confirm costs and data loss, checks the package sources, and builds the mirror if needed. */
   preflight(): readonly Step[]
   /** Creates or starts the hosts. */
   createHosts(): readonly Step[]
@@ -58,7 +58,7 @@ export interface Phases {
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step
-  /** Updates the kubeconfig, removes old builds and the hosts that have left, and creates the systems' credentials. */
+  /** Updates the kubeconfig, removes old builds and hosts no longer in the inventory, and creates credentials. */
   retireHosts(): readonly Step[]
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]

@@ -99,7 +99,7 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
   return read.data
 }
 
-/** Options saved in the plan, for those that were not given now. */
+/** Merges the options saved in the plan over the given options. */
 export const optionsOfPlan = (options: Options, { asked }: PlanFile): Options => ({ ...options, ...asked }) as Options
 
 /** Arguments of the run that this plan belongs to. */
@@ -165,7 +165,7 @@ function planOutdatedError(
     message: `The plan ${file} is out of date`,
     place: `${file}, of ${madeAt}`,
     cause: [
-      'what the plan has and would no longer change (-), and what would change now (+):',
+      'planned changes that no longer apply (-), and new changes (+):',
       ...truncateList(mismatches, maxShown),
     ].join('\n'),
     next: `Make a new plan: ${replanCommand(playbook, file, asked)}`,
@@ -176,7 +176,9 @@ type Compared = Pick<Plan, 'lab' | 'hosts' | 'changes' | 'unknown'>
 
 /** One attribute of a resource with its change: compared as a whole, and printed with the resource's other changes. */
 interface AttributeChange {
+  /** The resource: `cp file /etc/hosts`. */
   readonly of: string
+  /** The change: `+mode 0644`. */
   readonly how: string
 }
 

@@ -19,7 +19,7 @@ export async function statusOf(
   steps: Steps,
   environment: ProgramEnvironment,
 ): Promise<ExitCode> {
-  // Also if the arguments themselves are invalid.
+  // Read from argv, so that --json works even if the arguments are invalid.
   const isJson = programIn(environment.argv).args.includes('--json')
   const report = (work: () => Promise<ExitCode>) => reportErrors(work, environment, isJson)
   return report(async () => {
@@ -39,7 +39,7 @@ export async function statusOf(
 
 function checkEditLoop(options: Options): void {
   const { app, watch } = options.extra
-  if (watch && !app) throw usageError({ message: '--watch goes with --app', next: 'name the app: --app NAME --watch' })
+  if (watch && !app) throw usageError({ message: '--watch requires --app', next: 'name the app: --app NAME --watch' })
   const other = (['limit', 'out', 'plan'] as const).find(flag => options[flag] !== undefined)
   if (app && other)
     throw usageError({ message: `--app and --${other} exclude each other`, next: 'leave out one of the two' })
@@ -51,7 +51,7 @@ function checkEditLoop(options: Options): void {
     })
 }
 
-/** Returns the status of `work`, or prints its error and returns the status of that. With `isJson`, also as events. */
+/** Returns the status of `work`. On an error, prints it (with `isJson`, also as events) and returns its exit code. */
 export async function reportErrors<Status>(
   work: () => Promise<Status>,
   { stdout, stderr, env }: ProgramEnvironment = process,

@@ -83,7 +83,7 @@ export async function runPlaybook(
   const options = {
     ...(plan ? optionsOfPlan(given, plan) : given),
     ...(about.tells ? { check: true } : {}),
-    // Copies of the up.mjs of 0.5.0 have it as a flag of their own.
+    // Playbooks copied from up.mjs of 0.5.0 declare --strict as their own flag.
     ...(about.editLoop && given.extra.strict ? { strict: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
@@ -212,7 +212,7 @@ const brokenPipeMessage = (command: string): string =>
   'The output of this run is no longer read (EPIPE). It finishes the current tasks and ends (exit 130).\n' +
   `To resume: ${command}\n`
 
-/** Opened before anything is done, and also if no command is run on a host. */
+/** Opens the exec log before the run starts, even if no command is run on a host. */
 async function execLog(file: string | undefined): Promise<ConnectionWrapper> {
   if (file === undefined) return connection => connection
   const { openExecLog } = await import('../../engine/connection/exec-log.ts')

@@ -39,7 +39,7 @@ export function checkMount(object: AnyObject, path: string, wanted: Fields, clai
   return match.saw
 }
 
-/** Each has the fields of the volumeMount and of its volume, and the names of `container` and `claim`. */
+/** Each mount has the fields of the volumeMount and of its volume, and the names of `container` and `claim`. */
 function listMounts(object: AnyObject, withInitContainers: boolean): readonly Mapping[] {
   const pod = podSpecOf(object)
   if (pod === undefined) throw new NotGraded(`a ${object.kind} mounts nothing; name a Pod or a workload`)
@@ -52,7 +52,7 @@ function listMounts(object: AnyObject, withInitContainers: boolean): readonly Ma
     valuesAt(container, 'volumeMounts')
       .filter(isMapping)
       .map(mount => {
-        // A claim template takes the place of a volume with its name.
+        // A claim template overrides a volume with the same name.
         const template = templates.find(name => name === mount.name)
         const volume = template ? undefined : volumes.find(({ name }) => name === mount.name)
         const claim = template ?? fieldAt(volume, ['persistentVolumeClaim', 'claimName']) ?? null

@@ -89,7 +89,7 @@ const subcommandOf = (args: readonly string[]): string | undefined =>
     (arg, at) => !arg.startsWith('-') && !/^(-n|--namespace|-v|--as|--request-timeout)$/.test(args[at - 1] ?? ''),
   )
 
-/** These would use the control plane's ports and files, where the user means those of this machine. */
+/** Rejects subcommands that would use the control plane's ports and files instead of this machine's. */
 function refuseLocalCommand(run: Run, args: readonly string[]): void {
   const forward = commandFor(run.lab, 'forward', 'LOCAL:NAMESPACE/SERVICE:PORT')
   const alternatives = new Map([
@@ -103,14 +103,14 @@ function refuseLocalCommand(run: Run, args: readonly string[]): void {
   throw usageError({
     code: 'kubectl-needed',
     message: `kubectl ${subcommand} needs kubectl on this machine`,
-    cause: `none is installed, so it would run on ${pickControlPlane(run)}`,
+    cause: `kubectl is not installed here, so the command would run on ${pickControlPlane(run)}`,
     next: `Install kubectl, or use: ${alternatives.get(subcommand)}`,
   })
 }
 
 const pathFlag = /^(-f|-k|--(filename|kustomize|from-file|from-env-file|patch-file|cert|key))(=|$)/
 
-/** Finds the local files that arguments name, and returns the arguments for copies of them under `root`. */
+/** Finds the local files that arguments name, and rewrites the arguments to point to copies under `root`. */
 export async function relocateFiles(
   given: readonly string[],
   root: string,

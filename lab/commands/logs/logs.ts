@@ -11,14 +11,14 @@ import { chosenSystems } from '../../inventory/lab-systems.ts'
 import { needCluster } from '../../steps/login.ts'
 
 export interface LogOptions {
-  /** Start of the pods' names. */
+  /** Pod name prefix. */
   readonly pod: string
   /** Number of earlier lines to show for running containers. */
   readonly tail: number
   readonly follow: boolean
 }
 
-/** Prints the logs of a system's pods on stdout, each line after the name of its pod and container. */
+/** Prints the logs of a system's pods on stdout, prefixing each line with its pod and container. */
 export function logs(name: string, options: LogOptions): Step {
   if (!Number.isInteger(options.tail) || options.tail < 0)
     throw usageError({ message: '--tail takes a whole number of lines', next: 'For example: --tail 100' })
@@ -47,10 +47,10 @@ export interface LogOutput {
 
 type LogReader = Pick<ClusterReader, 'list' | 'streamLog'>
 
-/** How far the log of one container has been read; a restarted container is a new one. */
+/** How far the log of one container has been read; a restarted container gets a new cursor. */
 interface Cursor {
   reading?: Promise<void> | undefined
-  /** Timestamp of the last line, to go on after a lost connection. */
+  /** Timestamp of the last line, to resume after a lost connection. */
   last?: string
   done?: boolean
 }

@@ -45,7 +45,7 @@ export const exportMirror = (file: string): Step =>
       `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes(size)}.`,
       `SHA-256: ${sha256}`,
       `On the other machines: ${calledAs('mirror')} --import ${quote(basename(file))}`,
-      'Or put it on a web server, and name it in their inventory:',
+      'Or put it on a web server, and add this to the inventory on those machines:',
       'mirror:',
       `  archive: https://YOUR-SERVER/${encodeURIComponent(basename(file))}`,
       `  sha256: ${sha256}`,
@@ -69,7 +69,7 @@ export const importMirror = (file: string): Step =>
     ]
   })
 
-/** The lab's images, and those that they are made from. */
+/** The lab's images, and their base images. */
 function listImages(run: Run, ...spares: readonly ImageContext[]): readonly ImageContext[] {
   const all = [...allImages(run.view(sharedTarget)), ...spares].flatMap(buildsFor)
   return [...new Map(all.map(image => [`${image.name}:${image.tag}`, image])).values()]
@@ -90,7 +90,7 @@ const archiveStep = (title: string, work: (run: Run, options: BuildOptions) => P
         throw usageError({
           message: 'This lab takes its packages and images from upstream, not from a mirror',
           place: run.lab.file,
-          next: 'Set `source: mirror` in it, or leave out --inventory.',
+          next: 'Set `source: mirror` in the inventory, or leave out --inventory.',
         })
       await findPlatform(run)
       const lines = await work(run, { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal })

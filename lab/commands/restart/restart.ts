@@ -29,7 +29,7 @@ export const deletePods = (name: string): Step =>
 
 const workloads = ['Deployment', 'StatefulSet', 'DaemonSet']
 
-/** Pods that these owners' manifests name, and those of their workloads. */
+/** The bare pods in these owners' manifests, and the pods of their workloads. */
 async function podsOf(reader: ClusterReader, owners: readonly string[]): Promise<readonly Pod[]> {
   const labelSelector = `${ownerLabel} in (${owners.join(', ')})`
   const [own, ...sets] = await Promise.all([

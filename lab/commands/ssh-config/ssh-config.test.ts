@@ -120,7 +120,7 @@ it('knows a created host by its name, and leaves out those that are not running'
   expect(execFileSync('ssh', ['-G', '-T', '-F', config, 'cp.small'], { encoding: 'utf8' }).split('\n')).toEqual(
     expect.arrayContaining(['hostkeyalias cp', 'identitiesonly yes', `userknownhostsfile ${layout.knownHosts}`]),
   )
-  expect([text.includes('worker1'), warning]).toEqual([false, 'Left out, because not running: worker1\n'])
+  expect([text.includes('worker1'), warning]).toEqual([false, 'Skipped hosts that are not running: worker1\n'])
   run.found = new Map([['worker1', { is: 'stopped' }]])
   await expect(sshConfig().perform(run)).rejects.toMatchObject({ exit: 69, failure: { code: 'host-not-running' } })
 })

@@ -30,7 +30,7 @@ export function sshConfig({ ansible = false }: { readonly ansible?: boolean } = 
           },
           exitCode.unreachable,
         )
-      if (leftOut.length > 0) process.stderr.write(`Left out, because not running: ${leftOut.join(', ')}\n`)
+      if (leftOut.length > 0) process.stderr.write(`Skipped hosts that are not running: ${leftOut.join(', ')}\n`)
       const heading = `# The hosts of the lab ${run.lab.name}. Print this again when their addresses change.\n`
       const text =
         heading + (ansible ? ansibleInventory(run.lab.groups, endpoints) : renderSshConfig(endpoints, run.lab.name))
@@ -57,7 +57,7 @@ function ansibleInventory(groups: Run['lab']['groups'], endpoints: Endpoints): s
       { hosts: Object.fromEntries(members.filter(host => endpoints.has(host)).map(host => [host, null])) },
     ])
   const all = {
-    // Else `host_key_checking = False` in an ansible.cfg would come before our options.
+    // Otherwise `host_key_checking = False` in an ansible.cfg would override our options.
     vars: { ansible_ssh_host_key_checking: true },
     hosts: Object.fromEntries(hosts),
     children: Object.fromEntries(children),

@@ -238,7 +238,7 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
       lab.edit('Service', 'web', misspelledSelector('andamio'))
     },
     70,
-    expect.stringMatching(/^Service default\/web > up\nIf the edit stays: .* get pods --show-labels$/),
+    expect.stringMatching(/^Service default\/web > up\nIf up does not undo the edit: .* get pods --show-labels$/),
   ],
   [
     'a wrong selector of a Service that has inherited our label',

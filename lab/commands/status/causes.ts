@@ -168,11 +168,11 @@ function componentCause(lab: Lab, host: string, { name, manifest, error }: Stopp
   if (manifest === 'missing') return cause(`has no manifest in ${manifests}`, commandFor(lab, 'up'))
   if (manifest === 'aside')
     return cause(
-      `has no manifest in ${manifests}; one is beside that folder`,
+      `has no manifest in ${manifests}; the manifest is in the parent folder`,
       onHost(lab, host, `mv ${disabledManifestPath(name)} ${manifests}`),
     )
   if (error?.includes('cannot assign requested address'))
-    return cause('has an address that its host no longer has', commandFor(lab, 'up'))
+    return cause('is configured with an address that its host no longer has', commandFor(lab, 'up'))
   if (error === undefined)
     return cause('has a manifest, but does not run', onHost(lab, host, 'journalctl -u kubelet -n 30'))
   return cause(
@@ -190,7 +190,7 @@ function memberCauses(lab: Lab, members: readonly EtcdMember[], known: readonly 
     .filter(name => !isExplained(name))
     .map(name => ({
       part: `etcd on ${name}`,
-      message: `etcd on ${name} takes no part in a quorum`,
+      message: `etcd on ${name} is not part of a quorum`,
       next: lab.hosts.some(host => host.name === name) ? tailLog(lab, name, 'etcd') : commandFor(lab, 'up'),
     }))
 }
@@ -220,7 +220,7 @@ export interface ClusterObjects {
   readonly addons: readonly (AddonState & { readonly name: AddonName })[]
 }
 
-/** Causes in the API's objects. `known` are those on the hosts, which explain nodes and pods that are not ready. */
+/** Causes in the API's objects. `known` lists the causes found on hosts, which explain unready nodes and pods. */
 export function objectCauses(lab: Lab, objects: ClusterObjects, known: readonly Cause[]): readonly Cause[] {
   // The kubelet of a control plane needs its own API server, and that needs etcd.
   const lacksEtcd = known.some(({ part }) => part.startsWith('etcd on '))
@@ -298,7 +298,7 @@ function addonCause(lab: Lab, { name, ...state }: ClusterObjects['addons'][numbe
 const maxWorkloads = 5
 const startSeconds = 60
 
-/** These reasons are usual at first. Later they may mean a volume that does not mount, or a probe that fails. */
+/** These reasons are normal for a new pod. Later they may mean a volume that does not mount, or a probe that fails. */
 function isStarting(pod: Pod, reason: string): boolean {
   const times = stringsAt(
     pod,
@@ -312,7 +312,7 @@ function isStarting(pod: Pod, reason: string): boolean {
   )
 }
 
-/** The timestamp is the end of its grace period. A pod that hangs beyond it may keep its successor from starting. */
+/** `deletionTimestamp` is the end of the grace period. A pod that hangs past that time may block its replacement. */
 export const isTerminating = ({ metadata: { deletionTimestamp } }: Pod): boolean =>
   deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
 

@@ -30,7 +30,7 @@ export interface Finding {
 /** A component whose process does not run. */
 export interface StoppedComponent {
   readonly name: Component
-  /** `aside`: it is in /etc/kubernetes, where the kubelet does not look. */
+  /** `aside`: the manifest is in /etc/kubernetes, where the kubelet does not look. */
   readonly manifest: 'in place' | 'aside' | 'missing'
   /** The last error in its log. */
   readonly error: string | undefined
@@ -39,13 +39,13 @@ export interface StoppedComponent {
 /** The state of a node or an etcd host, read over SSH. */
 export interface HostEvidence {
   readonly host: string
-  /** The components that belong on it. */
+  /** The components that should run on this host. */
   readonly components: readonly Component[]
   readonly stopped: readonly StoppedComponent[]
   /** Units that are not active, with their systemd state. */
   readonly inactive: readonly { readonly unit: string; readonly state: string }[]
   readonly hasIpForwarding: boolean
-  /** Undefined if etcd does not belong on it, and during its init or join. */
+  /** Undefined if the host should not run etcd, and during kubeadm init or join. */
   readonly etcd: EtcdData | undefined
   /** Its API server has `--anonymous-auth=false`, and so rejects the kubelet's HTTP probes. */
   readonly refusesProbes: boolean
@@ -57,7 +57,7 @@ export interface Evidence {
   /** The reachable hosts that have been part of the cluster. */
   readonly hosts: readonly HostEvidence[]
   readonly etcdHosts: readonly string[]
-  /** Undefined for an etcd of one member, and if no member answers. */
+  /** Undefined for a single-member etcd, and if no member answers. */
   readonly members: readonly EtcdMember[] | undefined
   readonly alarm: Alarm | null
   /** Expiry dates of the certificates issued by the lab's CA. */
@@ -105,7 +105,7 @@ export function parseEvidence(host: string, names: readonly Component[], output:
     return state === 'active' ? [] : [{ unit, state }]
   })
   const forwards = files.get('forwarding')?.trim() !== '0'
-  // A worker that the inventory has promoted has no CA of etcd yet.
+  // A worker that the inventory has promoted has no etcd CA yet.
   const isMember = names.includes('etcd') && files.has('etcd CA') && !files.has('unfinished')
   const etcd = isMember ? parseEtcdData(files, nodePaths()) : undefined
   return {

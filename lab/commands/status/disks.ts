@@ -53,7 +53,7 @@ async function adviseOnRegistry({ lab, stateFolder }: Run, host: string): Promis
   if (!lab.groups.get(labRegistry.group)?.includes(host)) return ''
   const { length } = Object.values((await readBuildLog(stateFolder)).backups).filter(tags => tags.length > 0)
   const pinned = length > 0 ? `, except those of ${counted(length, 'backup')} (docs/guides/backup.md#old-builds)` : ''
-  const growth = lab.provider === 'local' ? `. For more room, give ${host} a larger disk: in the inventory` : ''
+  const growth = lab.provider === 'local' ? `. For more room, increase "disk" for ${host} in the inventory` : ''
   return `. Do not delete the registry's files: up removes unused builds${pinned}${growth}`
 }
 
@@ -62,7 +62,7 @@ async function checkLocalDisk({ lab, stateFolder }: Run): Promise<readonly Cause
   if (lab.provider !== 'local') return []
   const free = (await freeBytesAt(stateFolder)) / 1024
   if (free > gibibyte) return []
-  const message = `This machine's disk has the hosts' disks, and is nearly full: ${describeFree(free)}`
+  const message = `This machine's disk, which stores the hosts' disk images, is nearly full: ${describeFree(free)}`
   const next = sh`du -xh -d 3 "$(findmnt -no TARGET -T ${stateFolder})" | sort -h | tail`
   return [{ part: 'the disk of this machine', message, next, severity: severityAt(free) }]
 }

@@ -52,7 +52,7 @@ async function probeHealth(
     next: ['up', '--check'],
   })
   try {
-    // A host that does not answer is reported as such.
+    // A host that does not answer is reported separately.
     const session = target === cluster.name ? undefined : await run.session(target).catch(() => null)
     if (session === null) return []
     const lists = await Promise.allSettled((await rolesOf(target)).map(role => evaluateRoles(run, target, [role])))

@@ -29,7 +29,7 @@ export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' &
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
 
-/** Whether this field of a Service of the lab's manifests was set by hand. */
+/** Whether the lab manages this Service and someone set the field with kubectl. */
 const isEditedByHand = (lab: string, service: Service, field: 'selector' | 'ports'): boolean =>
   isManagedByLab(lab, service) && isSetByKubectl(service, 'spec', field)
 
@@ -56,7 +56,7 @@ export async function serviceCauses(
     const next = kubectl(run.lab, `-n ${namespace} ${args}`)
     // An apply keeps a field that the manifest lacks, such as an added port.
     if (isEditedByHand(run.lab.name, service, withoutPods.includes(service) ? 'selector' : 'ports'))
-      return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf the edit stays: ${next}` }]
+      return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf up does not undo the edit: ${next}` }]
     return [{ ...cause, next, severity: errorIf(part === showRef(dnsService)) }]
   })
   return (await Promise.all(causes)).flat()
@@ -70,7 +70,7 @@ function findSelectorProblem(service: Service, workloads: readonly AnyObject[]):
   return `has no endpoints: its selector ${selector.join(',')} matches no pod`
 }
 
-/** A container need not declare its ports, so an undeclared one counts only if the pod refuses it. */
+/** A container need not declare its ports, so an undeclared port is a problem only if connections are refused. */
 async function findPortProblem(
   run: Pick<Run, 'session'>,
   service: Service,

@@ -141,7 +141,7 @@ const nodeData = (node: Node | undefined) =>
 /** Kubernetes takes a while to notice that a host is gone. */
 function formatNode(node: ReturnType<typeof nodeData>, isRunning: boolean): string {
   if (!node) return 'not a node'
-  const ready = isRunning ? 'Ready' : 'Ready until noticed'
+  const ready = isRunning ? 'Ready' : 'Ready (stale)'
   return `${node.ready ? ready : 'NotReady'}${node.cordoned ? ', cordoned' : ''} ${node.version ?? ''}`
 }
 

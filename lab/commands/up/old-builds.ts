@@ -112,7 +112,7 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
     return (await Promise.all(ours)).flat()
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    run.remind(`Old builds stay in the registry, because it is unknown which are used: ${error.message}`)
+    run.remind(`Old builds stay in the registry, because the builds in use could not be determined: ${error.message}`)
     return []
   }
 }
@@ -123,7 +123,7 @@ async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
     on.waiting('the removal of old builds', limitSeconds)
     await on.run(script, { what: 'remove old builds', timeoutSeconds: limitSeconds })
   }
-  // Other kubelets remove unused images when their disk fills. Those in containers see the disk of the whole machine.
+  // A kubelet removes unused images when its disk fills, but in a container it sees the whole machine's disk.
   const nodes = run.lab.provider === 'docker' ? run.hostsIn('cluster') : []
   const changes = builds.map(
     ({ name, tag }): Change => ({ attribute: `${name}:${tag}`, before: 'unused', after: null, deletes: true }),
@@ -133,7 +133,7 @@ async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
       await runOn(host, registryGcScript(folderOn(run, host), builds))
     await Promise.all(nodes.map(node => runOn(node, nodeGcScript(builds))))
   })
-  // Its failure must not keep an edit from being deployed.
+  // A failed removal must not keep an edit from being deployed.
   const resource = { ...removal, attempt: { block: Symbol(title), isFallback: false } }
   await withPlay(run, title, [registry.name], () =>
     playList(run, title, registry.name, false, async () => [{ resource, role: registryRole.name }]),

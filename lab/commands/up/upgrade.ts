@@ -40,8 +40,8 @@ export const needLaterVersion = (): Step =>
   })
 
 /**
- * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
- * upgrade keeps the backup from its start.
+ * If a node's version differs from the pinned version: rejects an impossible upgrade, asks for confirmation, and makes
+ * a backup. A resumed upgrade keeps the backup from its start.
  */
 export const prepareUpgrade = (): Step =>
   defineStep({
@@ -58,7 +58,7 @@ export const prepareUpgrade = (): Step =>
       if (!upgrade) return
       throwIf(findUpgradeBlocker(upgrade, findings))
       if (run.isPartial)
-        throwIf(upgradeImpossible('It concerns every node.', 'Run up once without --limit, --only and --skip.'))
+        throwIf(upgradeImpossible('An upgrade needs every node.', 'Run up once without --limit, --only and --skip.'))
       if (!managesSettings)
         throwIf(
           upgradeImpossible(
@@ -100,7 +100,7 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
       code: 'drain-blocked',
       message: 'The upgrade cannot drain the nodes',
       cause: blocking.join('; '),
-      next: 'Delete these objects for the time of the upgrade, or add replicas; up applies those of your manifests again.',
+      next: 'Delete these objects before the upgrade, or add replicas; up recreates the objects in your manifests.',
     })
   return losses
 }

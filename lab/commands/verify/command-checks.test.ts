@@ -21,8 +21,8 @@ const judge = (changes: Readonly<Record<string, string>>, why?: string) => {
 }
 
 test('a diagnosis needs data in its files, not the text of an error', () => {
-  expect(judge({})).toMatch(/^11 files: .* 1 logs of containers, 0 from before/)
+  expect(judge({})).toMatch(/^11 files: .* 1 container logs, 0 from before/)
   expect(() => judge({ 'hosts/cp/kubelet.log': '-- No entries --' })).toThrow('no data in hosts/cp/kubelet.log')
-  expect(() => judge({ 'cluster/logs/a.log': 'no log: 500' })).toThrow('no log of any container')
+  expect(() => judge({ 'cluster/logs/a.log': 'no log: 500' })).toThrow('no container logs')
   expect(() => judge({}, 'stopped')).toThrow('nothing from cp: stopped')
 })

@@ -45,9 +45,12 @@ export function evaluateDiagnosis(
     ).join(', ')}`,
   )
   const logs = [...files].filter(([path, text]) => path.startsWith('cluster/logs/') && /^(?!no log: )./.test(text))
-  expect(logs.length > 0, 'no log of any container')
+  expect(logs.length > 0, 'no container logs')
   const previous = logs.filter(([path]) => path.endsWith('.previous.log')).length
-  return `${files.size} files: nodes, pods, endpoints, events; journals and containers of ${nodes.join(', ')}; ${logs.length} logs of containers, ${previous} from before a restart`
+  return (
+    `${files.size} files: nodes, pods, endpoints, events; journals and containers of ${nodes.join(', ')}; ` +
+    `${logs.length} container logs, ${previous} from before a restart`
+  )
 }
 
 const diagnosis: Check = {

@@ -22,7 +22,7 @@ export const nfsExportCheck: Check = {
     expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
     const path = run.view(host).varsOf(nfsServer).path
     const clients = clientsOf(path, answer.state)
-    expect(clients !== undefined, `${path} is not exported; exported are: ${answer.state.trim() || 'nothing'}`)
+    expect(clients !== undefined, `${path} is not exported; current exports: ${answer.state.trim() || 'nothing'}`)
     const view = run.view(host)
     const nodes = (run.lab.groups.get('cluster') ?? []).map(node => {
       const address = view.lab.addressOf(node).value
@@ -37,7 +37,7 @@ export const nfsExportCheck: Check = {
   },
 }
 
-/** NFS-Ganesha, which serves where the kernel cannot, shows an export only to its clients. */
+/** NFS-Ganesha, used where the kernel NFS server is unavailable, shows an export only to its clients. */
 async function listExports(run: Run, host: string) {
   const own = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
   const [node] = run.lab.groups.get('cluster') ?? []
@@ -57,9 +57,9 @@ const title = 'Verify the lab'
 const commonChecks: readonly Check[] = [nodesAndPods, nfsExportCheck]
 
 interface Choice {
-  /** Also checks that delete, stop and restart things. */
+  /** Also run the disruptive checks, which delete, stop or restart parts of the lab. */
   readonly disturb: boolean
-  /** Name of the only system to check; all of them and the lab itself without it. */
+  /** Name of the only system to check. Default: all systems and the lab itself. */
   readonly system?: string | undefined
   /** Ids of the only checks to run. */
   readonly ids?: readonly string[] | undefined
@@ -117,7 +117,7 @@ export function withChecks<T>(
   })
 }
 
-/** A system may list a check of another one. */
+/** A system may list another system's check. */
 export const withoutRepeats = (list: readonly Check[]): readonly Check[] =>
   list.filter((check, index) => index === list.findIndex(({ id, look }) => id === check.id && look === check.look))
 
@@ -131,7 +131,7 @@ export function selectByIds<T extends Check>(list: readonly T[], ids: readonly s
     message: `This run has no check ${JSON.stringify(unknown)}`,
     place: '--id',
     cause:
-      'A check needs its system on the lab, a disruptive one --disturb, and a line of the production report --production.',
+      'A check needs its system enabled. Disruptive checks need --disturb, and production checks need --production.',
     next: didYouMean(unknown, known, 'there are'),
   })
 }
@@ -154,7 +154,7 @@ export const confirmDisturbing = ({ system: name }: Pick<Choice, 'system'> = {})
         code: 'nothing-to-disturb',
         message: `${name ?? run.lab.name} has no disruptive checks`,
         place: run.lab.file,
-        next: 'Switch one on in the inventory, such as vars: { raft: { replicas: 3 } }, then run up.',
+        next: 'Enable a system with such checks in the inventory, e.g. vars: { raft: { replicas: 3 } }, then run up.',
       })
     },
   })

@@ -95,7 +95,7 @@ export const availability: readonly Requirement[] = [
     title: 'Three control planes',
     evaluate: state => evaluateRedundancy(readyHosts(staticPodsOf(state, 'kube-apiserver')), countControlPlanes(state)),
     fix: addControlPlanes,
-    caution: 'Each added host has the size of the first, and needs its memory and CPUs, or adds to the bill.',
+    caution: 'Each added host needs as much memory and CPU as the first control plane, or adds to the cloud bill.',
   },
   {
     id: 'S4-30-etcd',

@@ -12,7 +12,7 @@ import {
 } from './requirement.ts'
 import type { ClusterState } from './state.ts'
 
-/** A predicate per flag or field. It receives undefined if that is not set. */
+/** A predicate per flag or field. It receives undefined for an unset value. */
 type Predicates<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
 
 /** Checks named values, and reports the failing ones, or all if none fails. */
@@ -23,7 +23,7 @@ function evaluateValues<T>(predicates: Predicates<T>, read: (name: string) => T 
   return { isMet: refused.length === 0, saw: (refused.length > 0 ? refused : names).map(show).join(', ') }
 }
 
-/** A flag that is given twice has its last value. */
+/** If a flag is given twice, the last value wins. */
 function flagsOf(state: ClusterState, component: Component): ReadonlyMap<string, ReadonlyMap<string, string>> {
   const parse = (arg: string): [string, string] => {
     const [, name = '', value = 'true'] = /^--([^=]+)(?:=(.*))?$/.exec(arg) ?? []
@@ -74,7 +74,7 @@ const apiServerFlag = (state: ClusterState, name: string): string | undefined =>
 
 const noProfiling = (id: string, component: Component, variable: string): Requirement => ({
   id: `CIS-profiling-${id}`,
-  title: `${component} serves no profiles`,
+  title: `${component} has profiling disabled`,
   evaluate: evaluateFlags(component, { profiling: value => value === 'false' }),
   fix: () => controlPlaneVars({ [variable]: { profiling: false } }),
 })
@@ -93,7 +93,7 @@ const kubeletRequirement = (
 
 const plugins = ['NodeRestriction', 'AlwaysPullImages', 'EventRateLimit']
 
-/** The points of the CIS Kubernetes Benchmark that kubeadm's defaults miss, and the usual hardening beside them. */
+/** The points of the CIS Kubernetes Benchmark that kubeadm's defaults miss, plus other common hardening. */
 export const hardening: readonly Requirement[] = [
   noProfiling('api', 'kube-apiserver', 'apiServerFlags'),
   noProfiling('kcm', 'kube-controller-manager', 'controllerManagerFlags'),
@@ -169,8 +169,8 @@ export const hardening: readonly Requirement[] = [
       ])
     },
     caution:
-      'Namespaces that are not exempt then refuse unrestricted pods, also those of checks of verify. ' +
-      'Its admission file includes that of CIS-admission.',
+      'Namespaces that are not exempt then refuse unrestricted pods, including the test pods of verify. ' +
+      'This admission file includes the settings of CIS-admission.',
   },
   {
     id: 'CIS-kubelet-tls',
@@ -179,7 +179,7 @@ export const hardening: readonly Requirement[] = [
       const flags = evaluateFlags('kube-apiserver', { 'kubelet-certificate-authority': isSet })(state)
       if (!flags.isMet) return flags
       const kubelets = evaluateKubelets({ serverTLSBootstrap: isTrue })(state)
-      const next = 'Approve pending requests (kubectl get csr), or find the cause with status.'
+      const next = 'Approve pending CSRs (kubectl get csr), or find the cause with status.'
       return kubelets.next ? { ...kubelets, next } : kubelets
     },
     fix: () =>
@@ -187,7 +187,7 @@ export const hardening: readonly Requirement[] = [
         controlPlaneVars({ apiServerFlags: { 'kubelet-certificate-authority': nodePaths().ca } }),
         kubeletConfig({ serverTLSBootstrap: true }),
       ]),
-    caution: "Logs, exec and metrics then fail until you approve each node's request: kubectl certificate approve.",
+    caution: "Logs, exec and metrics then fail until you approve each node's CSR: kubectl certificate approve.",
   },
   kubeletRequirement(
     'kubelet-auth',
@@ -233,7 +233,7 @@ export const hardening: readonly Requirement[] = [
     { seccompDefault: isTrue },
     { seccompDefault: true },
   ),
-  kubeletRequirement('pids', 'Pods have a limit of processes', { podPidsLimit: atLeast(1) }, { podPidsLimit: 4096 }),
+  kubeletRequirement('pids', 'Pods have a PID limit', { podPidsLimit: atLeast(1) }, { podPidsLimit: 4096 }),
   {
     id: 'CIS-kernel-defaults',
     title: 'Kubelets do not change kernel settings',

@@ -32,7 +32,7 @@ export function lineOf(
 ): ReportLine {
   const { isMet, saw, next: advice, isNotApplicable } = evaluate(state)
   const values = isMet || advice ? undefined : fix?.(inventory, state)
-  const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory has the values: run up.'))
+  const next = values ? `Set ${oneLine(values)}` : (advice ?? (fix && 'The inventory is already correct: run up.'))
   return {
     id,
     title,

@@ -30,15 +30,15 @@ export interface Requirement {
   readonly id: string
   readonly title: string
   evaluate(state: ClusterState): Verdict
-  /** Inventory values that meet it; undefined if they are already set. Omitted if no value can. */
+  /** Inventory values that meet the requirement; undefined if they are already set. Omitted if no value can. */
   fix?(inventory: Inventory, state: ClusterState): InventoryValues | undefined
-  /** What to know before applying them. */
+  /** A warning to read before applying the values from `fix`. */
   readonly caution?: string
 }
 
 export const statusHint = 'Find the cause with status.'
 
-/** Met if every host meets it. Reports those that do not, or else all, grouped by what was seen. */
+/** Met if every host passes `evaluate`. Reports the failing hosts, or all if none fails, grouped by observed state. */
 export function evaluateEach<T>(hosts: ReadonlyMap<string, T | Error>, evaluate: (found: T) => Verdict): Verdict {
   const verdicts = [...hosts].map(([host, found]) => ({
     host,
@@ -46,7 +46,7 @@ export function evaluateEach<T>(hosts: ReadonlyMap<string, T | Error>, evaluate:
       ? { isMet: false, saw: `no answer (${found.message})`, next: statusHint }
       : evaluate(found)),
   }))
-  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs it', next: statusHint }
+  if (verdicts.length === 0) return { isMet: false, saw: 'no host runs this component', next: statusHint }
   const unmet = verdicts.filter(({ isMet }) => !isMet)
   const shown = unmet.length > 0 ? unmet : verdicts
   const groups = [...new Set(shown.map(({ saw }) => saw))].map(
