@@ -34,7 +34,7 @@ export const aptKeys: MirrorStep = {
         if (!fingerprint) throw new Error(`gpg listed no fingerprint for ${vendor}`)
         fingerprints[vendor] = fingerprint
         await gpg(['--armor', '--output', join(work.out, publicKeyFile(vendor)), '--export'])
-        // gpg creates the file 0600. To a file, because stdout goes to the step's log.
+        // gpg creates the file 0600. Do not print the key, because stdout goes to the step's log.
         await gpg(['--armor', '--output', join(work.out, secretKeyFile(vendor)), '--export-secret-keys'])
       })
     await writeFile(join(work.out, 'fingerprints.json'), `${JSON.stringify(fingerprints, undefined, 2)}\n`)
@@ -54,15 +54,15 @@ export const aptPaths = {
 } as const
 
 /**
- * The key that has signed each repository, below the folder of `apt`. After an import it may differ from the one that
- * `aptKeys` has made on this machine.
+ * The key that has signed each repository, relative to the output of the `apt` step. After an import it may differ from
+ * the one that `aptKeys` has made on this machine.
  */
 export const aptKeyPaths = {
   kubernetes: `${aptPaths.kubernetes}/Release.key`,
   docker: `${aptPaths.docker}/gpg`,
 } as const
 
-/** Both package repositories, as static files, with the programs of Kubernetes by their version. */
+/** Both package repositories, as static files. `kubernetes` maps each version to the step that builds it. */
 export const aptWith = (name: string, kubernetes: ReadonlyMap<string, MirrorStep>): MirrorStep => ({
   name,
   summary: `Package repositories: Kubernetes ${[...kubernetes.keys()].join(' and ')}, containerd ${versions.containerd.version}`,

@@ -9,7 +9,7 @@ import { folderOf } from './step-key.ts'
 
 /** Paths of the mirror's files, whether they are built or not. */
 export interface MirrorArtifacts {
-  /** The kernel, a program; `modules/RELEASE` beside it becomes a guest's /lib/modules/RELEASE. */
+  /** The kernel executable; `modules/RELEASE` beside it becomes a guest's /lib/modules/RELEASE. */
   readonly kernel: string
   readonly modules: string
   /** Folder to serve; contains `pkgs.k8s.io/...` and `download.docker.com/...`. */

@@ -37,7 +37,7 @@ export function stepsFor(image: MirrorBaseImage): readonly MirrorStep[] {
   return [...(image.on ? stepsFor(image.on) : []), own]
 }
 
-/** The steps for the image of this complete name; none if the mirror does not make it, so that it is pulled. */
+/** The steps for the image with this full reference; none if the mirror does not make it, so that it is pulled. */
 export function stepsForBase(reference: string): readonly MirrorStep[] {
   const image = findMirrorBaseImage(reference)
   return image ? stepsFor(image) : []
@@ -170,7 +170,7 @@ async function stageGo(context: string, work: StepWork): Promise<void> {
   work.progress(`fetching Go ${goToolchain}`)
   const env = { GOTOOLCHAIN: `go${goToolchain}`, GOFLAGS: '' }
   const root = (await work.run('go', ['env', 'GOROOT'], { env })).trim()
-  // Distributions put links to other folders into it.
+  // Distributions put symlinks to other folders into GOROOT.
   await work.run('cp', ['--recursive', '--dereference', '--no-preserve=ownership', root, join(context, 'go')])
   await chmod(join(context, 'go'), 0o755)
 }

@@ -16,7 +16,7 @@ import type { MirrorStep } from './step.ts'
 import { isBuilt } from './step-key.ts'
 import { mirrorSteps } from './steps.ts'
 
-/** Kernel and Go builds use every core on their own; two at once use the time that each waits for disk and network. */
+/** Kernel and Go builds use every core on their own; a second build uses the CPU while the first waits for I/O. */
 const concurrency = 2
 
 /** Steps that are not built yet, each after those that it needs. */
@@ -168,7 +168,7 @@ export async function missingPackages(requested: readonly string[], run: Run): P
 
 /**
  * Installs packages in one call, after completing an interrupted dpkg and waiting for its lock. Removes no installed
- * package. Other repositories of this machine may be unreadable if the packages are found elsewhere.
+ * package. A failed `apt-get update` is ignored if the installation succeeds.
  */
 export async function installPackages(names: readonly string[], run: Run): Promise<void> {
   const options = ['-o', `DPkg::Lock::Timeout=${lockLimitSeconds}`, '-o', 'Acquire::Retries=3']

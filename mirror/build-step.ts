@@ -24,7 +24,7 @@ type Report = (fields: object) => void
 /**
  * Builds one step whose dependencies are built, and returns its folder. The build also uses `KEY.out` (deleted
  * when an attempt starts), `KEY.scratch` (kept between attempts) and `KEY.lock`; `KEY.log` is kept. The files of
- * `step.chooseSource` have the name `choice` instead of a key.
+ * `step.chooseSource` have the name `choice` instead of a cache key.
  */
 export async function buildStep(step: MirrorStep, options: BuildOptions): Promise<string> {
   const { cacheFolder, emit } = options
@@ -47,7 +47,7 @@ export async function buildStep(step: MirrorStep, options: BuildOptions): Promis
 }
 
 /**
- * Does a part of the work under the step's lock. Does nothing if another process has built the step in the meantime.
+ * Calls `use` under the step's lock. Does nothing if another process has built the step in the meantime.
  */
 async function withStepLock(
   path: string,
@@ -66,7 +66,7 @@ async function withStepLock(
         ({ size }) => size,
         () => 0,
       ),
-    waiting: () => report({ detail: 'another process is building it: waiting for that' }),
+    waiting: () => report({ detail: 'waiting for another process that is building it' }),
   })
   try {
     if (await isBuilt(cacheFolder, step)) return

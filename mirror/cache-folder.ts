@@ -1,4 +1,5 @@
-// What a build requires of the cache folder. Each of these would otherwise stop it late, with an obscure error.
+// What a build requires of the cache folder. An unmet requirement would otherwise fail the build late, with an obscure
+// error.
 import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { AndamioError } from '../engine/errors.ts'

@@ -8,8 +8,8 @@ export interface CommandOptions {
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly stdin?: string
   /**
-   * Seconds without output after which it is ended; default 1800. There is no total limit, because a slow or busy
-   * machine takes long and still makes progress.
+   * Seconds without output after which the command is killed; default 1800. There is no total limit, because a slow or
+   * busy machine takes long and still makes progress.
    */
   readonly silenceSeconds?: number
   /** Called with every complete line of stdout and stderr, for progress. */
@@ -23,7 +23,7 @@ export interface CommandOptions {
 /** Environment of a step's commands: log, lock, and the run's abort signal. */
 export interface CommandContext {
   readonly step: string
-  /** Appended to. */
+  /** Command output is appended to this file. */
   readonly logFile: string
   readonly signal: AbortSignal
   /** Passed on as file descriptor 3: the step's lock is held as long as any descendant lives (see step-lock.ts). */

@@ -42,7 +42,7 @@ export async function openSuite(work: ArchiveContext, name: string, sites?: read
     // apt's own user may not enter a cache folder that only root can read.
     'APT::Sandbox::User': 'root',
     'APT::Install-Recommends': 'false',
-    // Skip the catalogues for graphical programs, half of the download.
+    // Skip the AppStream metadata, which is half of the download.
     'Acquire::IndexTargets::deb::DEP-11::DefaultEnabled': 'false',
     'Acquire::Languages': 'none',
     'Acquire::Retries': '3',
@@ -78,7 +78,7 @@ export async function openSuite(work: ArchiveContext, name: string, sites?: read
 
 /** One version of a package. */
 export interface PinnedPackage {
-  /** Below the archive's root. */
+  /** Relative to the archive's root. */
   readonly path: string
   readonly sha256: string
   /** Its name at snapshot.debian.org, which keeps every file that the archive has ever had. */
@@ -93,8 +93,8 @@ export const urlsOf = (
 ): readonly string[] => [`${site}/${path}`, `${snapshot}/file/${sha1}`]
 
 /**
- * Downloads the package from the first place that has it with the right checksum, and returns the file's path. apt does
- * that, with this machine's proxy settings. Throws `mirror-step-failed` with the reason for each place.
+ * Downloads the package from the first URL that has it with the right checksum, and returns the file's path. apt does
+ * that, with this machine's proxy settings. Throws `mirror-step-failed` with the reason for each URL.
  */
 export async function fetchPinned(
   work: ArchiveContext,

@@ -7,8 +7,8 @@ import { asRoot } from './debian.ts'
 import type { StepWork } from './step.ts'
 
 /**
- * File system of an image. Sparse: a guest sees 16 GiB, the file contains only what was written. The inode tables are
- * initialised here, because otherwise every guest would do so in the background of its first minutes.
+ * mkfs.ext4 options for a disk image. Sparse: a guest sees 16 GiB, the file contains only what was written. The inode
+ * tables are initialised here, because otherwise every guest would do so in the background of its first minutes.
  */
 const format = ['-m', '1', '-J', 'size=64', '-i', '32768', '-E', 'lazy_itable_init=0,lazy_journal_init=1']
 const size = '16G'
@@ -55,7 +55,7 @@ export async function buildImage({ release, folders }: DebianImage, work: StepWo
     `--dpkgopt=${join(folders[0], 'tree/etc/dpkg/dpkg.cfg.d/10-no-documentation')}`,
     ...hooks,
   ]
-  // The tree is in memory, so that an interrupted build leaves no files of other users. It takes half a minute.
+  // The tree is in memory, so that an interrupted build leaves no files of other users. A rebuild takes 30 s.
   const script = sh`mkdir -p ${root}
 mount -t tmpfs -o mode=0755 none ${root}
 "$@"

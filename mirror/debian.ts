@@ -56,12 +56,15 @@ export async function checkMachine(): Promise<void> {
   if (code === 0) return
   const why = startError ? 'it is not installed' : stderr.trim()
   requireRoot(
-    `it bootstraps a Debian system, and RootlessKit cannot stand in: ${why}`,
+    `it bootstraps a Debian system, and RootlessKit cannot be used instead: ${why}`,
     'Run this, then the same command again:\nsudo apt-get install rootlesskit uidmap',
   )
 }
 
-/** Prefix of a command that runs as root, or as root of a user namespace. Its mounts end with it, also if it is killed. */
+/**
+ * Prefix of a command that runs as root, or as root of a user namespace. The command's mounts disappear when it exits
+ * or is killed.
+ */
 export const asRoot = (): readonly string[] => (isRoot() ? ['unshare', '--mount'] : ['rootlesskit', '--pidns'])
 
 /** Throws `mirror-needs-root`. */

@@ -4,7 +4,7 @@ import type * as Vocabulary from './vocabulary.ts'
 
 /**
  * Steps that a playbook performs, in order. Its own roles are made with `defineRole` and `resources`; roles in
- * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
+ * TypeScript are imported inside this function, where the TypeScript loader is available. Loading them adds a second.
  */
 export type Steps = (words: typeof Vocabulary, options: Options) => readonly Step[] | Promise<readonly Step[]>
 

@@ -31,7 +31,7 @@ export function refuseUnknownGroups(
   { groups, hosts, file }: Pick<LabHosts, 'groups' | 'hosts' | 'file'>,
   labGroups: readonly string[],
 ): void {
-  // The inventory accepts every group that a play names; a typing error shows by the group being empty.
+  // The inventory accepts every group that a play names, so a typo shows up as an empty group.
   const nonEmpty = [...groups].filter(([, members]) => members.length > 0).map(([group]) => group)
   const known = [...new Set([...nonEmpty, ...hosts.map(({ name }) => name), ...labGroups])]
   for (const { title, place = placeOf(playbook), groups: named } of steps) {
@@ -49,7 +49,7 @@ export function refuseUnknownGroups(
 
 type Named = { readonly name: string }
 
-/** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
+/** Roles named by `--only`; undefined without that flag. Throws `unknown-role` for a role that no play uses. */
 export const onlyRoles = (only: string | undefined, played: readonly Named[]): readonly string[] | undefined =>
   knownRoles('--only', only, played)
 

@@ -50,8 +50,8 @@ class ConnectionPool {
 }
 
 /**
- * Runs again whenever a file changes, until an interrupt; ends at once if the first run names no files. It polls,
- * because events are lost on shared folders of virtual machines and limited in number on Linux.
+ * Runs again whenever a file changes, until an interrupt; ends at once if the first run sets no files to watch. It
+ * polls, because file system events are lost on shared folders of virtual machines and limited in number on Linux.
  */
 export async function repeatOnChanges(
   run: (round: WatchRound) => Promise<ExitCode>,

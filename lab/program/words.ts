@@ -19,7 +19,7 @@ type CommandExports<Name extends CommandName> = (typeof commands)[Name] extends 
   : unknown
 
 export interface CommandPlaybook<Name extends CommandName> extends Omit<About, 'summary'> {
-  /** Follows the summary in its `--help`. */
+  /** Printed after the summary in the command's `--help`. */
   readonly details?: string
   readonly steps: (words: Words & CommandExports<Name>, options: Options) => readonly Step[] | Promise<readonly Step[]>
 }

@@ -95,7 +95,7 @@ async function get(
   const secure = () => connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false })
   const sent = request({ path, host, defaultPort: 80, createConnection: scheme === 'https' ? secure : () => socket })
   const timer = setTimeout(() => sent.emit('error', new Error('timeout')), timeoutSeconds * 1000)
-  // A NodePort may be that of a database.
+  // A NodePort may belong to a non-HTTP service, such as a database.
   const mustServe = path !== undefined
   try {
     const { statusCode = 0, statusMessage, headers } = await waitForResponse(sent.end())

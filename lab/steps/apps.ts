@@ -18,7 +18,7 @@ import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
 import { needCluster } from './login.ts'
 import { buildEnvironmentOf } from './mirror.ts'
 
-/** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
+/** For `up --app`, which installs nothing else: throws unless the cluster and the app's required systems exist. */
 export const needPlatform = (): Step =>
   defineStep({
     title: 'Look for the systems that the app requires',

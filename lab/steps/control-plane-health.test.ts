@@ -78,7 +78,7 @@ test.each(['cp', 'cluster'])('after a change of %s, the pod of the previous mani
 })
 
 test('a run waits for a control plane whose kubelet reports no pod', async () => {
-  await expect(check(new FakeLab(), ['cp', 'cp2'])).rejects.toThrow('the kubelet of cp2 reports none')
+  await expect(check(new FakeLab(), ['cp', 'cp2'])).rejects.toThrow('the kubelet of cp2 reports no control plane pods')
 })
 
 test.each([

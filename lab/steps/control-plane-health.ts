@@ -82,7 +82,7 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     ])
     const mirrorPods = pods.filter(isComponent)
     const unreported = hosts.filter(host => !mirrorPods.some(({ spec }) => spec.nodeName === host))
-    if (unreported.length > 0) return `the kubelet of ${unreported.join(', ')} reports none`
+    if (unreported.length > 0) return `the kubelet of ${unreported.join(', ')} reports no control plane pods`
     const stale = restarted.find(
       ({ id }) => !mirrorPods.some(({ metadata }) => metadata.annotations?.[restartAnnotation] === id),
     )

@@ -21,7 +21,7 @@ import { etcdSnapshots } from '../../roles/etcd-snapshots/role.ts'
 import { kubernetes } from '../../roles/kubernetes/role.ts'
 import { nfsClient } from '../../roles/nfs-client/role.ts'
 
-/** Performs a step only if the survey has found work for it, which saves other runs a round trip. */
+/** Skips a step, and saves its round trip, unless the survey has found work for it. */
 export const ifSurveyFindsWork = (
   hasWork: (survey: Survey, view: RoleView, run: Run) => boolean,
   step: Step,
@@ -81,7 +81,8 @@ export const remindOfKeys = (): Step =>
           )
         else if (run.provider.hostsStay || run.lab.hosts.some(host => host.name === name))
           run.remind(
-            `${name} ${keeps} ${keys} and etcd's data. After it has left, run there: kubeadm reset; rm -r /etc/kubernetes /var/backups/andamio`,
+            `${name} ${keeps} ${keys} and etcd's data. ` +
+              'After its removal, run on that host: kubeadm reset; rm -r /etc/kubernetes /var/backups/andamio',
           )
       }
     },

@@ -19,7 +19,7 @@ import { mergedContexts } from './kubeconfig.ts'
 /** This machine as a target of plays, reported under the name of the shared target. */
 export const thisMachine = { ...operator, name: sharedTarget }
 
-/** Facts that the step below provides to roles. */
+/** Facts that `credentials()` provides to roles. */
 export const credentialFacts = (systems: readonly AnySystem[]): readonly string[] => [
   nodesFact,
   ingressAddressesFact,

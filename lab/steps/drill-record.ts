@@ -41,7 +41,7 @@ export async function readDrillRecord(run: LabContext): Promise<DrillRecord | un
     code: 'drill-unreadable',
     message: 'The record of the active drill is damaged, or was written by a later release',
     place: fileOf(run),
-    next: `Delete it, then repair the lab by hand: ${commandFor(run.lab, 'status')} names what is broken.`,
+    next: `Delete it, then repair the lab by hand: ${commandFor(run.lab, 'status')} shows what is broken.`,
   })
 }
 

@@ -68,7 +68,8 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
       "To keep using these files, put the storage host and nfs-server's path back in the inventory.",
       run.found.get(host)?.is === 'running'
         ? `To move, first copy them to ${host}:${path} (docs/guides/backup.md). To start without them: ${touch}`
-        : `To move, do that too, keep ${host} in the inventory, and run up to start it. Then copy them (docs/guides/backup.md).`,
+        : `To move the files, restore those settings too, keep ${host} in the inventory, and run up to start it. ` +
+          'Then copy them (docs/guides/backup.md).',
     ].join('\n'),
   })
 }
@@ -83,7 +84,7 @@ function mayStoreVolume(run: Run, host: string, volume: PersistentVolume): boole
 
 export const nfsPathOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
 
-/** Volumes of the provisioner and of systems with shared storage. An app may name any other server. */
+/** Volumes of the provisioner and of systems with shared storage. An app's volume may use any other NFS server. */
 export const usesLabExport = (run: Run, volume: PersistentVolume): boolean =>
   volume.metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs' ||
   systemsIn(run)
@@ -99,7 +100,7 @@ export async function hasFiles(run: Run, host: string, path: string): Promise<bo
 /** Distinguishes a lost storage host from one that was never set up, even while the cluster is stopped. */
 const exportMarker = (run: Run, host: string): string => join(labLayout(run.stateFolder).host(host).folder, 'export')
 
-/** Whether an `up` has completed a cluster, by the records of this machine. */
+/** Whether an `up` has completed a cluster, according to the export markers on this machine. */
 export const hadCluster = (run: Run): boolean =>
   (run.lab.groups.get('storage') ?? []).some(host => existsSync(exportMarker(run, host)))
 
@@ -130,7 +131,7 @@ export async function refuseLostExport(run: Run): Promise<void> {
     next: [
       'Put its disk back if you have moved it.',
       adviseRestore({ ...lab, backup: await run.gate.newestBackup() }, 'volumes'),
-      `Or give up its files with this, and run up again: ${commandFor(lab, 'down', '--limit', host)}`,
+      `Or discard its files with this command, then run up again: ${commandFor(lab, 'down', '--limit', host)}`,
     ].join('\n'),
   })
 }

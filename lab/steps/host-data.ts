@@ -14,7 +14,7 @@ import { localStorage } from '../../roles/local-storage/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { hasCluster } from '../inventory/own-roles.ts'
 
-/** The folders in which a node may keep volumes, also one that has left the inventory. */
+/** The folders in which a node may keep volumes, even if the node has left the inventory. */
 export function nodeFolders(run: Run, host: string): readonly { readonly host: string; readonly path: string }[] {
   const view = run.view(host)
   const known = view.lab.fact(systemsFact).value ?? []
@@ -55,7 +55,7 @@ export async function tryReadOn(run: Run, host: string, script: string): Promise
   return answer?.is === 'present' ? answer.state : undefined
 }
 
-/** Prints `MEGABYTES<tab>PATH` for these folders and the NFS exports, as far as they exist. */
+/** Prints `MEGABYTES<tab>PATH` for these folders and the NFS exports, skipping missing ones. */
 const sizesScript = (paths: readonly string[]): string => sh`
 for path in ${paths} $(cut -f 1 /var/lib/nfs/etab 2>/dev/null | sort -u); do
   [ -d "$path" ] || continue

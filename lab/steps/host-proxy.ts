@@ -9,7 +9,10 @@ const script = `if [ -e ${hostEnvironment} ]; then . ${hostEnvironment}; fi
 [ -n "\${https_proxy-}" ] && command -v curl >/dev/null || exit 0
 http_proxy=$https_proxy curl -sS --connect-timeout 3 -m 5 -o /dev/null -w '%{http_code} %{num_connects}' http://proxy-check.invalid/ 2>&1 || :`
 
-/** Tests one host per setting, because many failed logins may lock an account. Docker hosts inherit a proxy. */
+/**
+ * Tests one host per distinct proxy setting, because many failed logins may lock an account. Docker hosts inherit a
+ * proxy.
+ */
 export function proxyChecks(run: Run): readonly Check[] {
   const proxyOf = (host: string): unknown => upstreamVarsOf(run.view(host)).proxy
   const hosts = run
@@ -26,10 +29,11 @@ export function proxyChecks(run: Run): readonly Check[] {
         .readOn(host, script)
         .catch(() => undefined)
       if (answer?.is !== 'present') return 'not tried: the host does not answer'
-      if (answer.state === '') return 'none, or no curl to try it'
+      if (answer.state === '') return 'no proxy is set, or curl is missing'
       const next = proxyOf(host)
         ? 'Correct or remove upstream.proxy in the inventory, then run up.'
-        : `It was copied from this machine. To remove it, on each host: ${commandFor(run.lab, 'ssh', host, forgetProxy)}`
+        : 'The proxy setting was copied from this machine. ' +
+          `To remove it, run for each host: ${commandFor(run.lab, 'ssh', host, forgetProxy)}`
       const [, status, connections] = /(\d{3}) (\d+)$/m.exec(answer.state) ?? []
       const cause = /curl: \(\d+\) (.*)/.exec(answer.state)?.[1]
       expect(connections !== '0', `${host} cannot reach its proxy, so downloads will fail: ${cause}`, next)

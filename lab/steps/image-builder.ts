@@ -19,8 +19,8 @@ import { buildEnvironmentOf, findArchiveToImport, imagesToBuild, registryHost } 
 const builder = 'buildah'
 
 /**
- * Decides where and for which platform images are built. If this machine builds them, it makes sure that it can before
- * anything is created, and on a machine of local hosts it installs what is missing.
+ * Decides where and for which platform images are built. If this machine builds them, the step checks the build tools
+ * before anything is created. For the provider `local`, it installs a missing builder.
  */
 export function imageBuilder(): Step {
   return defineStep({
@@ -68,7 +68,7 @@ function refuseForeignArchives(run: Run): void {
 /** Needs root. */
 export const installBuilder = (emit: Emit): Promise<void> => installLocalPackages([builder], emit)
 
-/** Checks that the lab's images can be built here, and returns the builder. Throws what prevents it. */
+/** Checks that the lab's images can be built here, and returns a summary. Throws if they cannot. */
 export async function checkImageBuilder(run: Run): Promise<string> {
   const host = registryHost(run)
   const images = host === undefined ? [] : imagesForLab(run.view(host))

@@ -91,8 +91,8 @@ const kubeconfig = (run: Run, path: string): Resource<State, undefined> => ({
 })
 
 /**
- * Updates the contexts of `kubeconfig --merge` from `source`, or removes them if there is none. A context that the user
- * deleted is not recreated. A broken or locked file only warns: it must stop neither `up` nor `down`.
+ * Updates the contexts of `kubeconfig --merge` from `source`, or removes them if `source` is undefined. A context that
+ * the user deleted is not recreated. A broken or locked file only warns: it must stop neither `up` nor `down`.
  */
 export function mergedContexts(run: Run, source?: AnyResource): readonly Resource<string, undefined>[] {
   const context = new MergedContext(run.lab.name, run.stateFolder)

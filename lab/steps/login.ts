@@ -25,8 +25,8 @@ const sshFailed = 255
 
 /**
  * Opens a shell on a host with the system's ssh, the lab's key and the host's known key, or runs `command` there, which
- * the remote shell parses as one line. The run exits with the status of the shell; with 69 if there was none, and if it
- * ended with 255 or by a signal, because ssh does not distinguish these.
+ * the remote shell parses as one line. The run exits with the shell's status. It exits with 69 if the login failed, or
+ * if the shell exited with 255 or was killed, because ssh does not distinguish these cases.
  */
 export function login(host: string, command: readonly string[] = [], stdio: StdioOptions = 'inherit'): Step {
   return defineStep({
@@ -101,7 +101,7 @@ export function kubeconfig(file: string | undefined, { merge = false } = {}): St
     title: 'Fetch the kubeconfig',
     async perform(run: Run): Promise<void> {
       if (file && merge)
-        throw usageError({ message: '--merge and --out exclude each other', next: 'Name the file in KUBECONFIG.' })
+        throw usageError({ message: '--merge and --out exclude each other', next: 'Set KUBECONFIG to the file.' })
       const path = file ? resolve(file) : join(run.stateFolder, 'kubeconfig')
       if (file) await refuseUnwritable(path)
       const reach = run.reach()

@@ -12,7 +12,8 @@ import { kubelet } from '../../roles/kubelet/role.ts'
 
 /**
  * Earlier releases left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
- * of such a lab, this shows what would be overwritten and asks. Without a yes the run goes on, and keeps the files.
+ * of such a lab, this shows what would be overwritten and prompts. Without confirmation, the run continues and keeps
+ * the files.
  */
 export async function confirmOverwrite(run: Run, blocker: Failure | undefined): Promise<boolean> {
   if (blocker) return keepManualChanges(run, `${blocker.message}.`, blocker.next ?? '')
@@ -27,7 +28,7 @@ export async function confirmOverwrite(run: Run, blocker: Failure | undefined): 
   const [encryption] = found.flatMap(({ host, changes }) => findDroppedEncryption(host, changes) ?? [])
   if (encryption) return keepManualChanges(run, `${encryption.message}.`, encryption.next ?? '')
   const list = `These settings differ from the inventory. An earlier release left them alone:\n${lines.join('\n')}`
-  const next = 'Move those that you want into the inventory (docs/guides/control-plane.md), then run up --yes.'
+  const next = 'Add the settings to keep to the inventory (docs/guides/control-plane.md), then run up --yes.'
   if (run.options.check)
     run.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
   // A separate prompt, because the run continues after a no.

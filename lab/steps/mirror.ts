@@ -79,7 +79,7 @@ async function provideGatewayCrds(run: Run): Promise<void> {
 export const optionalStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
   lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
-/** Adds the spare parts to the first build, which needs the internet anyway, so the mirror later works offline. */
+/** Adds the optional steps to the first build, which needs the internet anyway, so the mirror later works offline. */
 async function withOptionalSteps(
   { lab, stateFolder }: Run,
   steps: readonly MirrorStep[],
@@ -105,7 +105,7 @@ async function prepareForApps(run: Run): Promise<void> {
     await withBuiltImage(provisionerImage(), async () => undefined, buildEnvironmentOf(run))
   } catch (error) {
     if (!(error instanceof AndamioError) || signal.aborted) throw error
-    emit({ type: 'notice', level: 'info', text: `Left until an app needs it: ${error.message}` })
+    emit({ type: 'notice', level: 'info', text: `Build postponed until an app needs it: ${error.message}` })
   }
 }
 
@@ -131,7 +131,7 @@ async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
 }
 
 export const describeImport = (archive: MirrorArchive): string =>
-  `imported from ${describeArchiveLocation(archive)}, and only what that lacks is built`
+  `imported from ${describeArchiveLocation(archive)}, and only the missing parts are built`
 
 /** The inventory's mirror archive, if it may have something that this run would otherwise build. Reads only. */
 export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
@@ -157,10 +157,10 @@ export function imagesToBuild(run: Run): readonly ImageContext[] {
 
 export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
 
-/** Below this time, another source is not suggested. */
+/** `--source upstream` is suggested only if it saves at least this much time. */
 const minSecondsSaved = 180
 
-/** Reports how long building the missing parts takes here, and for a new lab what is quicker. */
+/** Reports how long building the missing parts takes here, and suggests a quicker source for a new lab. */
 export function describeBuildTime(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const fewer = missing.filter(step => needed.includes(step))
@@ -243,7 +243,7 @@ function mirrorResource(
   const originOf = (name: string) => (kept.some(step => step.name === name) ? 'restored' : origin)
   let isUnreachable = false
   const isNeeded = async () => !isUnreachable && (await findArchiveToImport(run)) !== undefined
-  /** A complete mirror builds the images by itself, also offline. */
+  /** With a complete mirror, the images can be built without the archive, even offline. */
   async function continueWithoutArchive(error: unknown): Promise<void> {
     const isUnreadable = error instanceof AndamioError && error.failure.code === 'mirror-archive-unreadable'
     if (!isUnreadable || (await stepsToBuild(cacheFolder(), steps)).length > 0) throw error

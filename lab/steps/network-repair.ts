@@ -1,4 +1,4 @@
-// Flannel and kube-proxy write a node's routes and rules at startup, and do not restore all that are deleted later.
+// Flannel and kube-proxy write a node's routes and rules at startup, and do not always restore deleted ones.
 
 import { AndamioError } from '../../engine/errors.ts'
 import { playList } from '../../engine/play/play-roles.ts'
@@ -26,7 +26,8 @@ export async function readNetwork(run: Run, reader: ClusterReader): Promise<Netw
   const state = await checkNetwork({ read: run.reach().readOn, connect }, reader, hosts)
   if (state.withoutForwarding)
     run.warnOnce(
-      `The network and the cluster DNS were not tested from ${state.withoutForwarding.join(', ')}: sshd forwards no connections there. ` +
+      `The network and the cluster DNS were not tested from ${state.withoutForwarding.join(', ')}: ` +
+        'sshd does not allow TCP forwarding there. ' +
         'Set AllowTcpForwarding yes in its sshd_config.',
     )
   return state
@@ -146,16 +147,16 @@ async function restartAgents(run: Run, on: ClusterWriter, node: string, hasStale
 
 async function awaitPodRange(on: ClusterWriter, name: string): Promise<string> {
   let range = ''
-  await on.until(`the pod addresses of ${name}`, repairLimitSeconds, async () => {
+  await on.until(`the pod CIDR of ${name}`, repairLimitSeconds, async () => {
     range = (await on.get<Node>({ apiVersion: 'v1', kind: 'Node', name }))?.spec.podCIDR ?? ''
-    return range !== '' || 'the controller manager has not assigned any yet'
+    return range !== '' || 'the controller manager has not assigned one yet'
   })
   return range
 }
 
 /**
- * Waits until Flannel has the new range. The kubelet gives a pod a new address when its pause container has ended, and the
- * first of them creates the bridge. The pods keep their volumes.
+ * Waits until Flannel has the new range. The kubelet gives a pod a new address when its pause container has ended, and
+ * the first such pod recreates the bridge. The pods keep their volumes.
  */
 const replaceBridgeScript = (podRange: string): string =>
   sh`until grep -qsx ${`FLANNEL_SUBNET=${podRange.replace(/0\//, '1/')}`} /run/flannel/subnet.env; do sleep 1; done

@@ -26,7 +26,8 @@ export function keepOwnGatewayApi(
       isKept = true
       run.setFact(systemsFact, await readAsWritten())
       const text =
-        "The cluster has its own CRDs of Gateway API, so Gateways stay as written, and the lab's Traefik does not serve them."
+        'The cluster has its own Gateway API CRDs, so Gateways stay as written, ' +
+        "and the lab's Traefik does not serve them."
       if (!isReadOnly) run.emit({ type: 'notice', level: 'info', text, closing: true })
     },
   })
@@ -35,7 +36,7 @@ export function keepOwnGatewayApi(
   return isReadOnly && steps.some(step => !step.offline && !step.anyLab) ? [check, ...steps] : steps
 }
 
-/** Has a session of its own, because the run may yet replace the control plane. */
+/** Opens a separate API session, because the run may later replace the control plane. */
 async function isInstalledByHand(run: Run): Promise<boolean> {
   if (!run.hostsIn(controlPlaneGroup).some(host => run.found.get(host)?.is === 'running')) return false
   const session = await cluster.open(run.reach())

@@ -56,7 +56,7 @@ export const askToStopNodes = (): Step =>
           ignoresProtection: true,
         },
       )
-      // A backup that the user asked for has used hosts that are about to stop.
+      // The prompt may have run a backup, which takes the lease. Release it before the hosts stop.
       await run.lease?.release()
     },
   })

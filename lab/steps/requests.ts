@@ -12,7 +12,7 @@ import { systemsIn } from '../inventory/lab-systems.ts'
 import { commandOf } from './control-plane-health.ts'
 import { canTestNetwork, hasChangedLab, readNetwork, runsWithHealthyNetwork } from './network-repair.ts'
 
-/** A request that has failed, in the form of a cause of `status`. */
+/** A request that has failed, in the format in which `status` reports causes. */
 export type FailedRequest = Problem & { readonly part: string }
 
 export const dnsPart = 'the cluster DNS'
@@ -26,7 +26,7 @@ export async function testNetwork(run: Run, reader: ClusterReader): Promise<read
   ]
 }
 
-/** andamio never deletes a webhook: it may guard something. */
+/** andamio never deletes a webhook: it may enforce a policy. */
 export async function testAdmissionWebhooks(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   // A single dropped connection is not an outage.
   const webhook = await findFailingWebhook(reader).catch(() => findFailingWebhook(reader))
@@ -37,7 +37,7 @@ export async function testAdmissionWebhooks(run: Run, reader: ClusterReader): Pr
     {
       part: showRef(configuration),
       message: `No pod can be created, because the webhook ${name} does not answer: ${why}`,
-      next: `Start the webhook's server, or remove it: ${remove}`,
+      next: `Start the webhook's server, or remove the webhook: ${remove}`,
     },
   ]
 }
@@ -57,7 +57,7 @@ export async function testSystems(run: Run): Promise<readonly FailedRequest[]> {
   return (await Promise.all(failures)).flat()
 }
 
-/** Under `--limit`, only the network among its hosts: pods and webhooks may depend on the others. */
+/** Under `--limit`, tests only the network among the selected hosts: pods and webhooks may depend on the others. */
 async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
   const isKnown = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
   const [network, admission] = await Promise.all([
@@ -70,7 +70,7 @@ async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly F
 
 const title = 'Send requests'
 
-/** Seconds until requests must pass. After a change, endpoints, rules and clients follow the pods with a delay. */
+/** Timeout for the requests to succeed. After a change, endpoints, rules and clients lag behind the pods. */
 const limitSeconds = { afterChange: 180, otherwise: 20 }
 
 /** Lets a run succeed only if the lab serves requests. Changes nothing. */

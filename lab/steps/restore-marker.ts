@@ -17,7 +17,9 @@ export function refuseDuringRestore(run: Run): void {
     code: 'restore-unfinished',
     message: `A restore of the lab ${run.lab.name} has not finished; nothing was changed`,
     place: marker,
-    next: `Complete it: ${readFileSync(marker, 'utf8').trim()}\nTo give it up and keep the lab as it is now, delete ${marker}.`,
+    next:
+      `Complete it: ${readFileSync(marker, 'utf8').trim()}\n` +
+      `To abandon it and keep the lab as it is now, delete ${marker}.`,
   })
 }
 

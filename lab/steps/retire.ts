@@ -40,7 +40,7 @@ export function askToRetire(): Step {
 
 /**
  * Drains and deletes nodes that the inventory no longer lists, performs `after`, then removes their hosts. Asks first
- * if no earlier step has. Prints nothing if there are none.
+ * if no earlier step has. Prints nothing if there is nothing to remove.
  */
 export function retire(after?: Step): Step {
   return {
@@ -126,6 +126,6 @@ export async function confirmRetirement(run: Run, leaving: readonly string[]): P
   )
   await run.consent([...disks, ...memberships, ...pods], {
     reason: `The inventory no longer lists ${leaving.join(', ')}.`,
-    next: 'To keep them, list them again, or use the inventory that does (--inventory FILE).',
+    next: 'To keep them, list them again, or use an inventory that lists them (--inventory FILE).',
   })
 }

@@ -128,16 +128,16 @@ function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Problem
     return inside.length > 0 ? [{ message, cause, next, severity: errorIf(isFatal) }] : []
   }
   const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)
-  const inPods = report('pod', podSubnet, !exists, 'Pods may not reach a host in it.', moveHosts)
+  const inPods = report('pod', podSubnet, !exists, 'Pods may not reach a host in that range.', moveHosts)
   if (!exists) return [...inPods, ...inServices(true, 'A Service could get the address of a host.', chooseAnother)]
   if (view.varsOf(addons).proxyMode === 'nftables')
-    return [...inPods, ...inServices(true, 'In the mode nftables, kube-proxy drops packets to them.', useIptables)]
+    return [...inPods, ...inServices(true, 'In nftables mode, kube-proxy drops packets to the hosts.', useIptables)]
   return [...inPods, ...inServices(false, 'The lab works unless a Service gets the address of a host.', nextLab)]
 }
 
 const moveHosts = 'Give the hosts addresses in another network.'
 const chooseAnother =
-  'Set a range without hosts in vars: { service-network: { subnet } }, or remove it to get a free one.'
+  'Set vars: { service-network: { subnet } } to a range that contains no host, or unset it to get a free range.'
 const useIptables = 'Remove addons.proxyMode from the inventory.'
 const nextLab = 'A cluster and its backups keep their range; only a new lab gets a free one.'
 

@@ -62,7 +62,7 @@ export async function replaceStaleMounts(run: Run, play: string): Promise<void> 
   if (!run.options.check) rmSync(markerOf(run), { force: true })
 }
 
-/** The pods that mount one of these volumes, or name this NFS server themselves. */
+/** The pods that mount one of these volumes, or have an inline NFS volume on `server`. */
 export async function listMountingPods(
   reader: ClusterReader,
   volumes: readonly PersistentVolume[],

@@ -37,15 +37,15 @@ interface Move {
   readonly host: string
   readonly from: string
   readonly to: string
-  /** Includes those that an interrupted run has deleted or moved. */
+  /** Includes volumes that an interrupted run has deleted or moved. */
   readonly volumes: readonly PersistentVolume[]
 }
 
 export interface AddressChange {
   readonly move?: Move & { readonly unmoved: readonly PersistentVolume[] }
-  /** Why the volumes stay as they are. */
+  /** Why the volumes cannot be updated. */
   readonly blocked?: Problem
-  /** The storage host's earlier addresses, and the manifests that still name one. */
+  /** The storage host's earlier addresses, and the manifests that still use one of them. */
   readonly former: readonly string[]
   readonly pinned: readonly Problem[]
 }
@@ -80,7 +80,7 @@ export async function findAddressChange(run: Run, reader: ClusterReader): Promis
   const former = move && !obstacle ? [...new Set([...recorded, move.from])] : recorded
   const pinned = findManifestsUsing(run, former).map(object => ({
     message: `The manifest of ${object} names a former address of ${host}`,
-    next: `Write ${to} there, then: ${commandFor(run.lab, 'up')}`,
+    next: `Change the address to ${to}, then: ${commandFor(run.lab, 'up')}`,
   }))
   if (!move) return { former, pinned }
   if (obstacle) {
@@ -111,7 +111,7 @@ function findMove(
   const stale = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(nfsPathOf(volume), path))
   const pinned = findManifestsUsing(run, stale.map(serverOf))
   const free = stale.filter(volume => !pinned.includes(showRef(refOf(volume))))
-  // Only an address that andamio has written was the storage host's. A user's volume may name any server.
+  // Only addresses written by andamio are known to be the storage host's. A user's volume may name any server.
   const from = serverOf(
     free.find(volume => ownerLabelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
       free.find(volume => usesLabExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume)))),
@@ -214,7 +214,7 @@ done`
   const restart = run.provider.stop
     ? `${commandFor(run.lab, 'stop', '--limit', hung.join())} &&`
     : `${commandFor(run.lab, 'exec', hung.join(), '--', 'systemctl', 'reboot')}\nAfter the reboot:`
-  const message = `NFS mounts of the old address of ${host} hang on ${hung.join(', ')}, and need a restart to end`
+  const message = `NFS mounts of the old address of ${host} hang on ${hung.join(', ')}, and only a reboot clears them`
   return { message, next: `${restart} ${commandFor(run.lab, 'up')}` }
 }
 

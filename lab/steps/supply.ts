@@ -109,7 +109,7 @@ function controlPlaneVersion(nodes: readonly Answer<Installed>[], isCheck: boole
     .map(found => upstreamVersion(found.version))
     .find(found => minorOf(found) === minorOf(versions.kubernetes.version))
   if (version !== undefined) return present(version)
-  // A run that changes hosts continues without it: no node joins then, and any patch may join later.
+  // A run that changes hosts continues without the version: no node joins then, and any patch release may join later.
   return (isCheck && nodes.find(node => node.is === 'unknown')) || absent
 }
 

@@ -153,7 +153,7 @@ function findAbandonedControlPlane(run: Run, workers: HostStates): Failure | und
   }
 }
 
-/** The workers that have joined a cluster of this lab, as far as they answer. */
+/** The workers that have joined a cluster of this lab. Omits unreachable workers. */
 async function findOwnNodes(run: Run, workers: HostStates): Promise<readonly string[]> {
   const joined = listHostStates(workers).filter(({ hasKubelet }) => hasKubelet)
   const answers = await Promise.all(

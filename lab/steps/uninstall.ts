@@ -10,7 +10,7 @@ import { nodeAbsent, softwareAbsent } from '../../roles/uninstall/role.ts'
 import { findEtcdLosses, tryReadOn } from './host-data.ts'
 import { refuseForeignEtcd } from './survey.ts'
 
-/** Asks, then removes what `up` has installed from hosts that existed before the lab. */
+/** Asks for confirmation, then removes what `up` has installed from hosts that existed before the lab. */
 export function uninstall(): Step {
   const remove = inOrder(
     // All nodes unmount the export before its server is removed.
@@ -19,18 +19,18 @@ export function uninstall(): Step {
   )
   return defineStep({
     title: 'Uninstall the lab',
-    // With no groups named, `down` accepts those of any inventory.
+    // This step declares no groups, so that `down` accepts any inventory's groups.
     plays: remove.plays ?? [],
     async perform(run: Run): Promise<void> {
       if (!run.provider.hostsStay)
         throw usageError({
           message: `--uninstall is for existing hosts, and those of the provider ${run.provider.name} belong to the lab`,
-          next: 'Leave it out: down removes these hosts.',
+          next: 'Omit --uninstall: down removes these hosts.',
         })
       const adviseOn = (host: string): string =>
         run.lab.manualCluster
           ? `To give up your cluster, run kubeadm reset on ${host} first. On a control plane, that deletes etcd with every object.`
-          : `Leave it out: --limit 'all,!${host}'.`
+          : `Exclude this host: --limit 'all,!${host}'.`
       const checkNode = (host: string) => assertNotForeignNode(run.reach(), host, adviseOn(host))
       await Promise.all(run.hostsIn('cluster').map(checkNode))
       await refuseForeignEtcd(run)

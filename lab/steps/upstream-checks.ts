@@ -191,8 +191,9 @@ function findPinned({ kubernetes: list }: PackageLists, pinned: string, architec
 }
 
 /**
- * The images that the lab pulls, and whether it fails for certain without each. An app's pod may have a pull secret or
- * never start, and a build on this machine may have its base image already. `up` checks those of pods in lab-registries.ts.
+ * The images that the lab pulls, each mapped to whether it is certainly required. An app's pod may have a pull secret
+ * or never start, and a build on this machine may have its base image already. `up` checks the pods' images in
+ * lab-registries.ts.
  */
 function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, boolean> {
   const { etcd, coredns } = componentVersionsOf(version)
@@ -237,8 +238,8 @@ export async function checkImage(
 ): Promise<string> {
   const registry = registryOf(name)
   const server = settings.mirror ?? registry
-  const configure = `Give it a mirror or a login in upstream.registries (docs/guides/network.md).`
-  const limited = `This address is at or near the rate limit of ${server}`
+  const configure = `Set a mirror or a login for this registry in upstream.registries (docs/guides/network.md).`
+  const limited = `This machine's IP address is at or near the rate limit of ${server}`
   const { architectures, pullsLeft } = await inspectImage(name, architecture, settings, signal).catch(error => {
     const status = error instanceof RegistryError ? error.status : undefined
     expect(status !== 429, limited, configure)
@@ -250,7 +251,8 @@ export async function checkImage(
     expect(
       !(error instanceof AddressRefused),
       `${server}, or a filter of this network, refuses this machine's address (HTTP 403)`,
-      `If the hosts share it, their pulls will fail: use another network, or a mirror in upstream.registries (docs/guides/network.md).`,
+      'If the hosts share that address, their pulls will fail: ' +
+        'use another network, or a mirror in upstream.registries (docs/guides/network.md).',
     )
     expect(status !== 401 && status !== 403, `The image ${name} is private, or does not exist`, 'Check its name.')
     const { cause, next } = explainRequestError(error)
@@ -269,7 +271,7 @@ export async function checkImage(
       code: 'image-platform',
       message: `The image ${name} does not exist for ${architecture}`,
       cause: `it has ${architectures.join(', ')}`,
-      next: 'Use another image, or hosts of an architecture that it has.',
+      next: 'Use another image, or hosts of an architecture that the image supports.',
     })
   expect(pullsLeft === undefined || pullsLeft >= minPullsLeft, limited, configure)
   return pullsLeft === undefined ? architecture : `${architecture}, ${pullsLeft} pulls left`

@@ -22,7 +22,7 @@ const limitSeconds = 25
 interface Result extends Pick<UpstreamCheck, 'id' | 'title'> {
   readonly saw?: string
   readonly warning?: string
-  /** Each of them would stop the run later. */
+  /** Errors that would stop the run later. */
   readonly failures?: readonly Failure[]
 }
 
@@ -85,7 +85,9 @@ export async function renewKeys(run: Run, installed: Source): Promise<Source> {
   return readUpstream(run, withTimeout(run.signal, limitSeconds * 1000)).catch(error => {
     run.signal.throwIfAborted()
     const urls = expiring.map(vendor => installed[vendor].url).join(' and ')
-    const text = `Cannot look for an extended signing key of ${urls}: ${failureOf(error).cause}. The nodes keep theirs.`
+    const text =
+      `Cannot look for an extended signing key of ${urls}: ${failureOf(error).cause}. ` +
+      'The nodes keep their current keys.'
     run.emit({ type: 'notice', level: 'warning', text })
     return installed
   })
@@ -123,7 +125,7 @@ async function runCheck(run: Run, { id, title, isNeeded, look }: UpstreamCheck):
 const describe = ({ message, cause }: Pick<Failure, 'message' | 'cause'>): string =>
   [message, cause].flatMap(part => part?.replace(/\.$/, '') ?? []).join(': ')
 
-/** One failure that lists all, with the code of the first. */
+/** Merges the failures into one, with the code of the first. */
 function combine(all: readonly Failure[]): Failure | undefined {
   const failures = [...new Map(all.map(failure => [describe(failure), failure])).values()]
   const [first] = failures

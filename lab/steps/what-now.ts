@@ -40,7 +40,7 @@ const clusterHints = async (run: Run): Promise<readonly string[]> => [
   ...(await reachableHints(run)),
 ]
 
-/** With the policy Local, a node without one of its pods drops outside requests, which would look like a firewall. */
+/** With `externalTrafficPolicy: Local`, a node without a pod of the Service drops requests, like a firewall. */
 const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
 
 /** The systems' hints, with an address that works from this machine. */

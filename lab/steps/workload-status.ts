@@ -27,7 +27,7 @@ export const awaitWorkloadStatus = (): Step =>
         const api = await run.apiWriter(cluster, cluster.name)
         const isCurrent = async (): Promise<true | string> => (await findStaleStatus(api)) ?? true
         await api.until('the status of the workloads to be current', limitSeconds, isCurrent).catch(error => {
-          // A workload whose controller fails, as at a quota, must not keep `up` from applying its repair.
+          // A workload whose controller fails, e.g. on a ResourceQuota, must not keep `up` from applying its repair.
           if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
           run.remind(
             `The workloads may not be ready: ${error.failure.cause}. For the cause: ${commandOf(run, 'status')}`,
@@ -37,7 +37,7 @@ export const awaitWorkloadStatus = (): Step =>
     },
   })
 
-/** Describes a workload that counts more ready pods than it has; undefined if there is none. */
+/** Describes a workload whose status reports more ready pods than it has; undefined if there is none. */
 async function findStaleStatus(reader: ClusterReader): Promise<string | undefined> {
   const [pods, ...lists] = await Promise.all([
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),

@@ -44,7 +44,7 @@ function application(namespace: string, name: string, labels: Record<string, str
   const ports = [{ port: 80, targetPort: 8080, protocol: 'TCP' }]
   const owner = namespace === 'default' ? labelledBy('test.web') : {}
   const deployment = name.replace('kube-dns', 'coredns')
-  // Without a ReplicaSet between them.
+  // The Deployment owns the pod directly, without a ReplicaSet.
   const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'Deployment', name: deployment, controller: true }]
   return [
     {
@@ -70,7 +70,7 @@ function application(namespace: string, name: string, labels: Record<string, str
   ]
 }
 
-/** RFC 7386. */
+/** Applies a JSON merge patch (RFC 7386). */
 const merge = (target: unknown, patch: unknown): unknown =>
   isMapping(patch)
     ? Object.entries(patch).reduce(

@@ -18,7 +18,7 @@ const convert = (type: z.ZodType): Schema =>
     io: 'input',
     unrepresentable: 'any',
     override({ zodSchema, jsonSchema }) {
-      // Every `z.preprocess` of the inventory accepts a text in place of the long form.
+      // Every `z.preprocess` of the inventory also accepts a string as shorthand.
       const { def } = zodSchema._zod
       if (def.type === 'pipe' && def.in._zod.def.type === 'transform' && typeof jsonSchema.type === 'string')
         Object.assign(jsonSchema, { type: [jsonSchema.type, 'string'] })

@@ -14,22 +14,22 @@ import { manifestName } from './format.ts'
 const defaultLimits = {
   /** Idle timeout, after which the download reconnects: for example after a laptop's sleep. */
   silenceSeconds: 60,
-  /** Attempts in a row that may end without a new byte. */
+  /** Maximum number of consecutive attempts that receive no new data. */
   attempts: 5,
-  /** Doubles with each of those attempts. */
+  /** Base delay between attempts; doubles after each attempt without new data. */
   pauseSeconds: 1,
 }
 
 export type DownloadLimits = typeof defaultLimits
 
-/** Without a password or a signed query. */
+/** Returns the URL without its credentials and query, which may hold a signature. */
 export function printableUrl(url: string): string {
   const { origin, pathname } = new URL(url)
   return origin + pathname
 }
 
 /**
- * Downloads a mirror archive, or the rest of it if `file` has its beginning. Whatever has arrived stays in the file.
+ * Downloads a mirror archive, or resumes a partial download in `file`. Received data is kept on failure.
  * Throws `mirror-archive-unreadable` and `disk-full`.
  */
 export async function downloadArchive(
@@ -43,7 +43,7 @@ export async function downloadArchive(
     emit({ type: 'progress', task: 'Downloading the mirror', seconds: (performance.now() - began) / 1000, ...fields })
   report({ detail: printableUrl(url) })
   let largestSize = await sizeOf(file)
-  /** Returns false if it failed after new bytes had arrived, which starts the count of attempts again. */
+  /** Returns false if it failed after new bytes had arrived, which resets the attempt counter. */
   const attempt = async (): Promise<boolean> => {
     try {
       await downloadRest(url, file, signal, limits.silenceSeconds, report)
@@ -76,7 +76,7 @@ export async function downloadArchive(
   }
 }
 
-/** One request. Throws an `AndamioError` if another would fail in the same way. */
+/** One request. Throws an `AndamioError` if a retry would fail in the same way. */
 async function downloadRest(
   url: string,
   file: string,
@@ -99,7 +99,7 @@ async function downloadRest(
     await requireFreeSpace(file, start + length - existingBytes)
     const count = createProgressCounter(start, length, report)
     for await (const chunk of response as AsyncIterable<Buffer>) {
-      // A login page must not replace what has arrived before.
+      // A captive portal's login page must not overwrite the partial download.
       if (!output && start === 0 && !isArchiveStart(chunk)) throw notAnArchive(url, response)
       output ??= await open(file, start === 0 ? 'w' : 'a')
       await output.appendFile(chunk)
@@ -123,7 +123,7 @@ function findStart(url: string, { statusCode: status = 0, headers }: IncomingMes
   const cause = `HTTP status ${status}`
   if (status === 511) throw downloadError(url, cause, loginAdvice)
   if (status >= 500 || status === 408 || status === 429) throw new Error(cause)
-  throw downloadError(url, cause, `Correct mirror.archive in the inventory: it must need no login. ${buildAdvice}`)
+  throw downloadError(url, cause, `Correct mirror.archive in the inventory: it must not need a login. ${buildAdvice}`)
 }
 
 /** A tar file begins with the name of its first member. */
@@ -163,7 +163,8 @@ async function requireFreeSpace(file: string, bytes: number): Promise<void> {
 export const buildAdvice = 'To compile the mirror instead, remove `mirror` from the inventory.'
 const resumeAdvice = `Check the network and its login page, if it has one, and run the same command again: the download resumes. ${buildAdvice}`
 const loginAdvice =
-  'If this network has a login page, log in with a browser and run the same command again. Otherwise, set mirror.archive in the inventory to the address of the file itself, not of a page that offers it.'
+  'If this network has a login page, log in with a browser and run the same command again. ' +
+  'Otherwise, set mirror.archive in the inventory to the direct URL of the file, not of a download page.'
 
 const downloadError = (url: string, cause: string, next: string): AndamioError =>
   new AndamioError({

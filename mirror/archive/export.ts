@@ -11,7 +11,7 @@ import { fileOf, forEachMember, imagesMember, type Manifest, manifestName, runTa
 import { withStagingFolder } from './staging.ts'
 
 interface Contents {
-  /** All of them are built. */
+  /** The steps to export, which must already be built. */
   readonly steps: readonly MirrorStep[]
   /** Puts the images into the archive's cache, and returns their names. */
   addImages(cache: ImageCache): Promise<Manifest['images']>

@@ -1,5 +1,5 @@
 // A mirror archive is a plain tar file: `mirror.json`, then one `NAME.tar.gz` for each step and one for the images.
-// GNU tar does the work, because it keeps the holes of disk images.
+// GNU tar does the work, because it keeps disk images sparse.
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
 import { type ToolResult, tryTool } from '../../kube/images/tool.ts'
@@ -7,7 +7,7 @@ import type { BuildOptions } from '../build-step.ts'
 import { forEachWithProgress } from './progress.ts'
 
 export const manifestName = 'mirror.json'
-/** The member with an `ImageCache`. */
+/** The archive member that holds an `ImageCache`. */
 export const imagesMember = 'images'
 export const fileOf = (member: string): string => `${member}.tar.gz`
 
@@ -15,12 +15,12 @@ const fileName = z.string().regex(/^\w[\w.-]*$/)
 
 export const manifestSchema = z.object({
   format: z.literal(1),
-  /** Key of each step, by name. */
+  /** Cache key of each step, by name. */
   steps: z.record(fileName, z.string()),
   images: z.array(z.object({ name: fileName, tag: fileName })),
   /** SHA-256 of each member. */
   checksums: z.record(fileName, z.string()),
-  /** The exporter's choice of a kernel source, on which the kernel's key depends. */
+  /** The exporter's choice of a kernel source, on which the kernel's cache key depends. */
   kernelChoice: z.record(z.string(), z.string()).optional(),
 })
 

@@ -31,7 +31,7 @@ export interface Destination {
 /**
  * Adds the steps and images of an archive that the cache lacks, and returns how many. Nothing is added until all of them
  * are unpacked and checked. Warns of steps of another release, and leaves them out. Throws `mirror-archive-damaged`,
- * `-unsafe`, and `-other-release` if no step fits.
+ * `-unsafe`, and `-other-release` if no step is compatible.
  */
 export async function importArchive(
   file: string,
@@ -43,7 +43,7 @@ export async function importArchive(
   return withStagingFolder(options, async staging => {
     recordKernelChoice(manifest, staging)
     const { compatible, differing } = await matchSteps(manifest, destination.steps, staging)
-    const difference = `these parts have other sources here: ${differing.join(', ')}`
+    const difference = `these parts were built from different sources: ${differing.join(', ')}`
     if (differing.length > 0 && compatible.length === 0) throw releaseMismatchError(file, difference)
     const steps = await stepsToBuild(cacheFolder, compatible)
     const members = [...steps.map(({ name }) => name), imagesMember]
@@ -51,7 +51,7 @@ export async function importArchive(
       const packed = join(staging, fileOf(member))
       await runTar(['-xf', file, '-C', staging, fileOf(member)], signal)
       if ((await hashOfFile(packed, 'sha256', 'hex')) !== manifest.checksums[member])
-        throw damagedArchiveError(file, `${fileOf(member)} does not have its checksum`)
+        throw damagedArchiveError(file, `${fileOf(member)} has the wrong checksum`)
       checkPaths(file, await listEntries(file, packed, signal))
       await mkdir(join(staging, member))
       await runTar(['--no-same-owner', '-xf', packed, '-C', join(staging, member)], signal)
@@ -66,7 +66,9 @@ export async function importArchive(
       if (!(await isBuilt(cacheFolder, step))) await rename(join(staging, step.name), folder)
     }
     if (differing.length > 0) {
-      const text = `The mirror archive is of another release of andamio, and ${difference}. They were left out; up builds those that it needs.`
+      const text =
+        `The mirror archive is from another release of andamio, and ${difference}. ` +
+        'They were left out; up builds those that it needs.'
       options.emit({ type: 'notice', level: 'warning', text })
     }
     return { steps: steps.length, images, manifest }
@@ -182,7 +184,7 @@ const damagedArchiveError = (file: string, cause: string): AndamioError =>
 const releaseMismatchError = (file: string, cause: string): AndamioError =>
   usageError({
     code: 'mirror-archive-other-release',
-    message: 'The mirror archive is of another release of andamio; nothing was imported',
+    message: 'The mirror archive is from another release of andamio; nothing was imported',
     place: file,
     cause,
     next: 'Use the release that has exported it, or export it again with this one.',

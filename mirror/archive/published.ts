@@ -125,6 +125,6 @@ const wrongChecksum = (published: MirrorArchive, found: string): AndamioError =>
     code: 'mirror-archive-damaged',
     message: 'The mirror archive does not have the SHA-256 that the inventory names; nothing was imported',
     place: describeArchiveLocation(published),
-    cause: `it has ${found}, so it is incomplete or another file`,
+    cause: `its SHA-256 is ${found}, so it is incomplete or a different file`,
     next: `${isUrl(published.archive) ? 'Run the same command again' : 'Copy the file again'}. If that fails too, ask its publisher for the current file and its SHA-256. ${buildAdvice}`,
   })
