@@ -22,7 +22,7 @@ interface GoModule {
   readonly programs: readonly GoProgram[]
   /** Passed to the linker's -X, as `package.variable=value`. */
   readonly linkerVariables?: readonly string[]
-  /** Build tags that leave out what no lab can use. They are not part of the key: programs built without them work too. */
+  /** Build tags that omit features no lab can use. Not in the cache key: programs built without them work too. */
   readonly omitTags?: readonly string[]
   /** For programs that use C: linked statically, so that they run on any host and in an empty image. */
   readonly cgo?: { readonly tags: readonly string[]; readonly debianPackages: readonly string[] }

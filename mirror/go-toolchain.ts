@@ -25,7 +25,7 @@ export function isNewEnough(printed: string): boolean {
 
 /**
  * Debian's Go, unpacked but not installed; apt verifies its checksum against the signed package list. No step has it in
- * `needs`: a part counts as built whichever Go has compiled it. Creates `go`, a GOROOT.
+ * `needs`: a built step stays valid whichever Go version compiled it. Creates `go`, a GOROOT.
  */
 export const debianGo: MirrorStep = {
   name: 'go',
@@ -53,7 +53,7 @@ export async function unpackGo(work: StepWork, open = openSuite): Promise<void> 
       failure ??= error
     }
   }
-  throw failure ?? new AndamioError({ code: 'go-missing', message: `Debian's suites ${suites.join(', ')} have none` })
+  throw failure ?? new AndamioError({ code: 'go-missing', message: `No recent Go in Debian ${suites.join(', ')}` })
 }
 
 async function unpackIfNewEnough(work: StepWork, minor: string, packages: readonly string[]): Promise<boolean> {
@@ -67,7 +67,7 @@ async function unpackIfNewEnough(work: StepWork, minor: string, packages: readon
   return true
 }
 
-/** Empty without a Go on the PATH. */
+/** Returns '' if `go` is not on the PATH. */
 async function readInstalledVersion(): Promise<string> {
   const { stdout } = await tryTool('go', ['env', 'GOVERSION'], { timeoutSeconds: 120, env: { GOTOOLCHAIN: 'local' } })
   return stdout.trim()
@@ -79,7 +79,7 @@ const goVariablesFor = (folder: string): GoVariables => ({
   PATH: [join(folder, 'go/bin'), process.env.PATH].join(delimiter),
 })
 
-/** A Go that is new enough and needs no download. Reads only. */
+/** Returns the environment variables for an installed or cached Go that is new enough. Changes nothing. */
 export async function findGo(cacheFolder: string): Promise<GoVariables | undefined> {
   if (isNewEnough(await readInstalledVersion())) return {}
   return (await isBuilt(cacheFolder, debianGo)) ? goVariablesFor(await folderOf(cacheFolder, debianGo)) : undefined

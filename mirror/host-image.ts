@@ -59,7 +59,7 @@ export const hostImages: Readonly<Record<DebianRelease, Readonly<Record<ImageFla
 /** Groups whose hosts need the packages in the image `lab`. */
 const packagedGroups = ['cluster', 'etcd', 'storage', 'registry']
 
-/** An inventory can set `base` or `cloud`. With packages from upstream, the mirror's own must not be there already. */
+/** An inventory can set `base` or `cloud`. With the source `upstream`, mirror packages must not be preinstalled. */
 export function flavourOf({ source }: Pick<LabHosts, 'source'>, { groups, size }: InventoryHost): ImageFlavour {
   const { image } = size as HostFieldsOf<'local'>
   const packaged = source === 'mirror' && groups.some(group => packagedGroups.includes(group))

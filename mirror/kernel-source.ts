@@ -1,4 +1,4 @@
-// Which source of Linux the kernel of local hosts is built from, and the patched tree.
+// Chooses, unpacks and patches the Linux source for the kernel of local hosts.
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
@@ -21,7 +21,7 @@ const pinned: PinnedPackage = {
   sha1: '60368f43b412a8b7a3d89caf48222aaa1c434364',
 }
 
-/** Debian suites with sources of recent kernels. Their versions change over time; the last one keeps several. */
+/** Debian suites with sources of recent kernels. Their versions change over time; stable-backports keeps several. */
 const suites = ['sid', 'testing', 'stable-backports']
 const packageOf = (version: string) => `linux-source-${version}`
 
@@ -146,8 +146,8 @@ function compareCloseness(one: string, other: string): number {
 }
 
 /**
- * Returns the optional patches that do not apply. Undefined if another one does not, or if the kernel has no mode that is
- * faster than ptrace.
+ * Returns the optional patches that do not apply. Undefined if a required patch fails, or if the kernel lacks the
+ * seccomp mode, which is faster than ptrace.
  */
 async function tryPatches(
   work: SourceContext,
@@ -182,7 +182,7 @@ const applies = (work: SourceContext, tree: string, patch: Patch): Promise<boole
     },
   )
 
-/** Most files of the tree: other architectures, drivers for real hardware, manuals. Kconfig files are read everywhere. */
+/** Not unpacked: other architectures, hardware drivers, manuals. Kconfig files stay: the build reads them all. */
 const excluded = [
   ...['arch/[!ux]*.[chS]', 'arch/*.dts*', 'Documentation/*.rst', 'Documentation/*.yaml', 'tools/perf', 'tools/testing'],
   ...['gpu', 'media', 'net/ethernet', 'net/wireless', 'scsi', 'staging'].map(folder => `drivers/${folder}/*.[ch]`),

@@ -44,14 +44,14 @@ export const kernel: MirrorStep = {
       })
 
     await make(['defconfig'])
-    // Copies, because the script splits its arguments at spaces, which the path of a checkout may have.
+    // Copies, because merge_config.sh splits its arguments at spaces, which the checkout's path may contain.
     await cp(labConfig, join(tree, 'lab.config'))
     await cp(omitted, join(tree, 'omitted.config'))
     const merge = ['-m', '-Q', '.config', 'lab.config', 'omitted.config']
     await work.run('./scripts/kconfig/merge_config.sh', merge, { cwd: tree })
     await make(['olddefconfig'])
     const missing = missingOptions(await readFile(labConfig, 'utf8'), await readFile(join(tree, '.config'), 'utf8'))
-    if (missing.length > 0) throw new Error(`the kernel's configuration did not take: ${missing.join(', ')}`)
+    if (missing.length > 0) throw new Error(`these kernel options were not applied: ${missing.join(', ')}`)
 
     if (isPrecompiled) await make(['PRECOMPILE=1', 'kernel/exit.o'])
     const compiled = new Set(await compiledObjects(tree))
@@ -68,8 +68,8 @@ export const kernel: MirrorStep = {
 }
 
 /**
- * A macro that a file defines before its includes does not reach a precompiled header, and gcc does not warn of that. So
- * they are only used for the pair of Linux and gcc whose kernel has passed `npm run e2e -- kernel`.
+ * A macro that a file defines before its includes does not reach a precompiled header, and gcc does not warn. So
+ * precompiled headers are used only with the Linux and gcc versions whose kernel has passed `npm run e2e -- kernel`.
  */
 export const isTestedWithPrecompiledHeaders = (linux: string, gcc: string): boolean =>
   /^7\.2\./.test(linux) && /^12\./.test(gcc)

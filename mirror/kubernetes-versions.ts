@@ -6,7 +6,7 @@ import { imagePrograms, registryProgram } from './image-programs.ts'
 import { corednsImageFrom, etcdImageFrom, kubernetesImagesFrom, pushImages, registry } from './registry.ts'
 import type { MirrorStep } from './step.ts'
 
-/** The folders that a lab's two servers serve, and the programs in them that the default mirror lacks. */
+/** The steps behind a lab's apt server and registry, and the programs in them that the default mirror lacks. */
 interface ServedSteps {
   readonly programs: readonly MirrorStep[]
   readonly apt: MirrorStep
@@ -38,7 +38,7 @@ function stepsOf(version: string): ServedSteps {
       coldSeconds: 30,
       inputs: async () => ['revision 1'],
       async build(work) {
-        // A registry never changes a file, so the stores can share theirs.
+        // A registry never changes a file, so both stores can share files through hard links.
         await work.run('cp', ['--archive', '--link', `${work.outputOf(registry)}/.`, work.out])
         await pushImages(work, [
           ...kubernetesImagesFrom(work, version, kubernetes),

@@ -10,7 +10,7 @@ import { folderOf, isBuilt } from './step-key.ts'
 /** The lab's hard links, in the layout of a cache folder. */
 const keptFolder = (stateFolder: string): string => join(stateFolder, 'kept')
 
-/** Those of the steps that `to` lacks and `from` has. */
+/** The steps that are built in `from` but not in `to`. */
 async function findLinkable(from: string, to: string, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
   const linkable = await Promise.all(steps.map(async step => !(await isBuilt(to, step)) && isBuilt(from, step)))
   return steps.filter((_, index) => linkable[index])
@@ -36,7 +36,7 @@ async function copyKernelChoice(from: string, to: string): Promise<void> {
 const isSameFileSystem = async (one: string, other: string): Promise<boolean> =>
   (await stat(one)).dev === (await stat(other)).dev
 
-/** Links the built steps that the lab lacks, in place of their earlier builds. Across file systems, it keeps nothing. */
+/** Links the built steps that the lab lacks, replacing their earlier builds. Does nothing across file systems. */
 export async function linkStepsIntoLab(
   cacheFolder: string,
   stateFolder: string,

@@ -43,7 +43,7 @@ interface Share {
 }
 
 export interface BuildProgress {
-  /** Passes on the events of the steps, and follows them with one for the whole build. */
+  /** Forwards the steps' events, and adds progress events for the whole build. */
   readonly emit: Emit
   end(ended: 'ok' | 'failed'): void
 }

@@ -33,7 +33,7 @@ export async function pushImages(work: StepWork, all: readonly Image[]): Promise
   })
 }
 
-/** Images of static programs contain only these; others also the few programs that they call. */
+/** Each image contains only its static programs, plus any tools that they call. */
 const imagesFrom = (work: StepWork): readonly Image[] => [
   programImage(images.pause, { '/pause': join(work.outputOf(pauseProgram), 'pause') }),
   ...kubernetesImagesFrom(work, versions.kubernetes.version, kubernetesPrograms),
@@ -42,7 +42,7 @@ const imagesFrom = (work: StepWork): readonly Image[] => [
   programImage(images.flannel, { '/opt/bin/flanneld': join(work.outputOf(flannelProgram), 'flanneld') }, [
     netfilter(work),
   ]),
-  // Its manifest runs `cp -f /flannel /opt/cni/bin/flannel` in it.
+  // Flannel's manifest runs `cp -f /flannel /opt/cni/bin/flannel` in this image.
   programImage(images.flannelCniPlugin, { '/flannel': join(work.outputOf(flannelCniProgram), 'flannel') }, [
     { root: join(work.outputOf(imagePrograms), 'copy') },
   ]),
@@ -70,7 +70,7 @@ export const etcdImageFrom = (reference: string, folder: string): Image =>
 export const corednsImageFrom = (reference: string, folder: string): Image =>
   programImage(reference, { '/coredns': join(folder, 'coredns') })
 
-/** An image that starts its first program. */
+/** An image whose entry point is the first of `files`. */
 function programImage(
   reference: string,
   files: Readonly<Record<string, string>>,

@@ -109,7 +109,7 @@ async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry
     folder,
     command: [process.execPath, staticServer, aptRoot, address, String(ports.apt)],
     settings: [await readFile(staticServer, 'utf8'), aptRoot, address, String(ports.apt)],
-    // Its root is a folder without a listing, so 404 means that it serves.
+    // The server has no directory listings, so a 404 for / means that it is ready.
     isReady: async () => (await httpStatus(`http://${address}:${ports.apt}/`)) === 404,
   }
   const command = [registryProgram, 'serve', configurationFile(stateFolder)]
@@ -146,7 +146,7 @@ const configurationFile = (stateFolder: string): string => join(mirrorFolder(sta
 interface RegistrySettings {
   readonly address: string
   readonly port: number
-  /** `rootdirectory`. */
+  /** The storage folder: docker-registry's `rootdirectory`. */
   readonly store: string
   readonly certificateFile: string
   readonly keyFile: string

@@ -45,7 +45,7 @@ export async function lockStep(
   return { descriptor: file.fd, release: () => file.close() }
 }
 
-/** Node has no flock: util-linux's program locks the open file that it shares with us, and the lock outlives it. */
+/** Node has no flock: flock(1) locks the open file that it inherits from us, and the lock stays after it exits. */
 async function tryFlock(file: FileHandle): Promise<boolean> {
   const child = spawn('flock', ['--exclusive', '--nonblock', '3'], { stdio: ['ignore', 'ignore', 'ignore', file.fd] })
   const [code] = (await once(child, 'close')) as [number | null]
@@ -58,8 +58,8 @@ function lockTimeoutError(path: string, seconds: number): AndamioError {
       code: 'mirror-step-locked',
       message: `Another process has locked this part of the mirror, and has made no progress for ${seconds} s`,
       place: path,
-      cause: 'Another run builds it, or a command of a killed run still does.',
-      next: `To find it, run: fuser -v ${path}`,
+      cause: 'Another run is building this part, or a command from a killed run is still running.',
+      next: `To find the process, run: fuser -v ${path}`,
     },
     exitCode.locked,
   )

@@ -10,7 +10,7 @@ export interface MirrorStep {
   readonly name: string
   /** Description for progress lines and for `--check`. */
   readonly summary: string
-  /** Steps whose folders this one reads. Their keys are part of this one's. */
+  /** Steps whose folders this one reads. Their cache keys are part of this step's key. */
   readonly needs: readonly MirrorStep[]
   /** Debian packages that the build machine needs. */
   readonly debianPackages: readonly string[]
@@ -18,7 +18,7 @@ export interface MirrorStep {
   readonly usesGo?: boolean
   /** Whether `build` runs `micromamba`. */
   readonly usesMicromamba?: boolean
-  /** Its tools, make or apt, split a path at spaces and give characters like `:` and `$` a meaning. */
+  /** Set if the step's tools (make, apt) cannot handle paths with spaces or characters like `:` and `$`. */
   readonly needsPlainPath?: boolean
   /** Build time with an empty cache on 2 cores. Used to estimate the time left, and to start long steps first. */
   readonly coldSeconds: number

@@ -27,7 +27,7 @@ export const mirrorSteps: readonly MirrorStep[] = [
   haproxySteps.bookworm,
 ]
 
-/** Including those that only some labs need: everything that the cache may contain. */
+/** Every step that the cache may contain, including steps that only some labs need. */
 export const everyStep: readonly MirrorStep[] = [
   ...new Set([
     ...mirrorSteps,

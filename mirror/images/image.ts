@@ -87,7 +87,7 @@ export async function packLayer(work: StepWork, content: LayerContent): Promise<
   return compressLayer(work, tar)
 }
 
-/** Replaces an uncompressed tar archive by its layer. */
+/** Compresses a tar archive in place, and returns it as a layer. */
 export async function compressLayer(work: StepWork, tar: string): Promise<Layer> {
   const diffId = `sha256:${await hashOfFile(tar, 'sha256', 'hex')}`
   await work.run('gzip', ['--fast', '--no-name', '--force', tar])

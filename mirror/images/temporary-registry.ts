@@ -14,8 +14,8 @@ const limitSeconds = 120
 const silenceSeconds = 300
 
 /**
- * Runs a registry over `store` while `use` runs, at a socket file that only this user can reach. The kernel ends it
- * with this process, and it holds no lock, so a killed build leaves no server behind.
+ * Runs a registry over `store` while `use` runs, on a Unix socket that only this user can reach. The kernel kills it
+ * when this process exits, and it holds no lock, so a killed build leaves no server behind.
  */
 export async function withRegistry<T>(
   work: StepWork,
@@ -23,7 +23,7 @@ export async function withRegistry<T>(
   store: string,
   use: (client: RegistryClient) => Promise<T>,
 ): Promise<T> {
-  // mkdtemp creates it 0700, and a short path is needed: the limit for sockets is 107 characters.
+  // mkdtemp creates the folder with mode 0700. Its path must be short: the limit for sockets is 107 characters.
   const folder = await mkdtemp(join(tmpdir(), 'andamio-registry-'))
   const [socket, settings] = [join(folder, 's'), join(folder, 'config.json')]
   // JSON is valid YAML.

@@ -49,11 +49,15 @@ const common = {
   errorAdvice: [
     {
       when: /permission denied.*(docker|podman).*sock|dial unix.*permission denied/i,
-      next: 'You may not use its service. Add yourself to the group docker (`sudo usermod -aG docker "$USER"`, then log in again), or run as root.',
+      next:
+        'You have no access to the daemon socket. ' +
+        'Add yourself to the group docker (`sudo usermod -aG docker "$USER"`, then log in again), or run as root.',
     },
     {
       when: /(cannot|unable to|failed to) connect to (the docker (daemon|api)|podman)|is the docker daemon running|error during connect|dial unix/i,
-      next: 'Start its service (`sudo systemctl start docker`, or Docker Desktop, or `podman machine start`). If it is on another machine, check DOCKER_HOST, or for Podman CONTAINER_HOST.',
+      next:
+        'Start the daemon (`sudo systemctl start docker`, or Docker Desktop, or `podman machine start`). ' +
+        'If it is on another machine, check DOCKER_HOST, or for Podman CONTAINER_HOST.',
     },
     {
       when: /toomanyrequests|too many requests/i,
@@ -65,7 +69,7 @@ const common = {
     },
     {
       when: /port is already allocated|address already in use|ports are not available/i,
-      next: 'Another program uses that port. Set another one in `publish` in the inventory, or end that program.',
+      next: 'Another program uses that port. Change the port in `publish` in the inventory, or stop that program.',
     },
     {
       when: /pool overlaps/i,
@@ -73,7 +77,10 @@ const common = {
     },
     {
       when: /pull access denied|failed to resolve|no such host|lookup .* on |tls handshake|temporary failure|unable to fetch|i\/o timeout|registry-1\.docker\.io/i,
-      next: 'The image is built from debian:12 and Debian packages, which must be reachable. Behind a proxy, set it in ~/.docker/config.json; or name an image that exists already: docker: { image: ... } (docs/guides/docker.md).',
+      next:
+        'The image is built from debian:12 and Debian packages, which must be reachable. ' +
+        'Behind a proxy, set it in ~/.docker/config.json; ' +
+        'or use an existing image: docker: { image: ... } (docs/guides/docker.md).',
     },
   ],
 } as const
@@ -82,18 +89,19 @@ const common = {
 export const docker: Tool = {
   ...common,
   name: 'docker',
-  minimum: { version: '20.10', for: 'a cgroup of its own for each container' },
+  minimum: { version: '20.10', for: 'a private cgroup for each container' },
   installAdvice:
-    'Install Docker (https://docs.docker.com/get-docker, on Debian `sudo apt-get install docker.io`) or Podman; or take hosts from elsewhere (--inventory local, vagrant, multipass, static).',
-  timeoutAdvice: 'Its service hangs, or DOCKER_HOST names a machine that does not answer. Restart it, then run again.',
+    'Install Docker (https://docs.docker.com/get-docker, on Debian `sudo apt-get install docker.io`) or Podman; ' +
+    'or use another provider (--inventory local, vagrant, multipass, static).',
+  timeoutAdvice: 'The Docker daemon hangs, or DOCKER_HOST does not respond. Restart the daemon, then run again.',
 }
 
 export const podman: Tool = {
   ...common,
   name: 'podman',
-  minimum: { version: '4.0', for: 'its networks with fixed addresses' },
-  installAdvice: 'Install a current one: https://podman.io/docs/installation.',
-  timeoutAdvice: 'Restart it (`podman machine stop`, `podman machine start`), then run again.',
+  minimum: { version: '4.0', for: 'networks with static IP addresses' },
+  installAdvice: 'Install a current version of Podman: https://podman.io/docs/installation.',
+  timeoutAdvice: 'Restart Podman (`podman machine stop`, `podman machine start`), then run again.',
 }
 
 /** Docker or Podman, and the machine on which it runs containers. */
@@ -213,7 +221,7 @@ export class DockerClient {
   }
 
   async build(name: string, folder: string): Promise<void> {
-    // Without a value, docker takes it from the environment: a proxy's URL may contain a password.
+    // Pass names only, so that docker reads the values from the environment: a proxy's URL may contain a password.
     const proxies = Object.keys(usableProxies(process.env))
     const variables = proxies.length > 0 ? [...proxies, 'no_proxy'] : []
     await this.#execute(limits.build, [

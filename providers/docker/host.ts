@@ -27,7 +27,7 @@ export interface HostSpec {
   readonly cpus?: number | undefined
   /** Ports of this host that the operator uses, besides SSH. */
   readonly ports: readonly number[]
-  /** `8080:30080`: a port of the Docker host, then one of the container. */
+  /** Published ports as `HOST_PORT:CONTAINER_PORT`, e.g. `8080:30080`. */
   readonly publish: readonly string[]
   readonly access: () => Promise<ContainerAccess>
   /** Extra files for the new container. */
@@ -63,7 +63,7 @@ export function dockerHost(spec: HostSpec): Resource<HostState, undefined> {
     async apply(_, current) {
       const state = current.is === 'present' ? current.state.state : undefined
       const neverRan = state === undefined || state === 'created'
-      // Recreate it: a killed run may have left it without keys, or its port may be taken.
+      // Recreate a container that never ran: a killed run may have left it without keys, or its port may be taken.
       if (state === 'created') await client.execute(['rm', '--force', name])
       if (neverRan) {
         await create(spec, layout)
@@ -179,7 +179,7 @@ export function findHost(
   if (access.by === 'jump')
     return { is: 'running', address, endpoint: labEndpoint(host, own, address, { ...login, jump: access.jump }) }
   const port = container.ports.get(22)
-  if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the machine that runs it' }
+  if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the Docker host' }
   const endpoint = { ...labEndpoint(host, own, access.address, login), port }
   return { is: 'running', address, endpoint, published: container.ports }
 }

@@ -38,7 +38,7 @@ export function dockerImage(
     diff: current =>
       current.is === 'present' ? [] : [{ attribute: 'image', before: null, after: custom ? 'pulled' : 'built' }],
     async apply() {
-      const what = custom ? `image ${image} to be pulled` : 'image of the hosts to be built'
+      const what = custom ? `image ${image} to be pulled` : 'the host image to be built'
       emit({ type: 'wait', host: 'lab', what, limitSeconds: 1800, seconds: 0 })
       await (custom ? client.pull(image) : client.build(image, folder))
     },

@@ -142,9 +142,9 @@ async function chooseFreeSubnet(client: DockerClient, record: string): Promise<s
   if (subnet !== undefined) return subnet
   throw new AndamioError({
     code: 'subnet-taken',
-    message: 'No network is free for the lab',
+    message: 'No subnet is free for the lab',
     place: `${client.tool.name} network ls`,
     cause: `${taken.length} networks are in use`,
-    next: 'Remove unused ones with `docker network prune`, or set one in the inventory: docker: { subnet: 10.60.0.0/24 }.',
+    next: 'Run `docker network prune`, or set a subnet in the inventory: docker: { subnet: 10.60.0.0/24 }.',
   })
 }

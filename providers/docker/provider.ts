@@ -199,7 +199,7 @@ export async function requireUsableEngine(given?: DockerClient): Promise<Engine>
   return engine
 }
 
-/** Docker, or Podman if it is the only one. */
+/** Docker, or Podman if only Podman is installed. */
 async function chooseTool(engine: 'docker' | 'podman' | undefined) {
   if (engine !== undefined) return engine === 'podman' ? podman : docker
   const has = async ({ name, extraSearchPaths }: typeof docker) =>
@@ -260,19 +260,19 @@ function findEngineBlocker({ tool: { name } }: DockerClient, engine: Engine): Fa
       'it is rootless, so containers can neither load kernel modules nor mount NFS',
       name === 'podman'
         ? 'Run andamio as root (sudo), or on macOS and Windows: podman machine stop && podman machine set --rootful && podman machine start'
-        : "Use the system's own service: docker context use default",
+        : "Use the system-wide Docker daemon: docker context use default",
     )
   if (engine.cgroup !== '2')
     return failure(
-      `it uses control groups version ${engine.cgroup}, and hosts need version 2`,
-      'Boot that machine with systemd.unified_cgroup_hierarchy=1 on the kernel command line, or update it.',
+      `it uses cgroup v${engine.cgroup}, and hosts need cgroup v2`,
+      'Boot the Docker host with systemd.unified_cgroup_hierarchy=1 on the kernel command line, or update it.',
     )
   return undefined
 }
 
 const mirrorUnreachable = ({ file }: LabHosts): Failure => ({
   code: 'mirror-not-reached',
-  message: 'The containers do not reach a mirror on this machine',
+  message: 'The containers cannot reach a mirror on this machine',
   place: file,
   cause: 'they run in a virtual machine, or on a machine in another network',
   next: 'Set `source: upstream` in the inventory, or give --source upstream.',
@@ -280,13 +280,13 @@ const mirrorUnreachable = ({ file }: LabHosts): Failure => ({
 
 const nameConflict = ({ tool: { name } }: DockerClient, lab: string, containers: readonly string[]): Failure => ({
   code: 'lab-name-taken',
-  message: `There are containers of a lab ${lab} already, which were not made from this state folder`,
+  message: `Containers of a lab named ${lab} already exist, but were not created from this state folder`,
   place: `${name} ps --all: ${containers.join(', ')}`,
   cause: 'they belong to another user or another XDG_STATE_HOME, or that folder is lost',
   next: `Give this lab another name in its inventory, or use the user and state folder of the other lab. ${orphanAdvice}`,
 })
 
-/** Limits reserve no memory. Estimated fraction in use, based on local hosts. */
+/** Fraction of its memory limit that a host typically uses, estimated from local hosts. Limits reserve no memory. */
 const typicalUsage = 0.55
 
 function findSizeBlockers(
@@ -308,11 +308,11 @@ function findSizeBlockers(
     })
   if (memory > engine.memory)
     refuse(
-      `the hosts need about ${formatGiB(memory)} of memory, and it has ${formatGiB(engine.memory)}`,
+      `the hosts need about ${formatGiB(memory)} of memory, and the machine has ${formatGiB(engine.memory)}`,
       `Use fewer hosts in ${lab.file}; --inventory small fits 4 GiB.`,
     )
   if (cpus > engine.cpus)
-    refuse(`a host wants ${cpus} CPUs, and it has ${engine.cpus}`, `Lower \`cpus\` in ${lab.file}.`)
+    refuse(`a host wants ${cpus} CPUs, and the machine has ${engine.cpus}`, `Lower \`cpus\` in ${lab.file}.`)
   return failures
 }
 

@@ -26,8 +26,8 @@ interface Snapshot<T> {
 }
 
 /**
- * Cache of one remote read. Concurrent callers share a request. A read that began before a change is discarded after
- * it.
+ * Cache of one remote read. Concurrent callers share a request. After `invalidate`, reads that began earlier are not
+ * reused.
  */
 export class CachedRead<T> {
   readonly #read: () => Promise<T>
@@ -95,7 +95,7 @@ interface Wait {
  */
 const notFoundYet =
   /^Invalid(InstanceID|Group|SecurityGroupID|KeyPair|InternetGatewayID|GatewayID|RouteTableID)\.NotFound$/
-/** The same for a lab with its own VPC. Otherwise the user names VPC and subnet, possibly wrong ones. */
+/** Adds the VPC and subnet codes, for a lab with its own VPC. IDs from the inventory may simply be wrong. */
 const notFoundYetWithVpc = new RegExp(`${notFoundYet.source}|^Invalid(VpcID|SubnetI[Dd])\\.NotFound$`)
 /** For these calls "not found" is a valid response: removal code checks that resources are gone. */
 const acceptsNotFound = /^(describe|delete|detach|revoke)/

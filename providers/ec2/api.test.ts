@@ -81,7 +81,7 @@ test('keys and profile of two accounts are refused, with both named, before any 
 test('a profile with MFA is distinguished from a missing one', async () => {
   given('team')
   const next = expect.stringContaining('aws configure export-credentials --profile team --format env')
-  const failure = { code: 'ec2-no-credentials', message: 'Profile team of AWS asks for a code (MFA)', next }
+  const failure = { code: 'ec2-no-credentials', message: 'AWS profile team requires an MFA code', next }
   await expect(openApi('eu-west-1').describeVpcs({})).rejects.toMatchObject({ failure })
   expect(signed).toEqual([])
 })

@@ -59,13 +59,13 @@ const connectMilliseconds = 10_000
 const responseMilliseconds = 60_000
 
 /**
- * Opens the EC2 client for one region. Loaded here alone and only on demand, because the package is large. Finds
+ * Opens the EC2 client for one region. The SDK is large, so it is loaded only here and on demand. Finds
  * credentials in the order of the AWS CLI, and uses `AWS_ENDPOINT_URL_EC2` if it is set. Retries are disabled:
  * `withRetries` does them, and reports why.
  */
 export function openApi(region: string): Ec2Api {
   const credentials = readEnvironmentKeys()
-  // The AWS CLI reads both names (`aws configure list`), the AWS SDK only the first.
+  // The AWS CLI reads AWS_PROFILE and AWS_DEFAULT_PROFILE (`aws configure list`), the SDK only AWS_PROFILE.
   const { AWS_DEFAULT_PROFILE } = process.env
   if (AWS_DEFAULT_PROFILE && !process.env.AWS_PROFILE) process.env.AWS_PROFILE = AWS_DEFAULT_PROFILE
   const profile = process.env.AWS_PROFILE
@@ -127,7 +127,7 @@ function loadSdk(): Promise<Sdk> {
   return loadedSdk
 }
 
-/** Also trusts the certificates in `AWS_CA_BUNDLE`, as the AWS CLI does: a proxy that inspects TLS has its own. */
+/** Also trusts the certificates in `AWS_CA_BUNDLE`, as the AWS CLI does: a TLS-inspecting proxy has its own CA. */
 function readCaOptions(): AgentOptions {
   const { AWS_CA_BUNDLE: bundle, NODE_EXTRA_CA_CERTS: extra } = process.env
   if (!bundle) return {}
@@ -169,10 +169,10 @@ async function refuseTwoAccounts(region: string, keys: Credentials, profile: str
   if (ofKeys === undefined || ofProfile === undefined || ofKeys === ofProfile) return
   throw new AndamioError({
     code: 'ec2-credentials-refused',
-    message: 'The environment names two accounts of AWS',
+    message: 'The environment has credentials for two AWS accounts',
     place: `EC2 in ${region}`,
     cause: `AWS_ACCESS_KEY_ID belongs to account ${ofKeys}, and AWS_PROFILE (${profile}) to account ${ofProfile}`,
-    next: 'Take one of them out of the environment: `unset AWS_PROFILE`, or `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN`.',
+    next: 'Run either `unset AWS_PROFILE`, or `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN`.',
   })
 }
 
@@ -190,7 +190,7 @@ function mfaRequired(region: string, serial: string): AndamioError {
   const profile = process.env.AWS_PROFILE || 'default'
   return new AndamioError({
     code: 'ec2-no-credentials',
-    message: `Profile ${profile} of AWS asks for a code (MFA)`,
+    message: `AWS profile ${profile} requires an MFA code`,
     place: `EC2 in ${region}`,
     cause: `its MFA device is ${serial}`,
     next: `Let the AWS CLI ask for the code, then run the same command again: eval "$(aws configure export-credentials --profile ${profile} --format env)"`,

@@ -137,11 +137,11 @@ test('with hours, the price includes the total, the end, and the cost that remai
   })
   const workers = forecastCost('us-east-1', [host('worker1', 'terminate')])
   expect(describeCost(workers)).toMatch(/^about 0\.03 USD an hour, 0\.07 USD in 2 hours \(/)
-  expect(describeExpiry(workers)).toBe('then its hosts end by themselves, each by a timer of its own.')
+  expect(describeExpiry(workers)).toBe('then its hosts shut themselves down, each on its own timer.')
   const storage = forecastCost('us-east-1', [host('worker1', 'terminate'), host('nfs', 'stop')])
   expect(storage.stopping).toEqual({ hosts: ['nfs'], hourly: (73 * 0.08) / 730 })
   expect(describeExpiry(storage)).toBe(
-    'then its hosts end by themselves, each by a timer of its own. ' +
+    'then its hosts shut themselves down, each on its own timer. ' +
       'nfs only stops: its disk costs 6 USD a month until it is removed.',
   )
   const two = forecastCost('us-east-1', [host('nfs1', 'stop'), host('nfs2', 'stop')])
@@ -191,7 +191,7 @@ test('the prompt names created and started instances, with account, region and t
   )
   expect(await spendingFor({ nfs: 'terminated' }, [spec('nfs', { type: 'x9.huge' })])).toBe(
     'make 1 instance (nfs) in the account of these credentials at AWS, us-east-1, ' +
-      'for about 0.01 USD an hour, besides x9.huge of unknown price',
+      'for about 0.01 USD an hour, plus x9.huge of unknown price',
   )
 })
 
@@ -253,9 +253,9 @@ test('the bill includes requested instances that are not listed yet, unknown pri
   expect(
     billTextOf([seen('cp', { type: 'x9.huge', expires: '2026-11-21T12:00:00.000Z' })], ['cp', 'nfs'])?.text,
   ).toMatch(
-    /^1 instance of the lab test runs in us-east-1: cp i-cp\. nfs was asked for and may still come\. .*besides x9\.huge, whose price is not known here\. .*only those that up has logged in to end by themselves/,
+    /^1 instance of the lab test runs in us-east-1: cp i-cp\. nfs was requested and may still appear\. .*plus x9\.huge, whose price is unknown\. .*only those that up has logged in to will shut down at expiry/,
   )
-  expect(billTextOf([], ['cp'])?.text).toMatch(/^cp was asked for and may still come\. To remove it all:/)
+  expect(billTextOf([], ['cp'])?.text).toMatch(/^cp was requested and may still appear\. To remove it all:/)
 })
 
 test('there is no bill without instances, or before they were read', () => {

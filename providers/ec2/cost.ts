@@ -25,11 +25,11 @@ export interface CostForecast {
   readonly desired: Estimate
   /** If each host gets the most expensive type that it may have. */
   readonly worstCase: Estimate
-  /** The same with the highest prices of the region, in USD per hour. */
+  /** `worstCase` at the highest prices of the region, in USD per hour. */
   readonly upperBound: number
   /** Hours after which the hosts shut themselves down. */
   readonly hours: number | undefined
-  /** Hosts that are only stopped then, and the cost of their disks from then on, in USD per hour. */
+  /** Hosts that are only stopped at expiry, and the cost of their disks from then on, in USD per hour. */
   readonly stopping: { readonly hosts: readonly string[]; readonly hourly: number }
 }
 
@@ -62,14 +62,14 @@ export function describeCost({ desired, worstCase, hours }: CostForecast): strin
   const rest =
     worstCase.unpriced.length === 0
       ? ''
-      : `, and what ${worstCase.unpriced.join(' and ')} cost: they are not in the table`
+      : `, plus ${worstCase.unpriced.join(' and ')}, whose price is unknown`
   return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesDate}, without traffic)`
 }
 
 /** The end of the cost message: how long the lab runs, and what it costs afterwards. */
 export function describeExpiry({ hours, stopping }: CostForecast): string {
   if (hours === undefined) return 'until it is removed.'
-  const end = 'then its hosts end by themselves, each by a timer of its own.'
+  const end = 'then its hosts shut themselves down, each on its own timer.'
   if (stopping.hosts.length === 0) return end
   const [only, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
   const kept = `${disks} ${formatMonthly(stopping.hourly)} until it is removed`
@@ -100,7 +100,7 @@ const overBudget = (cause: string, place: string): AndamioError =>
     message: 'These hosts cost more than the inventory allows',
     place,
     cause,
-    next: 'Take fewer or smaller hosts (`type`, `otherTypes`), or raise `mostPerHour` under `ec2`.',
+    next: 'Use fewer or smaller hosts (`type`, `otherTypes`), or raise `mostPerHour` under `ec2`.',
   })
 
 /**
@@ -120,7 +120,7 @@ export async function describeNewSpending(lab: Ec2Lab, specs: readonly HostSpec[
   const { desired, worstCase } = forecastCost(lab.account.region, [...toMake, ...started])
   const upTo = worstCase.hourly > desired.hourly ? `, up to ${worstCase.hourly.toFixed(2)}` : ''
   const unpriced =
-    worstCase.unpriced.length === 0 ? '' : `, besides ${worstCase.unpriced.join(' and ')} of unknown price`
+    worstCase.unpriced.length === 0 ? '' : `, plus ${worstCase.unpriced.join(' and ')} of unknown price`
   const what = [
     ...(toMake.length === 0 ? [] : [`make ${formatInstances(toMake)}`]),
     ...(toStart.length === 0 ? [] : [`start ${formatInstances(toStart)}`]),
@@ -175,10 +175,10 @@ export function billableLeftovers(
         ]),
     ...(awaited.length === 0
       ? []
-      : [`${awaited.join(', ')} ${plural(awaited, 'was', 'were')} asked for and may still come.`]),
+      : [`${awaited.join(', ')} ${plural(awaited, 'was', 'were')} requested and may still appear.`]),
     ...(existing.length === 0 ? [] : [`That costs about ${price}${formatUnpriced(unpriced)}.`]),
     ...(running.some(({ expires }) => expires)
-      ? ['Of these, only those that up has logged in to end by themselves.']
+      ? ['Of these, only those that up has logged in to will shut down at expiry.']
       : []),
     `To remove it all: ${down}`,
   ]
@@ -196,7 +196,7 @@ export function billableLeftovers(
 
 const plural = (items: readonly unknown[], one = 'is', more = 'are'): string => (items.length === 1 ? one : more)
 const formatUnpriced = (unpriced: readonly string[]): string =>
-  unpriced.length === 0 ? '' : `, besides ${unpriced.join(' and ')}, whose price is not known here`
+  unpriced.length === 0 ? '' : `, plus ${unpriced.join(' and ')}, whose price is unknown`
 const namesAndIds = (instances: readonly InstanceInfo[]): string =>
   instances.map(({ host, id }) => `${host} ${id}`).join(', ')
 

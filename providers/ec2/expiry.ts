@@ -60,7 +60,7 @@ export function warnOfExpiry(
   return [
     `The lab expires in ${time}: AWS then deletes ${hosts.join(', ')} with their disks.`,
     ...data,
-    `To renew the time: ${commandFor(lab, 'up')}`,
+    `To postpone the expiry: ${commandFor(lab, 'up')}`,
     `To keep the data until later: ${commandFor(lab, 'stop')}`,
   ].join('\n')
 }

@@ -95,7 +95,7 @@ export async function pinKeyFromConsole(lab: Ec2Lab, { name }: { readonly name: 
   pinHostKeys(name, lab.layout.host(name), [key])
 }
 
-/** Takes the first block of keys in cloud-init's format: so early in the boot no other program can print one. */
+/** Takes the first block of keys in cloud-init's format: that early in the boot, no other program can print one. */
 export function parseConsoleHostKey(console: string): string | undefined {
   const [, block = ''] =
     /-----BEGIN SSH HOST KEY KEYS-----([\s\S]*?)-----END SSH HOST KEY KEYS-----/.exec(console) ?? []
@@ -114,7 +114,9 @@ const missingKeyError = (lab: Ec2Lab, host: string, id: string, output: string):
         ? `AWS has shown no console output for ${limitSeconds / 60} minutes`
         : 'cloud-init has not printed one',
     stderr: output.trim().split('\n').slice(-12),
-    next: 'Check that the image has cloud-init and that it prints host keys (keys-to-console). Or leave out `hostKeys`: then each host gets a key from here.',
+    next:
+      'Check that the image has cloud-init and that it prints host keys (keys-to-console). ' +
+      'Or leave out `hostKeys`: then each host gets a key generated on this machine.',
   })
 
 type OwnKeyState = {
@@ -160,7 +162,7 @@ export function ownHostKey(host: string, layout: HostLayout): Resource<OwnKeySta
     async apply(on, current) {
       const hasOwnKey = current.is === 'present' && !current.state.delivered
       const key = hasOwnKey ? await readKey(on) : await makeKey(on, host, layout)
-      await on.run(reloadAndVerifyScript(key), { what: 'have sshd show the host key' })
+      await on.run(reloadAndVerifyScript(key), { what: 'reload sshd with the new host key' })
       pinHostKeys(host, layout, [key])
       await deletePrivateKey(layout)
     },

@@ -52,10 +52,10 @@ export function pinnedImage(lab: Ec2Lab): Resource<string, undefined> {
         `security group ${allHostsGroupName}`,
       )
       const allHostsGroup = requireOwned(lab, await account.groups.get()).find(isAllHostsGroup)
-      if (!allHostsGroup) throw new Error('there is no security group of all hosts, whose tag holds the image')
+      if (!allHostsGroup) throw new Error('the security group "all", whose tag holds the image ID, is missing')
       const tags = { Resources: [allHostsGroup.id], Tags: tagList({ [imageTag]: ImageId }) }
       await account.call('createTags', api => api.createTags(tags))
-      await waitUntilListed(lab, account.groups, groups => findPinnedImage(lab, groups) === ImageId, 'tag of the image')
+      await waitUntilListed(lab, account.groups, groups => findPinnedImage(lab, groups) === ImageId, 'image tag')
     },
   }
 }
@@ -90,7 +90,8 @@ async function findNewest(lab: Ec2Lab): Promise<Image> {
   throw imageError(
     account.region,
     `Canonical has no image called ${newest}`,
-    'Name an image of yours as `image` under `ec2` in the inventory. If the account has a list of allowed images (Allowed AMIs), images of others are hidden.',
+    'Set `image` under `ec2` in the inventory to your own AMI. ' +
+      'If the account has a list of allowed images (Allowed AMIs), images from other accounts are hidden.',
   )
 }
 
@@ -104,7 +105,7 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
     })
   const [found] = Images
   if (!found)
-    throw imageError(region, `there is no image ${image}, or it is no longer there`, await adviseOnImage(lab, image))
+    throw imageError(region, `there is no image ${image}, or it is unavailable`, await adviseOnImage(lab, image))
   const architecture = ec2Architectures[labArchitecture(lab)]
   if ((found.Architecture ?? architecture) === architecture) return found
   const cause = `${image} is for ${found.Architecture}, and the lab's hosts are ${architecture}`
@@ -116,10 +117,13 @@ async function describeImage(lab: Ec2Lab, image: string): Promise<Image> {
  */
 async function adviseOnImage(lab: Ec2Lab, image: string): Promise<string> {
   if (findPinnedImage(lab, await lab.account.groups.get()) !== image)
-    return 'Images have an id for each region: correct `image` under `ec2` in the inventory, or leave it out.'
+    return 'AMI IDs differ between regions: correct `image` under `ec2` in the inventory, or leave it out.'
   const latest = await newestImage(lab).catch(() => undefined)
   const suggestion = latest?.ImageId === undefined ? '' : `, such as ${latest.ImageId}, the newest Ubuntu 24.04`
-  return `The lab was made from this image. For its new hosts name another one as \`image\` under \`ec2\` in the inventory${suggestion}; those that are there stay as they are.`
+  return (
+    `The lab was made from this image. For new hosts, set another \`image\` under \`ec2\` ` +
+    `in the inventory${suggestion}; existing hosts are not changed.`
+  )
 }
 
 const imageError = (region: string, cause: string, next: string): AndamioError =>

@@ -28,7 +28,7 @@ export async function probeInstance<S>(
   if (why !== undefined) return unknown(why)
   const [found, second] = liveInstancesOf(lab, instances, host)
   if (!found) return absent
-  if (second) return unknown(`two instances are ${host}: ${found.id} and ${second.id}; end the one that is not wanted`)
+  if (second) return unknown(`${host} has two instances: ${found.id} and ${second.id}; terminate the unwanted one`)
   return find(found)
 }
 
@@ -99,7 +99,7 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
           })
       const gone = (seen: readonly InstanceInfo[]) =>
         ownInstancesOf(lab, seen, host).every(isTerminated) ? true : undefined
-      const wait = { who: host, what: 'its instance to end', limitSeconds: terminateLimitSeconds }
+      const wait = { who: host, what: 'its instance to terminate', limitSeconds: terminateLimitSeconds }
       if (!(await account.poll(account.instances, gone, wait))) throw terminationTimedOut(lab, host)
       journal.clearRequest(what)
     },
@@ -117,7 +117,7 @@ async function findIdsToTerminate(lab: Ec2Lab, host: string): Promise<readonly s
   }
   const wait = {
     who: host,
-    what: 'the instance that was asked for',
+    what: 'the requested instance',
     limitSeconds: journal.secondsLeft(describeInstance(host)),
   }
   return (await account.poll(account.instances, findIds, wait)) ?? []
@@ -135,9 +135,9 @@ const terminationProtected = (lab: Ec2Lab, host: string, cause: string): Andamio
 const terminationTimedOut = (lab: Ec2Lab, host: string): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-stays',
-    message: `The instance of ${host} has not ended within ${terminateLimitSeconds / 60} minutes`,
+    message: `The instance of ${host} has not terminated within ${terminateLimitSeconds / 60} minutes`,
     place: `EC2 in ${lab.account.region}`,
-    next: 'Check in the AWS console why it does not end, then run the same command again.',
+    next: 'Check in the AWS console why it does not terminate, then run the same command again.',
   })
 
 /**
@@ -175,7 +175,7 @@ function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: InstanceI
 /** Compares with the tag set at launch. Hosts from earlier releases have none. */
 function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: InstanceInfo, where: string) {
   if (createdSize === undefined || createdSize === disk) return []
-  const summary = `${name} has the disk of ${createdSize} GiB that it was made with; the inventory says ${disk}.`
+  const summary = `${name} keeps its original ${createdSize} GiB disk; the inventory says ${disk}.`
   if (disk < createdSize) return [`${summary} Disks cannot shrink: correct the inventory, or recreate the host.`]
   return [
     `${summary} To enlarge it: aws ec2 modify-volume ${where} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +

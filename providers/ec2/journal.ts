@@ -5,7 +5,7 @@ import type { Clock } from './retry.ts'
 
 /** A request to AWS whose result is not listed there yet. */
 interface PendingRequest {
-  /** Milliseconds since 1970. */
+  /** Time of the latest attempt, in milliseconds since 1970. */
   readonly at: number
   /** Time of the first request. */
   readonly since: number
@@ -102,7 +102,7 @@ export class Journal {
 
   #save(resource: string, request: PendingRequest): PendingRequest {
     const contents = this.#read()
-    if (!contents) throw new Error(`${resource} is asked for before the lab has an id`)
+    if (!contents) throw new Error(`${resource} was requested before the lab has an id`)
     this.#write({ ...contents, pending: { ...contents.pending, [resource]: request } })
     return request
   }

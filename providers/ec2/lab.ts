@@ -148,7 +148,7 @@ async function readState(lab: Ec2Lab): Promise<Answer<string>> {
 
 /**
  * Returns `lab-name-taken` if the account has a lab of this name in this region and nothing of ours: the two would be
- * confused. If both have something, each resource reports it.
+ * confused. If both labs have resources, each resource's probe reports the conflict.
  */
 export async function findNameConflict(
   lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>,
@@ -163,14 +163,14 @@ export async function findNameConflict(
   // Resources without a lab id belong to no lab.
   const conflict = resources.find(one => one.lab !== undefined && one.lab !== journal.id)
   if (conflict === undefined || filterOwned(lab, resources).length > 0) return undefined
-  const known = journal.id === undefined ? 'knows none of this name' : `knows ${journal.id}, of which nothing is there`
+  const known = journal.id === undefined ? 'has no lab id' : `has the id ${journal.id}, which no resource has`
   return {
     code: 'lab-name-taken',
     message: `The account has a lab ${name} in ${account.region}, which was not made from this state folder`,
     place: `EC2 in ${account.region}, ${conflict.id}`,
     cause: `${conflict.id} carries ${idTag}=${conflict.lab}, and ${journal.file} ${known}`,
     next:
-      'Run the same command where the other was made (another user, another XDG_STATE_HOME), or give this lab another ' +
+      'Run the same command as the user and with the XDG_STATE_HOME of the other lab, or give this lab another ' +
       `name in its inventory. ${orphanAdvice}`,
   }
 }
@@ -211,7 +211,7 @@ export async function waitUntilListed<S>(
   isListed: (seen: S) => boolean,
   what: string,
 ): Promise<void> {
-  const wait = { who: lab.name, what: `the ${what} to be seen`, limitSeconds: visibilitySeconds }
+  const wait = { who: lab.name, what: `the ${what} to be listed`, limitSeconds: visibilitySeconds }
   if (await lab.account.poll(cachedRead, seen => (isListed(seen) ? true : undefined), wait))
     return lab.journal.clearRequest(what)
   throw new AndamioError({
@@ -219,7 +219,9 @@ export async function waitUntilListed<S>(
     message: `EC2 has made the ${what} of lab ${lab.name} but does not list it`,
     place: `EC2 in ${lab.account.region}`,
     cause: `it did not appear within ${visibilitySeconds} s`,
-    next: 'Run the same command again; what was made is found then. If the problem remains, check whether AWS has an outage (health.aws.amazon.com).',
+    next:
+      'Run the same command again; it will find the created resource. ' +
+      'If the problem remains, check whether AWS has an outage (health.aws.amazon.com).',
   })
 }
 

@@ -139,7 +139,7 @@ function addSubnetAdvice({ account: { region }, network }: Ec2Lab, error: unknow
   const next = {
     'ec2-no-capacity':
       'All hosts are in one subnet, so in one zone: allow other types (`otherTypes` of the host), or run again later.',
-    'ec2-type-unknown': `All hosts are in one subnet, so in one zone. Take a type that AWS has there: ${offers}`,
+    'ec2-type-unknown': `All hosts are in one subnet, so in one zone. Use a type offered in that zone: ${offers}`,
   }[failure.code]
   return next === undefined ? error : new AndamioError({ ...failure, next }, undefined, { cause: error })
 }
@@ -164,7 +164,7 @@ async function runInstance(
 
 /** Finds the instance whose token was used with other parameters: a killed run launched it before these changed. */
 async function findLaunchedByToken(lab: Ec2Lab, host: string, token: string): Promise<InstanceInfo | undefined> {
-  const wait = { who: host, what: 'an instance that was asked for before', limitSeconds: visibilitySeconds }
+  const wait = { who: host, what: 'a previously requested instance', limitSeconds: visibilitySeconds }
   return lab.account.poll(lab.account.instances, seen => seen.find(instance => instance.token === token), wait)
 }
 
@@ -252,7 +252,7 @@ function networkOf(subnet: string | undefined, ids: string[], publicAddress: boo
 const terminatedAtLaunch = (lab: Ec2Lab, { name }: HostSpec, instance: InstanceInfo | undefined): AndamioError =>
   new AndamioError({
     code: 'ec2-instance-ended',
-    message: `The instance of ${name} ended as soon as it was made`,
+    message: `The instance of ${name} was terminated immediately after launch`,
     place: `EC2 in ${lab.account.region}${instance ? `, ${instance.id}` : ''}`,
     cause: instance?.reason ?? 'AWS does not say why',
     next: 'Fix the cause above (a volume quota, an encryption key), then run the same command again.',

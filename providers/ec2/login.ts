@@ -20,7 +20,7 @@ import { type InstanceInfo, isAlive } from './resource-info.ts'
  */
 export function loginOf(user: string, jump: readonly string[] = []): Login {
   if (jump.length === 0) return { user, jump: [] }
-  // The inventory has validated them.
+  // The jump hosts were validated with the inventory.
   const hops = jump.map(text => readJump(text) ?? { address: text })
   return {
     user,
@@ -65,7 +65,7 @@ export function findHosts(
 
 function findHost(lab: Ec2Lab, host: string, [found, second]: readonly InstanceInfo[]): Found {
   if (!found) return { is: 'absent' }
-  if (second) return { is: 'unknown', why: `two instances are ${host}: ${found.id} and ${second.id}` }
+  if (second) return { is: 'unknown', why: `${host} has two instances: ${found.id} and ${second.id}` }
   const { state, address, publicAddress } = found
   const endpoint = endpointTo(lab, host, found)
   if (state !== 'running' || address === undefined || endpoint === undefined)

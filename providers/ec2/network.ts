@@ -45,18 +45,18 @@ const nameTags = (lab: Identity) => labTags(lab, { Name: `andamio-${lab.name}` }
 export async function ownVpc(lab: Pick<Ec2Lab, 'account' | 'journal' | 'name'>): Promise<string> {
   const [vpc] = requireOwned(lab, await lab.account.network.vpcs.get())
   if (vpc) return vpc.id
-  throw new Error(`the network of lab ${lab.name} is not there yet`)
+  throw new Error(`the VPC of lab ${lab.name} does not exist yet`)
 }
 
 /** The subnet of hosts that are not spread over zones. It covers the inventory's whole `network`. */
 export const isFirstSubnet = ({ isSecondary }: NetworkPartInfo): boolean => !isSecondary
 
-/** Id of the lab's subnet in a zone; without a zone, of the first. */
+/** Id of the lab's subnet in a zone; without a zone, of its first subnet. */
 export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<string> {
   const is = (seen: NetworkPartInfo) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
   const subnet = requireOwned(lab, await lab.account.network.subnets.get()).find(is)
   if (subnet) return subnet.id
-  throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} is not there yet`)
+  throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} does not exist yet`)
 }
 
 /** Used for the real request and for the dry run. */
@@ -262,7 +262,7 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
 /** Waits for a part that an earlier run has requested: AWS would make a second one. */
 async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<NetworkPartInfo | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
-  const wait = { who: lab.name, what: `the ${part.what} that was asked for`, limitSeconds }
+  const wait = { who: lab.name, what: `the requested ${part.what}`, limitSeconds }
   return lab.account.poll(part.cachedRead(lab), seen => filterOwned(lab, seen).find(part.matches ?? Boolean), wait)
 }
 

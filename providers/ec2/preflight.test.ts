@@ -97,7 +97,7 @@ test('no further requests are sent without valid credentials, or if another lab 
   expect(expired.calls).not.toContain('runInstances')
   const Tags = tagList({ [labTag]: 'test', [idTag]: 'another', [hostTag]: 'h0' })
   const another = inAccount({ describeSecurityGroups: () => ({ SecurityGroups: [{ GroupId: 'sg-1', Tags }] }) })
-  const taken = { code: 'lab-name-taken', cause: expect.stringMatching(/sg-1 carries .*=another, .*knows none/) }
+  const taken = { code: 'lab-name-taken', cause: expect.stringMatching(/sg-1 carries .*=another, .*has no lab id/) }
   expect(await another.provider.findBlockers?.()).toMatchObject([taken])
   await expect(another.provider.preflight()).rejects.toMatchObject({ failure: taken })
   expect(another.calls).not.toContain('runInstances')
@@ -238,7 +238,7 @@ test('a lab whose image is gone gets the name of another one; a newly named imag
     describeImages: ({ ImageIds }) =>
       String(ImageIds) === image ? noImage : { Images: [{ ImageId: ImageIds ? String(ImageIds) : latest }] },
   }
-  const next = expect.stringMatching(`name another one as .image. .*such as ${latest}, the newest Ubuntu 24\\.04`)
+  const next = expect.stringMatching(`set another .image. .*such as ${latest}, the newest Ubuntu 24\\.04`)
   for (const settings of [{}, { image }])
     expect(await inAccount(answers, settings).provider.findBlockers?.()).toMatchObject([
       { code: 'ec2-image-unknown', next },

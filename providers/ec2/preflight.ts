@@ -68,7 +68,7 @@ export async function findPreflightErrors(
   return found
 }
 
-/** Several calls may report the same subnet or permission. Errors about types always count: each type is tested once. */
+/** Several calls may report the same subnet or permission. Instance types are tested once, so never duplicated. */
 const hasSameMessage = ({ failure: one }: AndamioError, { failure: other }: AndamioError): boolean =>
   one.message === other.message && other.code !== 'ec2-type-unknown'
 
@@ -147,7 +147,7 @@ function refuseSmallDisks(region: string, specs: readonly HostSpec[], image: Ima
     message: `The disk of ${small.name} is smaller than its image`,
     place: `EC2 in ${region}, ${ImageId}`,
     cause: `the disk has ${small.disk} GiB, the image ${least}`,
-    next: `Write \`disk: ${least}G\` or more at each host in the inventory, or take another \`image\`.`,
+    next: `Set \`disk: ${least}G\` or more for each host in the inventory, or use another \`image\`.`,
   })
 }
 

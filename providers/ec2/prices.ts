@@ -22,7 +22,7 @@ const families: Readonly<Record<string, number>> = {
   r5: 0.126,
   r6i: 0.126,
 }
-/** Families with smaller sizes, each at half the price of the next. */
+/** Sizes below `large`, for the T families only. Each costs half as much as the previous size. */
 const smallSizes = ['medium', 'small', 'micro', 'nano'] as const
 
 /** USD per hour in us-east-1, by type. */

@@ -114,7 +114,7 @@ test('another lab of this name is the only problem reported if the account has n
     code: 'lab-name-taken',
     message: 'The account has a lab test in eu-west-1, which was not made from this state folder',
     cause: expect.stringMatching(
-      /^i-1 carries andamio:id=theirs, and .*ec2\.json knows \w+, of which nothing is there$/,
+      /^i-1 carries andamio:id=theirs, and .*ec2\.json has the id \w+, which no resource has$/,
     ),
     next: expect.stringContaining('XDG_STATE_HOME'),
   }
@@ -158,7 +158,7 @@ test('a different disk size or zone is reported too', async () => {
   // Made by an earlier version, without the tag.
   expect(await noticesOf({}, {}, { disk: '50G' })).toEqual([])
   expect(await noticesOf({ disk: '20' }, {}, { disk: '50G' })).toEqual([
-    expect.stringMatching(/^cp has the disk of 20 GiB .*the inventory says 50\. .*--size 50 .*andamio:disk,Value=50/),
+    expect.stringMatching(/^cp keeps its original 20 GiB .*inventory says 50\. .*--size 50 .*andamio:disk,Value=50/),
   ])
   expect(await noticesOf({ disk: '20' }, {}, { disk: '10G' })).toEqual([expect.stringContaining('cannot shrink')])
   expect(await noticesOf({}, { zones: ['eu-west-1b'] }, {})).toEqual([
@@ -196,7 +196,7 @@ test('unknown entries of a missing host are explained once, and only if there ar
   expect(notices).toEqual([])
   for (const host of ['cp', 'nfs']) expect(pristine(host, 'kernel-modules', 'kubernetes')).toBeUndefined()
   expect(notices).toEqual([
-    expect.stringMatching(/^No host with this image was set up yet, .* The first up finds them out/),
+    expect.stringMatching(/^No host with this image was set up yet, .* The first up records them/),
   ])
   expect(estimate?.()).toMatch(/^The lab of test\.yaml costs about 0\.0\d USD an hour, .* until it is removed\.$/)
 })

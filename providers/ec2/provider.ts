@@ -296,8 +296,8 @@ const describePrice = (cost: CostForecast): string => `${describeCost(cost)}, ${
 
 /** Explains why unknown entries in a plan are harmless. */
 const unknownImageNotice =
-  'No host with this image was set up yet, so some entries are unknown until a host exists. The first up finds them out. From ' +
-  'then on --check knows them (docs/guides/ec2.md, "Limits").'
+  'No host with this image was set up yet, so some entries are unknown until a host exists. ' +
+  'The first up records them. From then on --check knows them (docs/guides/ec2.md, "Limits").'
 
 function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsData: readonly string[]) {
   return hours === undefined
@@ -325,7 +325,7 @@ async function operatorNetwork(signal?: AbortSignal): Promise<string> {
       message: 'Cannot find out the public address of this machine, which the firewall must allow',
       place: checkIpUrl,
       cause: (error as Error).message,
-      next: 'Write it into the inventory: `operators` under `ec2`, such as 203.0.113.7/32.',
+      next: 'Set the address in the inventory: `operators` under `ec2`, such as 203.0.113.7/32.',
     })
   }
 }

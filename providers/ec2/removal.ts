@@ -12,7 +12,7 @@ interface Removal<T extends OwnedResource> {
   /** For messages, and the key in the journal. */
   readonly what: string
   readonly cachedRead: CachedRead<readonly T[]>
-  /** Selects some of them. Default: all that belong to the lab. */
+  /** Selects the resources to remove. Default: all that belong to the lab. */
   matches?(seen: T): boolean
   remove(one: T): Promise<unknown>
 }
@@ -29,7 +29,7 @@ export async function removeAll<T extends OwnedResource>(lab: Ec2Lab, removal: R
   const remaining = (seen: readonly T[]): readonly T[] => filterOwned(lab, seen).filter(matches)
   const some = (seen: readonly T[]) => (remaining(seen).length > 0 ? remaining(seen) : undefined)
   const none = (seen: readonly T[]) => (remaining(seen).length === 0 ? true : undefined)
-  const pendingWait = { who, what: `the ${what} that was asked for`, limitSeconds: journal.secondsLeft(what) }
+  const pendingWait = { who, what: `the requested ${what}`, limitSeconds: journal.secondsLeft(what) }
   const deadline = account.clock.monotonic() + visibilitySeconds * 1000
   let listed = await account.poll(cachedRead, some, pendingWait)
   while (listed) {
@@ -111,7 +111,7 @@ export async function listLeftovers(lab: Ec2Lab): Promise<Leftovers> {
   return {
     ours: [
       ...ours.map(({ description }) => description),
-      ...journal.pendingResources.map(what => `${what}, asked for and not seen yet`),
+      ...journal.pendingResources.map(what => `${what}, requested but not listed yet`),
     ],
     others: remaining.filter(one => !ours.includes(one)).map(one => `${one.description}, ${describeOwner(one)}`),
   }

@@ -23,6 +23,7 @@ export interface InstanceInfo extends OwnedResource {
   readonly reason: string | undefined
   readonly type: string
   readonly image: string
+  /** The idempotency token of the launch request. */
   readonly token: string | undefined
   readonly address: string | undefined
   readonly publicAddress: string | undefined
@@ -31,9 +32,10 @@ export interface InstanceInfo extends OwnedResource {
   readonly metadata: { readonly tokens: string; readonly hops: number }
   readonly launched: string | undefined
   readonly expires: string | undefined
+  /** What AWS does at expiry: `terminate` or `stop`. */
   readonly atEnd: string | undefined
   readonly zone: string | undefined
-  /** Size at creation, in GiB. */
+  /** Disk size at creation, in GiB. */
   readonly disk: number | undefined
   /** Id of the first volume. */
   readonly volume: string | undefined
@@ -133,7 +135,7 @@ export const zoneTag = 'andamio:zone'
 export const fingerprintTag = 'andamio:fingerprint'
 /** When the host shuts itself down: ISO 8601. */
 export const expiresTag = 'andamio:expires'
-/** What AWS does then: `terminate` or `stop`. */
+/** What AWS does at expiry: `terminate` or `stop`. */
 export const atEndTag = 'andamio:at-end'
 
 /** Size of the host's disk at creation, in whole GiB. */

@@ -96,7 +96,7 @@ export async function withRetries<T>(call: CallName, work: () => Promise<T>, opt
     } catch (error) {
       const notFoundCode = notFoundCodes && codesOf(error).find(code => notFoundCodes.test(code))
       const why =
-        notFoundCode === undefined ? retryReason(error) : `not all EC2 servers know yet what was made (${notFoundCode})`
+        notFoundCode === undefined ? retryReason(error) : `a new resource has not propagated in EC2 (${notFoundCode})`
       if (why === undefined) throw error
       if (once && notFoundCode === undefined && !codesOf(error).some(code => throttled.test(code)))
         throw noResponseError(action, region, why, error)
@@ -127,7 +127,9 @@ const notFoundError = (action: string, region: string, why: string, cause: unkno
       message: `EC2 lists a resource of the lab, but does not find it for ${action}`,
       place: `EC2 in ${region}, ${action}`,
       cause: `${why}: ${(cause as Error).message}`,
-      next: 'Run the same command again. If that does not help, something was removed from outside: remove the lab with down and create it again.',
+      next:
+        'Run the same command again. ' +
+        'If that does not help, a resource was deleted outside andamio: remove the lab with down and create it again.',
     },
     undefined,
     { cause },

@@ -82,7 +82,7 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
     if (settled && isGone(settled)) lab.journal.clearRequest(describeInstance(spec.name))
     if (!settled || isGone(settled)) throw notRunningError(lab, spec, id, settled)
     if (settled.state === 'running') return lab.journal.clearRequest(describeInstance(spec.name))
-    // Its old timer must not terminate it before this run has renewed the timer.
+    // The old expiry timer must not terminate the instance before this run has renewed the timer.
     if (settled.atEnd === 'terminate') await setShutdownBehavior(lab, id, 'stop')
     await account
       .call('startInstances', api => api.startInstances({ InstanceIds: [id] }))
@@ -167,7 +167,7 @@ async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string):
   await waitUntilListed(lab, account.instances, isListed, `security settings of instance ${id}`)
 }
 
-/** Extends a host's time when it is due; removes the expiry if the inventory has none. */
+/** Postpones a host's expiry when needed; removes the expiry if the inventory has none. */
 async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: string): Promise<void> {
   const { account } = lab
   const seen = (await account.instances.get()).find(one => one.id === id)
@@ -186,6 +186,6 @@ async function correctExpiry(lab: Ec2Lab, { name: host, expiry }: HostSpec, id: 
     lab,
     account.instances,
     now => now.some(one => one.id === id && one.expires === expires),
-    `end of ${id}`,
+    `expiry tag of ${id}`,
   )
 }

@@ -20,6 +20,7 @@ export class FakeDocker {
   readonly images = new Set(['debian:12'])
   info: object = recorded.info
   bridgeOptions: Labels = {}
+  /** The daemon's address. */
   place = 'tcp://127.0.0.1:2375'
   /** Port of a server that answers as a host's sshd. */
   sshPort = 0
