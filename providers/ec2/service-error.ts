@@ -59,7 +59,7 @@ const describeProfile = (profile: string | undefined): string =>
 /** Keys in the environment hide a profile that would work. */
 const adviseOnKeys = (): string =>
   process.env.AWS_ACCESS_KEY_ID && process.env.AWS_PROFILE
-    ? ' AWS_ACCESS_KEY_ID comes before AWS_PROFILE: unset it, and the profile is used.'
+    ? ' AWS_ACCESS_KEY_ID overrides AWS_PROFILE: unset it to use the profile.'
     : ''
 
 /** From specific to general. The last one matches everything. */
@@ -149,7 +149,7 @@ const translations: readonly Translation[] = [
       message: `These credentials do not permit ec2:${context.action}`,
       place: place(context),
       cause: context.message,
-      next: 'Add it to their policy; docs/guides/ec2.md lists all permissions that a lab needs.',
+      next: 'Add this action to their IAM policy; docs/guides/ec2.md lists all permissions that a lab needs.',
     }),
   },
   {
@@ -169,7 +169,7 @@ const translations: readonly Translation[] = [
       message: 'No EC2 capacity for this instance type',
       place: place(context),
       cause: context.message,
-      next: 'Allow more in the inventory: `zones` under `ec2`, or `otherTypes` of the host. Or run again later.',
+      next: 'In the inventory, add `zones` under `ec2` or `otherTypes` to the host. Or run again later.',
     }),
   },
   {
@@ -179,7 +179,7 @@ const translations: readonly Translation[] = [
       message: 'There is no such image in this region',
       place: place(context),
       cause: context.message,
-      next: 'Images have an id for each region: name one of this region as `image` under `ec2` in the inventory.',
+      next: 'AMI IDs are regional: set `image` under `ec2` in the inventory to an AMI of this region.',
     }),
   },
   {
@@ -189,7 +189,7 @@ const translations: readonly Translation[] = [
       message: 'There is no such subnet in this region',
       place: place(context),
       cause: context.message,
-      next: 'Subnets are of one region: correct `subnet` or `region` under `ec2` in the inventory.',
+      next: 'A subnet belongs to one region: correct `subnet` or `region` under `ec2` in the inventory.',
     }),
   },
   {
@@ -199,7 +199,9 @@ const translations: readonly Translation[] = [
       message: 'The subnet has no room for another host',
       place: place(context),
       cause: context.message,
-      next: 'Name another `subnet` under `ec2` in the inventory, or free addresses in this one: stopped instances keep theirs.',
+      next:
+        'Set another `subnet` under `ec2` in the inventory, or free addresses in this one: stopped instances ' +
+        'keep theirs.',
     }),
   },
   {
@@ -219,7 +221,7 @@ const translations: readonly Translation[] = [
       message: `The certificate of EC2 in ${context.region} is not trusted`,
       place: place(context),
       cause: context.message,
-      next: 'If a proxy in your network inspects TLS, name the file with its certificate in AWS_CA_BUNDLE, as for the AWS CLI.',
+      next: 'If a proxy in your network inspects TLS, set AWS_CA_BUNDLE to its CA certificate, as for the AWS CLI.',
     }),
   },
   {

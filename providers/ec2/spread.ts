@@ -23,10 +23,10 @@ export async function planZones(lab: Ec2Lab, missing: readonly HostSpec[]): Prom
 async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[]): Promise<string | undefined> {
   const members = lab.groups.get(group) ?? []
   const notSpread = `The hosts of ${group} are not spread over zones`
-  if (lab.network.subnet !== undefined) return `${notSpread}: \`subnet\` under \`ec2\` lies in one.`
+  if (lab.network.subnet !== undefined) return `${notSpread}: \`subnet\` under \`ec2\` selects a single zone.`
   const offers = await readTypeOfferings(lab)
   const { usable, ready } = await listZones(lab, offers)
-  if (usable.length === 0) return `${notSpread}, because none is known. Name them: \`zones\` under \`ec2\`.`
+  if (usable.length === 0) return `${notSpread}: no zone is known. List them in \`zones\` under \`ec2\`.`
 
   const taken = await findOccupiedZones(lab, members)
   const countIn = (zone: string): number => [...taken.values()].filter(one => one === zone).length

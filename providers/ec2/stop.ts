@@ -60,7 +60,7 @@ export async function setShutdownBehavior(lab: Ec2Lab, id: string, Value: Expiry
 
 /**
  * An existing instance is terminated when its timer powers it off. A stopped host boots with its old timer, which may
- * be about to fire. So it starts with shutdown behaviour `stop`, and this resource follows the timer's renewal.
+ * be about to fire. So it starts with shutdown behaviour `stop`, and this resource runs after the timer is renewed.
  */
 export const terminatedAtExpiry = (lab: Ec2Lab, host: string): Resource<{ id: string; atEnd: string }, undefined> => ({
   kind: 'ec2-shutdown-behavior',

@@ -35,7 +35,7 @@ export async function checkAcademyLimits({ account }: Ec2Lab, starting: readonly
   })
 }
 
-/** Ids of all running instances in the region, of any lab or of none. */
+/** Ids of all running instances in the region, whether or not they belong to a lab. */
 async function listRunning(account: Account): Promise<readonly string[]> {
   const Filters = [{ Name: 'instance-state-name', Values: ['pending', 'running'] }]
   const pages = await account.pages('describeInstances', (api, next) => api.describeInstances({ Filters, ...next }))
@@ -49,7 +49,7 @@ export function warnOfAcademyLimit(region: string, hosts: number): readonly stri
   if (!academyRegions.includes(region) || hosts <= academy.maxInstances) return []
   return [
     `The lab has ${hosts} hosts. If this is an AWS Academy account, instances beyond ${academy.maxInstances} are ` +
-      'terminated, and 20 close the account. Otherwise write `academy: false` under `ec2`.',
+      'terminated, and running 20 instances closes the account. Otherwise write `academy: false` under `ec2`.',
   ]
 }
 

@@ -57,10 +57,10 @@ interface Format {
 
 const formats = {
   // Check only the format: AWS adds regions and partitions (eusc-de-east-1) over time.
-  region: { pattern: /^[a-z]{2,}(-[a-z]+)+-\d+$/, what: 'a region of AWS such as eu-west-1' },
-  image: { pattern: /^ami-[0-9a-f]{8,17}$/, what: 'the id of an image such as ami-0123456789abcdef0' },
+  region: { pattern: /^[a-z]{2,}(-[a-z]+)+-\d+$/, what: 'an AWS region such as eu-west-1' },
+  image: { pattern: /^ami-[0-9a-f]{8,17}$/, what: 'an AMI ID such as ami-0123456789abcdef0' },
   vpc: { pattern: /^vpc-[0-9a-f]{8,17}$/, what: 'a VPC ID such as vpc-0123456789abcdef0' },
-  subnet: { pattern: /^subnet-[0-9a-f]{8,17}$/, what: 'the id of a subnet such as subnet-0123456789abcdef0' },
+  subnet: { pattern: /^subnet-[0-9a-f]{8,17}$/, what: 'a subnet ID such as subnet-0123456789abcdef0' },
 } as const satisfies Record<string, Format>
 
 const typeFormat = /^[a-z][a-z0-9-]*\.(nano|micro|small|medium|large|\d*xlarge|metal(-\d+xl)?)$/
@@ -77,7 +77,7 @@ export function validateEc2Inventory(lab: LabHosts, refuse: ReportInventoryProbl
   const settings = lab.settings as SettingsOf<'ec2'>
   const refuseSetting = (field: string, message: string, next: string) => refuse(undefined, message, next, field)
   const { region } = settings
-  if (region === undefined) refuseSetting('region', 'is missing', 'say where: ec2: { region: eu-west-1 }')
+  if (region === undefined) refuseSetting('region', 'is missing', 'set the region: ec2: { region: eu-west-1 }')
   // The schema check rejects values that are not strings.
   if (typeof region !== 'string') return
   for (const [field, { pattern, what }] of Object.entries(formats)) {
@@ -89,15 +89,15 @@ export function validateEc2Inventory(lab: LabHosts, refuse: ReportInventoryProbl
     if (typeof zone === 'string' && (!zone.startsWith(region) || !zoneFormat.test(zone.slice(region.length))))
       refuseSetting('zones', `${zone} is not a zone of ${region}`, `zones are ${region}a, ${region}b ...`)
   if (settings.zones && settings.subnet !== undefined)
-    refuseSetting('zones', 'a subnet lies in one zone', 'leave `zones` out, or `subnet`')
+    refuseSetting('zones', 'a subnet lies in one zone', 'remove either `zones` or `subnet`')
   if (settings.vpc !== undefined && settings.subnet === undefined)
-    refuseSetting('vpc', 'needs a subnet too', 'name a subnet of it: `subnet` alone is enough')
+    refuseSetting('vpc', 'needs a subnet too', 'set `subnet` to a subnet of this VPC; `subnet` alone is enough')
   validateOwnNetwork(settings, lab.hosts.length, refuseSetting)
   if (settings.jump?.length) {
     if (settings.subnet === undefined)
-      refuseSetting('jump', 'needs a subnet of yours', 'name it in `subnet`; it needs a route to the internet')
+      refuseSetting('jump', 'needs an existing subnet', 'set `subnet` to one with a route to the internet')
     if (settings.operators === undefined)
-      refuseSetting('jump', 'the hosts see connections from the last jump host', 'name its network in `operators`')
+      refuseSetting('jump', 'the hosts see connections from the last jump host', 'set `operators` to its network')
   }
   for (const field of ['operators', 'clients'] as const) {
     const network = settings[field]
@@ -124,12 +124,12 @@ function validateOwnNetwork(
   if (canonical !== network) refuse('network', `${network} is an address, not a network`, `write ${canonical}`)
   const prefix = Number(network.split('/')[1])
   if (prefix < prefixes.widest || prefix > prefixes.narrowest)
-    refuse('network', `AWS makes networks of /${prefixes.widest} to /${prefixes.narrowest}`, 'such as 10.60.0.0/24')
+    refuse('network', `AWS allows VPCs of /${prefixes.widest} to /${prefixes.narrowest}`, 'such as 10.60.0.0/24')
   else if (countUsableAddresses(prefix) < hosts)
     refuse(
       'network',
       `${network} has room for ${countUsableAddresses(prefix)} hosts, and the lab has ${hosts}`,
-      `AWS keeps ${reservedAddresses} addresses of each subnet: write a /${prefixForHosts(hosts)} or wider`,
+      `AWS reserves ${reservedAddresses} addresses of each subnet: write a /${prefixForHosts(hosts)} or wider`,
     )
   for (const [field, other] of Object.entries({ vpc, subnet }))
     if (other !== undefined)
@@ -151,7 +151,7 @@ function validateHost({ name, size }: InventoryHost, firstType: string, refuse: 
     if (!typeFormat.test(one))
       refuse(
         name,
-        `expected a type of instance such as t3.medium, got "${one}"`,
+        `expected an instance type such as t3.medium, got "${one}"`,
         'AWS lists them: aws ec2 describe-instance-types',
         field,
       )

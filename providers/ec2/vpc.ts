@@ -27,7 +27,7 @@ export async function resolveVpc(lab: VpcContext): Promise<string> {
       code: 'ec2-subnet-elsewhere',
       message: found === undefined ? `There is no subnet ${subnet}` : `Subnet ${subnet} is not in ${vpc}`,
       place,
-      cause: `it is in ${found ?? 'no visible network'}`,
+      cause: `it is in ${found ?? 'no visible VPC'}`,
       next: 'Correct `subnet` or `vpc` under `ec2` in the inventory; `subnet` alone is enough.',
     })
   }
@@ -38,9 +38,9 @@ export async function resolveVpc(lab: VpcContext): Promise<string> {
   if (found !== undefined) return found
   throw new AndamioError({
     code: 'ec2-no-network',
-    message: 'The account has no default network in this region',
+    message: 'The account has no default VPC in this region',
     place,
-    next: 'Name a subnet of yours under `ec2` in the inventory, or have AWS make the default one: aws ec2 create-default-vpc.',
+    next: 'Set `subnet` under `ec2` in the inventory, or create the default VPC: aws ec2 create-default-vpc.',
   })
 }
 
@@ -53,11 +53,11 @@ export async function refuseFullSubnet(lab: Ec2Lab, missing: readonly HostSpec[]
     message: `Subnet ${SubnetId} has no room for ${missing.length} more hosts`,
     place: `EC2 in ${lab.account.region}`,
     cause: `${free} of its addresses are free; stopped instances keep theirs`,
-    next: 'Name another `subnet` under `ec2` in the inventory, or free addresses in this one.',
+    next: 'Set another `subnet` under `ec2` in the inventory, or free addresses in this one.',
   })
 }
 
-/** Zones of the region, each with the types of the lab that it offers. */
+/** Zones of the region, each with the lab's instance types that it offers. */
 export type TypeOfferings = ReadonlyMap<string, ReadonlySet<string>>
 
 /** Undefined if these credentials do not permit the request. */
@@ -94,7 +94,7 @@ export async function chooseFirstZone(lab: Ec2Lab): Promise<string | undefined> 
   if (offers === undefined) {
     const text =
       'These credentials do not permit ec2:DescribeInstanceTypeOfferings, so AWS chooses the zone of the network. ' +
-      'If it has none of your types, name another one: `zones` under `ec2` in the inventory.'
+      'If that zone offers none of your instance types, set `zones` under `ec2` in the inventory.'
     emit({ type: 'notice', level: 'warning', text })
     return undefined
   }
@@ -105,7 +105,7 @@ export async function chooseFirstZone(lab: Ec2Lab): Promise<string | undefined> 
   if (best !== undefined) return best
   throw new AndamioError({
     code: 'ec2-type-unknown',
-    message: 'No zone of this region has a type for every host, and a network of the lab is in one zone',
+    message: 'No zone of this region has an instance type for every host, and a subnet cannot span zones',
     place: `EC2 in ${account.region}`,
     cause: describeOffers(offers),
     next: 'Correct `type` in the inventory, allow more (`otherTypes`), or leave out `network` under `ec2`.',
@@ -166,7 +166,7 @@ export async function refuseNetworkChange(lab: Ec2Lab): Promise<void> {
   if (existing === undefined) return
   throw mismatch(
     lab,
-    `The lab is in the network ${existing}, and the inventory wants ${desired[0] ?? 'a network of its own'}`,
+    `The lab is in the VPC ${existing}, and the inventory wants ${desired[0] ?? 'a VPC of its own'}`,
   )
 }
 

@@ -37,7 +37,7 @@ export function parseFirewall(listing: string): FirewallState {
   }
 }
 
-/** The inventory has validated the names in it. A drop here applies even if other tables accept the packet. */
+/** The inventory has validated the interpolated names. A drop here applies even if other tables accept the packet. */
 function renderTable({ uplink, firewallTable }: LabNames, subnet: Cidr, { clients, ownsForwarding }: Access): string {
   return `table ip ${firewallTable} {}
 delete table ip ${firewallTable}
@@ -73,7 +73,7 @@ table ip ${firewallTable} {
 const acceptKnown = `ct state established,related accept
     ct status dnat accept`
 
-/** Drops forwarded traffic of others. Bridges are exempt: containers and VMs would have enabled forwarding anyway. */
+/** Drops forwarded non-lab traffic. Bridges are exempt: containers and VMs would have enabled forwarding anyway. */
 const dropTransit = `${acceptKnown}
     iifname "${uplinkPrefix}*" accept
     oifname "${uplinkPrefix}*" accept
@@ -99,7 +99,7 @@ function listRequiredRules({ uplink }: LabNames, subnet: Cidr): readonly (readon
 
 /**
  * Our own table cannot override another's drop. So each chain that drops by default, as those of ufw and Docker do, needs
- * a rule for the lab. `action` gets the command that inserts it as its arguments.
+ * a rule for the lab. `action` is run with the rule's insert command as its arguments.
  */
 function forEachMissingRule(names: LabNames, subnet: Cidr, action: string): string {
   return sh`

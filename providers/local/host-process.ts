@@ -13,7 +13,7 @@ import { renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
  * Three times the CPU time of other processes. With autogroup, Linux only counts the value of the session's
- * group; without it, that of the process. A container may permit neither: then the host runs without it.
+ * group; without it, that of the process. A container may permit neither: the host then has normal priority.
  */
 const raisePriorityScript = `
 { echo -5 >/proc/self/autogroup; } 2>/dev/null || :
@@ -34,7 +34,7 @@ const exitCauses: Readonly<Record<string, string>> = {
 export async function describeExit(layout: HostLayout): Promise<string | undefined> {
   if (!(await recordedProcess(layout))) return undefined
   const log = await readFile(layout.console, 'utf8').catch(() => '')
-  // The guest writes to this log too, but not after its end.
+  // The guest writes to this log too, but cannot write after the supervisor's last line.
   const [, status, time] = /\nandamio: exit status (\d+) at (\S+)\n$/.exec(log) ?? []
   if (status === undefined) return undefined
   const cause = /Kernel panic.*/.exec(log)?.[0] ?? exitCauses[status]

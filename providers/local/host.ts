@@ -70,7 +70,7 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
           ...(spec.userData ? { userData: await spec.userData() } : {}),
         }),
       )
-      await runLocalScript(`plugging in ${spec.host}`, sh`${netContext.enter} sh -euc ${addVethScript(spec)}`)
+      await runLocalScript(`adding veth for ${spec.host}`, sh`${netContext.enter} sh -euc ${addVethScript(spec)}`)
       startHost(kernel, spec, layout, netContext)
       await waitForBoot(spec, address, lab)
     },
@@ -140,7 +140,7 @@ async function forcePowerOff(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout
   async function deleteVeth(): Promise<void> {
     const netContext = await findNetworkContext(lab)
     if (netContext)
-      await runLocalScript(`unplugging ${spec.host}`, sh`${netContext.enter} sh -euc ${deleteVethScript(spec)}`)
+      await runLocalScript(`deleting veth of ${spec.host}`, sh`${netContext.enter} sh -euc ${deleteVethScript(spec)}`)
   }
   await killHost(spec.lab, spec.host, lab.host(spec.host), deleteVeth, (await findNetworkContext(lab)) ?? null)
 }

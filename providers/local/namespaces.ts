@@ -1,4 +1,4 @@
-// The namespaces of a rootless lab. Inside them the user is root, so the network is set up as for a lab of root.
+// The namespaces of a rootless lab. Inside them the user is root, so the network is set up as it is under sudo.
 import { existsSync } from 'node:fs'
 import { readlink, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -46,7 +46,7 @@ export async function findNamespace(lab: LabLayout): Promise<UserNamespace | und
   return { pid, id, enter: ['nsenter', `--target=${pid}`, '--user', '--mount', '--net', '--preserve-credentials'] }
 }
 
-/** RootlessKit maps the subordinate ids, and Ubuntu's AppArmor permits it a user namespace. */
+/** RootlessKit maps the subordinate ids, and Ubuntu's AppArmor allows it to create a user namespace. */
 export async function openNamespace(lab: LabLayout): Promise<UserNamespace> {
   if (!(await findNamespace(lab))) {
     const inside = `mount -t tmpfs none /run

@@ -45,7 +45,7 @@ export interface NetworkDriver {
   read(): Promise<Answer<NetworkState>>
   make(record: NetworkRecord): Promise<void>
   remove(): Promise<void>
-  /** Keeps other labs from changing what they share with this one. */
+  /** Runs `work` under a lock on the network settings that labs share. */
   lock(work: () => Promise<void>): Promise<void>
 }
 
@@ -184,7 +184,7 @@ export async function chooseSubnet(spec: NetworkSpec): Promise<Cidr> {
   const { lab, record, subnet } = spec
   const taken = [...(await listForeignRoutes(lab)), ...(await subnetsOfOtherLabs(record))]
   const chosen = subnet ?? freeSubnet(taken)
-  if (!chosen) throw subnetTaken(lab, 'every subnet that a lab may take')
+  if (!chosen) throw subnetTaken(lab, 'every candidate subnet')
   if (taken.some(other => overlaps(chosen, other))) throw subnetTaken(lab, chosen)
   return chosen
 }

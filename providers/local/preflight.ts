@@ -129,7 +129,7 @@ export async function findCapacityBlocker(
   hosts: readonly { readonly memory: string; readonly hasDisk?: boolean }[],
   stateFolder: string,
 ): Promise<Failure | undefined> {
-  // Other systems than Linux cannot run them at all. Another check reports that.
+  // Systems other than Linux cannot run local hosts. Another check reports that.
   if (hosts.length === 0 || process.platform !== 'linux') return undefined
   const lacking = listShortages(
     hosts.map(({ memory }) => sizeToBytes(memory)),
@@ -206,8 +206,8 @@ async function describeDiskDrift(spec: SizeSpec, layout: HostLayout): Promise<re
   const has = await releaseOf(layout.disk)
   const [size, growth] = [formatGiB(stats.size), disk === undefined ? 0 : sizeToBytes(disk) - stats.size]
   const fixed = [
-    ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory's is ${disk}`] : []),
-    ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory's is ${debianReleases[release]}`]),
+    ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory sets ${disk}`] : []),
+    ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory sets ${debianReleases[release]}`]),
   ]
   return [
     ...(growth > 0 && (await isHostRunning(layout))

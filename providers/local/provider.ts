@@ -56,7 +56,7 @@ export interface HostImage {
 interface LocalOptions {
   /** Groups whose hosts get a larger CPU share on a busy machine. */
   readonly highPriorityGroups?: readonly string[]
-  /** For each group, the ports beside SSH that a lab without root publishes on loopback. */
+  /** For each group, the ports other than SSH that a rootless lab publishes on loopback. */
   readonly ports?: Readonly<Record<string, readonly number[]>>
   /** Debian packages that this machine lacks for building the mirror. */
   readonly listBuildPackages?: () => Promise<readonly string[]>

@@ -83,7 +83,7 @@ IPv6AcceptRA=no
 async function readModuleIndexes(kernel: string): Promise<TarEntry[]> {
   const modules = join(dirname(kernel), 'modules')
   const [release] = await readdir(modules)
-  if (!release) throw new Error(`no release of a kernel in ${modules}`)
+  if (!release) throw new Error(`no kernel release folder in ${modules}`)
   const names = await readdir(join(modules, release))
   const files = names.map(async name => ({
     path: `usr/lib/modules/${release}/${name}`,

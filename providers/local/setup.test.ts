@@ -26,7 +26,7 @@ test.each([
   ['/proc/sys/vm/max_map_count', '65530', 'vm.max_map_count is 65530', 'echo vm.max_map_count=1048576 >>'],
   ['/proc/sys/user/max_user_namespaces', '0', 'user.max_user_namespaces is 0', 'user.max_user_namespaces=15000'],
   ['/proc/sys/kernel/unprivileged_userns_clone', '0', 'kernel.unprivileged_userns_clone is 0', 'userns_clone=1'],
-  ['/etc/apparmor.d/rootlesskit', undefined, 'AppArmor permits RootlessKit no user namespace', 'apparmor_parser -r'],
+  ['/etc/apparmor.d/rootlesskit', undefined, 'AppArmor denies RootlessKit a user namespace', 'apparmor_parser -r'],
   ['/etc/subuid', 'other:200000:65536\n', 'ana has no subordinate uids', 'echo ana:265536:65536 >>/etc/subuid'],
   ['/etc/subgid', undefined, 'ana has no subordinate gids', 'echo ana:100000:65536 >>/etc/subgid'],
 ])('%s with %j has a cause and a remedy', (path, text, cause, command) => {

@@ -50,7 +50,7 @@ export function findSetup(
     ]),
     isRestricted &&
       machine.read(profileFile) === undefined && [
-        'AppArmor permits RootlessKit no user namespace',
+        'AppArmor denies RootlessKit a user namespace',
         `echo "${profile}" >${profileFile}; apparmor_parser -r ${profileFile}`,
       ],
     !machine.canOpenTun && ['/dev/net/tun cannot be opened', 'modprobe tun || :; chmod 0666 /dev/net/tun'],
@@ -71,7 +71,7 @@ function findMissingIds(kind: 'uid' | 'gid', { user, uid, read }: UserMachine): 
 
 export const describeSetup = ({ causes, script }: Setup): Failure => ({
   code: 'local-hosts-impossible',
-  message: 'Local hosts need an administrator once on this machine',
+  message: 'Local hosts need a one-time setup by an administrator on this machine',
   place: 'this machine',
   cause: causes.join('; '),
   next: `Run this, then the same command again:\n${sh`sudo sh -ec ${script}`}`,

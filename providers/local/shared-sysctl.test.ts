@@ -107,7 +107,7 @@ it.runIf(needs('root'))('refuses a machine that does not permit raising it, and 
   expect(JSON.parse(stdout)).toEqual([
     expect.objectContaining({
       code: 'local-hosts-impossible',
-      cause: `vm.max_map_count is ${value}, they need 1073741824, and this machine does not permit changing it`,
+      cause: `vm.max_map_count is ${value}, hosts need 1073741824, and this machine does not permit changing it`,
       next: expect.stringContaining('sysctl -w vm.max_map_count=1073741824'),
     }),
     null,

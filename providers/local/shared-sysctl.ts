@@ -76,7 +76,7 @@ const lockTimeout = (folder: string, limitSeconds: number): AndamioError =>
     exitCode.locked,
   )
 
-/** A kernel setting of this machine that all labs share: raised for the first lab, restored after the last one. */
+/** A kernel setting of this machine that all labs share: raised while any lab exists, then restored. */
 export interface SharedSysctl {
   /** Name for sysctl(8). */
   readonly name: string
@@ -132,7 +132,7 @@ export async function raiseSysctl(lab: string, desired: number, setting: SharedS
   if (old < desired) await writeFile(file, String(desired))
 }
 
-/** Restores the setting after the last lab. The caller holds the machine's lock. */
+/** Restores the setting when the last lab is removed. The caller holds the machine's lock. */
 export async function releaseSysctl(lab: string, { file, usersFolder }: SharedSysctl): Promise<void> {
   await rm(join(usersFolder, lab), { force: true })
   const remaining = await readdir(usersFolder).catch(() => [])
@@ -160,7 +160,7 @@ export async function findSysctlBlocker(desired: number, setting: SharedSysctl):
     code: 'local-hosts-impossible',
     message: 'Local hosts cannot run on this machine',
     place: setting.file,
-    cause: `${setting.name} is ${value}, they need ${desired}, and this machine does not permit changing it`,
+    cause: `${setting.name} is ${value}, hosts need ${desired}, and this machine does not permit changing it`,
     next: `In a container, set it on the machine that runs the container: sysctl -w ${setting.name}=${desired}`,
   }
 }

@@ -15,7 +15,7 @@ import { addressIn } from '../../engine/state/subnet.ts'
 import { runLocalScript } from './command.ts'
 import type { UserNamespace } from './namespaces.ts'
 
-/** Reserved for benchmarks (RFC 2544). The usual 10.0.2.0/24 is the network of a laptop that is a VirtualBox guest. */
+/** Reserved for benchmarks (RFC 2544). The usual 10.0.2.0/24 would clash if this machine is a VirtualBox guest. */
 const uplinkSubnet = '198.19.255.0/24'
 /** The source of connections from this machine, as the lab sees it. */
 export const uplinkGateway = addressIn(uplinkSubnet, 2)
@@ -111,7 +111,7 @@ async function publish(lab: LabLayout, target: string, previous = choosePort()):
 
 export const stopUplink = (lab: LabLayout): Promise<void> => stopDaemon(daemonId(lab))
 
-/** The loopback ports of a host, by its own ports. Undefined if the uplink does not run. */
+/** Maps a host's ports to their published loopback ports. Undefined if the uplink does not run. */
 export async function findPublished(lab: LabLayout, address: string): Promise<ReadonlyMap<number, number> | undefined> {
   if (!(await isDaemonRunning(daemonId(lab)))) return undefined
   const own = Object.entries(readPorts(lab)).filter(([target]) => target.startsWith(`${address}:`))

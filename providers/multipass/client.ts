@@ -76,7 +76,7 @@ export class MultipassClient {
     return table
   }
 
-  /** Details by name. Instances without details are left out. */
+  /** Sizes by instance name. Instances without details are left out. */
   async sizes(names: readonly string[]): Promise<ReadonlyMap<string, Size>> {
     if (names.length === 0) return new Map()
     const { info } = parseToolOutput(

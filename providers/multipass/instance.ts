@@ -111,7 +111,7 @@ export const noMultipassInstance = (instance: ExistingInstance): Resource<Instan
   diff: current => (current.is === 'absent' ? [] : [{ attribute: 'state', before: current.state.state, after: null }]),
 })
 
-/** A suspended instance stays so: Multipass could only stop it by discarding its memory. */
+/** A suspended instance is left suspended: Multipass could only stop it by discarding its memory. */
 const inactive = ['stopped', 'suspended', 'suspending', 'deleted']
 
 export const stoppedMultipassInstance = (instance: ExistingInstance): Resource<InstanceState, undefined> => ({
@@ -157,7 +157,7 @@ const notListedError = (host: string, name: string): AndamioError =>
     message: `Multipass launched ${host} but does not list it`,
     place: `instance ${name}`,
     cause: 'multipass launch succeeded, but multipass list has no instance of that name',
-    next: 'It may have been removed from outside. Run again.',
+    next: 'It may have been removed outside andamio. Run again.',
   })
 
 const notRunningError = (host: string, name: string, status: Waiting, limit: number): AndamioError =>

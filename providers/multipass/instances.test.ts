@@ -15,7 +15,7 @@ describe('an unexpected shape', () => {
   it.each([
     ['', /not JSON/],
     ['Name  State  IPv4\ncp1  Running  10.0.0.2\n', /not JSON/],
-    ['null', /the whole/],
+    ['null', /top level/],
     ['{"instances":[]}', /list/],
     ['{"list":{"cp1":{"state":"Running"}}}', /list/],
     ['{"list":[{"name":"cp1","ipv4":[]}]}', /list\.0\.state/],

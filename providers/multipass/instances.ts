@@ -82,7 +82,7 @@ export function statusOf({ state, addresses }: Instance, network?: string): Stat
   if (state === 'running') {
     const address = addresses.find(one => network === undefined || overlaps(network, one))
     if (address !== undefined) return { is: 'running', address }
-    const others = addresses.length > 0 ? ` in ${network}, only ${addresses.join(', ')}` : ' of it'
+    const others = addresses.length > 0 ? ` in ${network}, only ${addresses.join(', ')}` : ' for it'
     return { is: 'transitioning', why: `it runs, but Multipass shows no address${others}` }
   }
   if (transitional.includes(state)) return { is: 'transitioning', why: `it is ${state}` }
@@ -108,7 +108,7 @@ export const generateInstanceName = (lab: string, host: string): string =>
 /** The name becomes a host name, and Linux allows 64 bytes: 20 for the lab, 8 random digits, two hyphens. */
 const maxHostLength = 30
 
-/** Whether a name has this form for this host, ours or not. Ignores case, as DNS and some file systems do. */
+/** Whether a name fits `generateInstanceName` for this host. Ignores case, as DNS and some file systems do. */
 export function matchesInstanceName(lab: string, host: string, name: string): boolean {
   const start = `${lab}-${host.slice(0, maxHostLength)}-`
   const lower = name.toLowerCase()

@@ -191,7 +191,7 @@ it('refuses a lab name that others use, in upper or lower case', async () => {
 it('refuses a version that is too old', async () => {
   here.standIn.fakeState.version = '1.10.1'
   expect(await provider().findBlockers?.()).toMatchObject([
-    { code: 'tool-too-old', message: 'multipass 1.10.1 is too old', cause: 'its option --memory came with 1.11' },
+    { code: 'tool-too-old', message: 'multipass 1.10.1 is too old', cause: 'its option --memory needs version 1.11' },
   ])
 })
 

@@ -14,10 +14,10 @@ export const multipass: Tool = {
   extraSearchPaths: ['/snap/bin', '/var/lib/snapd/snap/bin', '/usr/local/bin', '/opt/homebrew/bin'],
   minimum: { version: '1.11', for: 'its option --memory' },
   installAdvice:
-    'Install a current one: `sudo snap install multipass` on Linux, `brew install --cask multipass` on macOS; or take ' +
-    'hosts from elsewhere (--inventory local, vagrant, static).',
+    'Install a current one: `sudo snap install multipass` on Linux, `brew install --cask multipass` on macOS; or use ' +
+    'another provider (--inventory local, vagrant, static).',
   timeoutAdvice:
-    'Its service hangs: restart it (`sudo snap restart multipass`, or quit and start Multipass), then run again.',
+    'The daemon hangs: restart it (`sudo snap restart multipass`, or quit and start Multipass), then run again.',
   errorAdvice: [
     { when: /socket access denied|cannot connect to the multipass socket|daemon/i, next: daemonAdvice },
     {
@@ -30,7 +30,9 @@ export const multipass: Tool = {
     },
     {
       when: /below minimum for this image|not enough|insufficient|no space left/i,
-      next: 'Give the host more `disk`, or free some on this machine (`multipass delete --purge` instances that you no longer need).',
+      next:
+        'Give the host more `disk`, or free up local disk space (`multipass delete --purge` instances that ' +
+        'you no longer need).',
     },
     {
       when: /home directories outside of \/home|cannot perform operation|snap-confine/i,

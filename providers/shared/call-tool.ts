@@ -98,7 +98,7 @@ export function parseToolOutput<T>(tool: Tool, args: readonly string[], text: st
   const result = schema.safeParse(value)
   if (result.success) return result.data
   const [issue] = result.error.issues
-  const path = issue?.path.join('.') || 'the whole'
+  const path = issue?.path.join('.') || 'top level'
   throw unexpectedOutput(tool, args, `${path}: ${issue?.message ?? 'unexpected shape'}`, text)
 }
 
@@ -201,7 +201,7 @@ export const toolTooOld = ({ name, minimum, installAdvice }: Tool, version: stri
   code: 'tool-too-old',
   message: `${name} ${version} is too old`,
   place: 'this machine',
-  cause: `${minimum.for} came with ${minimum.version}`,
+  cause: `${minimum.for} needs version ${minimum.version}`,
   next: installAdvice,
 })
 

@@ -6,7 +6,7 @@ import type { Answer } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 
-/** Probe results for one image, by `kind id`; null if its hosts disagree. */
+/** Probe results for one image, by `kind id`; null if hosts with this image gave different results. */
 type Recorded = Record<string, Answer<Json> | null>
 
 /** Placeholder for content that differs on every host. It never equals the hash of a role's content. */

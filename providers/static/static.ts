@@ -54,7 +54,7 @@ export function loginOf({ name, size }: InventoryHost, lab: LabHosts, config: Ss
     user,
     agent,
     identityFiles: host.key === undefined ? undefined : [resolveInventoryPath(host.key, lab.file)],
-    // The inventory has validated them.
+    // The inventory has validated the jump hosts.
     jump: host.jump?.map(text => readJump(text) ?? { address: text }),
   }
   const endpoint = endpointOf(request, config, 'root')
@@ -104,7 +104,7 @@ function findKeyProblem(path: string): Problem | undefined {
     if (!stat.isFile()) return { message: 'is not a file', next: keyHint }
     accessSync(path, constants.R_OK)
     if (/^(ssh|ecdsa|sk)-\S+ /.test(readFileSync(path, 'utf8').slice(0, 100)))
-      return { message: 'is a public key', next: 'give the private one, mostly the same path without .pub' }
+      return { message: 'is a public key', next: 'give the private key, usually the same path without .pub' }
     // ssh, which `playbooks/ssh.mjs` runs, refuses these too.
     if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)
       return { message: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, next: `chmod 600 ${path}` }
@@ -130,13 +130,13 @@ export function validateStaticAddresses(lab: LabHosts, refuse: ReportInventoryPr
     const { address, port, jump } = loginOf(host, lab, config)
     if (size.address === undefined && address === name) {
       const next =
-        'give its address, or a name that is looked up; or a HostName in ~/.ssh/config for a Host of this name'
+        'give its address, or a DNS name; or set HostName for this host in ~/.ssh/config'
       refuse(name, 'has no address', next)
     }
     const key = JSON.stringify([address, port, jump.map(hop => [hop.address, hop.port])])
     const other = owners.get(key)
     owners.set(key, host)
-    // The inventory's own check reports addresses that are written alike.
+    // The inventory's own check reports addresses that are identical in the inventory.
     if (other !== undefined && (other.size.address ?? other.name) !== (size.address ?? name))
       refuse(name, `is at the address of ${other.name}, too: ${address}`, `${name} needs one of its own`, 'address')
   }

@@ -71,7 +71,7 @@ export class VagrantClient {
     return /^Vagrant (\S+)/m.exec(output)?.[1] ?? output.trim()
   }
 
-  /** The same program in another project's folder. */
+  /** A client with the same settings for another project's folder. */
   forFolder(folder: string): VagrantClient {
     return new VagrantClient(folder, this.#hypervisor, this.#signal, this.#call)
   }
@@ -156,7 +156,9 @@ export class VagrantClient {
 }
 
 const pickLogin = (name: string, logins: ReadonlyMap<string, Login> | Error): Login | Error =>
-  logins instanceof Error ? logins : (logins.get(name) ?? new Error('vagrant ssh-config says nothing of it'))
+  logins instanceof Error
+    ? logins
+    : (logins.get(name) ?? new Error('vagrant ssh-config has no entry for this machine'))
 
 /** One line of `vagrant --machine-readable`: `timestamp,target,type,data...`. */
 interface Line {
@@ -315,7 +317,7 @@ export const vagrant: Tool = {
   minimum: { version: '2.2', for: 'support for current plugins and boxes' },
   installAdvice:
     'Install a current one (on Debian: apt-get install vagrant; else from vagrantup.com), and VirtualBox or libvirt; or ' +
-    'take hosts from elsewhere (--inventory local, multipass, static).',
+    'use another provider (--inventory local, multipass, static).',
   timeoutAdvice:
     'Check whether another vagrant or the hypervisor hangs (`VBoxManage list runningvms`, `virsh list`), then run again.',
   errorAdvice: [
@@ -350,7 +352,7 @@ export const vagrant: Tool = {
     },
     {
       when: /Vagrantfile(Syntax|Load|Name)Error|Config(Invalid|UpgradeErrors)|syntax error in the following Vagrantfile|error loading a Vagrantfile/i,
-      next: 'Fix the Vagrantfile at that place; `vagrant validate` in its folder checks it.',
+      next: 'Fix the Vagrantfile at that line; `vagrant validate` in its folder checks it.',
     },
     {
       when: /NoEnvironmentError/,

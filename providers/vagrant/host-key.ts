@@ -21,7 +21,7 @@ interface HostKeySpec {
 
 /**
  * A machine's host keys, and the address at which other hosts reach it, read once through Vagrant's own SSH connection.
- * Valid as long as Vagrant's id for the machine stays the same: until then any other key is refused.
+ * Valid as long as Vagrant's id for the machine stays the same: any other key is refused.
  */
 export function pinnedHostKeys(spec: HostKeySpec): Resource<PinnedState, undefined> {
   const { host, machine, layout, client, wasCreated, network } = spec
@@ -72,7 +72,7 @@ function chooseAddress(spec: AddressSpec, { addresses, defaultNic }: GuestFacts)
   const devices = addresses.filter(({ real }) => real)
   if (network !== undefined) {
     const [inside] = all.filter(address => overlaps(network, address))
-    if (inside === undefined) throw noAddressError(host, `it has none in ${network}, only ${formatAddresses(all)}`)
+    if (inside === undefined) throw noAddressError(host, `no address in ${network}, only ${formatAddresses(all)}`)
     return inside
   }
   // It is the machine's own address and not a forwarded port, so others can reach it too.
@@ -93,5 +93,8 @@ const noAddressError = (host: string, cause: string): AndamioError =>
     message: `${host} has no address that the other hosts can certainly reach`,
     place: host,
     cause,
-    next: 'Give the machine a NIC in a private network of the hosts (in its Vagrantfile: config.vm.network "private_network", ip: ...), or say which address it is: vagrant: { network: 192.168.56.0/24 } in the inventory.',
+    next:
+      'Give the machine a NIC in a private network of the hosts (in its Vagrantfile: config.vm.network ' +
+      '"private_network", ip: ...), or select its network with vagrant: { network: 192.168.56.0/24 } in the ' +
+      'inventory.',
   })

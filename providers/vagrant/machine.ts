@@ -14,7 +14,7 @@ export interface VagrantMachineSpec {
   /** Its name in the Vagrantfile. */
   readonly machine: string
   readonly client: VagrantClient
-  /** Whether Vagrant has ever made a machine here. If not, it is not called. */
+  /** Whether Vagrant has ever made a machine here. If not, `vagrant` is not run. */
   readonly wasCreated: () => boolean
   /** Called when the machine was created, not only started. */
   readonly onCreated?: () => void

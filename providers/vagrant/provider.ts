@@ -185,7 +185,7 @@ export const describeSizeDifferences = (folder: string, specs: readonly SizeSpec
 
 /**
  * Finds problems that would keep machines from being created; the most basic one first. `machines` are those of the
- * operator's own Vagrantfile; without them Vagrant is asked whether it could create any. Changes nothing.
+ * operator's own Vagrantfile; if the list is empty, this checks for a usable hypervisor. Changes nothing.
  */
 export async function findBlockers(
   client: VagrantClient,

@@ -22,10 +22,10 @@ export function validateVagrantInventory(
         'folder',
       )
     if (ours.box !== undefined)
-      refuse(undefined, 'your own Vagrantfile names the box', 'leave it out, or leave out the folder', 'box')
+      refuse(undefined, 'your own Vagrantfile names the box', 'remove this field or `folder`', 'box')
   } else validateNetwork(ours.network, refuse)
   if (ours.box === undefined && ours.boxSha256 !== undefined)
-    refuse(undefined, 'is the checksum of a URL or a file', 'name that in `box`', 'boxSha256')
+    refuse(undefined, 'is the checksum of a URL or a file', 'set `box` to that URL or file', 'boxSha256')
   if (/^[.~/]|\/.*\/|\.box$/.test(ours.box ?? '') && ours.boxSha256 === undefined)
     refuse(
       undefined,
@@ -41,8 +41,8 @@ export function validateVagrantInventory(
     if (other !== undefined)
       refuse(
         name,
-        `is also the machine of ${other}, apart from upper and lower case`,
-        'give each host its own',
+        `is also the machine of ${other}, ignoring case`,
+        'give each host its own machine',
         'machine',
       )
     if (folder === undefined) {
@@ -54,12 +54,12 @@ export function validateVagrantInventory(
         )
       if (address !== undefined) validateAddress(name, address, ours.network, refuse)
       if ('machine' in size)
-        refuse(name, 'is for a Vagrantfile of your own', 'name its `folder`, or leave this out', 'machine')
+        refuse(name, 'is for a Vagrantfile of your own', 'set `folder`, or remove this field', 'machine')
       continue
     }
     for (const [field, value] of Object.entries({ memory, cpus, address }))
       if (value !== undefined)
-        refuse(name, 'your own Vagrantfile says this', 'leave it out, or leave out the folder', field)
+        refuse(name, 'your own Vagrantfile sets this', 'remove this field or `folder`', field)
   }
 }
 

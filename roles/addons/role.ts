@@ -14,7 +14,7 @@ export const addons = defineRole({
     /** CoreDNS's whole configuration, in place of kubeadm's. */
     corefile: '',
   },
-  // CoreDNS reaches the API through the proxy.
+  // CoreDNS reaches the API through kube-proxy.
   resources: (vars, { lab }) => [kubeProxy(apiAddressOf(lab), vars), kubeadmAddon('CoreDNS', apiAddressOf(lab), vars)],
 })
 
@@ -33,7 +33,7 @@ export function kubeProxyObjects(apiAddress: Late<string>, settings: AddonSettin
   }
 }
 
-/** The plan does not list the objects again that `kubeProxyObjects` creates. */
+/** Its diff omits the objects that `kubeProxyObjects` creates, so the plan lists them only once. */
 export function kubeProxy(apiAddress: Late<string>, settings: AddonSettings): Addon {
   const addon = kubeadmAddon('kube-proxy', apiAddress, settings)
   const becomesReady = [{ attribute: 'ready', before: false, after: true }]

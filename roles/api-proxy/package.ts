@@ -32,7 +32,7 @@ async function installFiles(on: HostWriter, files: readonly string[]): Promise<b
   const missing = files.filter(file => !states.includes(`installed ${basename(file).split('_')[0]}`))
   const pathOf = (file: string): string => `${folder}/${basename(file).split('_')[0]}.deb`
   for (const file of missing) await putFile(on, rootFile(pathOf(file), await readFile(file)))
-  // With the lists of a repository, apt would download the same version from there.
+  // Disable the repositories, or apt would download the same version from them.
   const offline = ['-o', 'Dir::Etc::sourcelist=/dev/null', '-o', 'Dir::Etc::sourceparts=-']
   const args = ['install', '--no-install-recommends', '--no-remove', ...offline, '--', ...missing.map(pathOf)]
   const { code } = await aptGet(on, args, 'install haproxy from the mirror')

@@ -40,7 +40,7 @@ systemctl is-active --quiet ${daemons.join(' ')} && exit 0
   }
 }
 
-/** True for virtual machines that andamio has created on this machine. Their clocks stand still while it sleeps. */
+/** True for virtual machines that andamio has created on this machine. Their clocks stop during a suspend. */
 export const setsClocksFact = defineFact<boolean>('sets clocks')
 
 /** Suspending never puts a host ahead. A lead of more than a time zone means that this machine's clock is wrong. */
@@ -51,7 +51,7 @@ const maxSecondsBehind = 200 * 24 * 3600
 /**
  * The host's clock must agree with this machine's: otherwise certificates made here would be "not yet valid" there. The
  * duration of the round trip is taken into account. While `timeDaemon`, which synchronises the time, is not active yet,
- * a difference is not an error. With `maySet`, it is corrected.
+ * a difference is not an error. With `maySet`, the host's clock is corrected.
  */
 export function clockInSync(withinSeconds: number, timeDaemon: Ref, maySet = false): Resource<string> {
   const probe = clockProbe(withinSeconds)

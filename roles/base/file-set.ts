@@ -13,7 +13,7 @@ type Hashes = Readonly<Record<string, string | null>>
 
 /**
  * Files whose names depend on the inventory. The host keeps a list of them, so that those that are no longer declared
- * are removed, and no others; a file that was there before comes back.
+ * are removed, and no others; a file that was overwritten is restored.
  * `reload` runs after a change, and again if it was interrupted. `isPublic` says that no file ever has a secret.
  */
 export function fileSet(

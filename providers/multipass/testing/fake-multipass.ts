@@ -20,7 +20,7 @@ export interface FakeMultipassState {
   launch?: { readonly result?: CallResult; readonly guest?: Partial<Guest> | null }
 }
 
-/** Boots the real host behind an instance, and gives its address; removes it. */
+/** The real hosts behind the fake instances. `boot` returns the host's address. */
 export interface BackingHosts {
   boot(name: string, userData: string): Promise<string>
   remove(name: string): Promise<void>
