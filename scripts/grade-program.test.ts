@@ -55,12 +55,12 @@ test('a lab that does not exist is not graded', async () => {
 test.each([
   [[], 'There is no rubric'],
   [['file-manager', '--kubeconfig', 'k', '--disturb'], 'exclude each other'],
-  [['file-manager', '--namespace', '../a'], 'not the name of a namespace'],
-  [['--collect', '.', '--column', 'Grade'], 'goes with --roster'],
-  [['file-manager', '--submissions', '.', '--out', 'marks'], 'goes with --inventory'],
-  [['file-manager', '--time-limit', '5'], 'goes with --submissions'],
+  [['file-manager', '--namespace', '../a'], 'not a valid namespace name'],
+  [['--collect', '.', '--column', 'Grade'], 'requires --roster'],
+  [['file-manager', '--submissions', '.', '--out', 'marks'], 'requires --inventory'],
+  [['file-manager', '--time-limit', '5'], 'requires --submissions'],
   [['file-manager', '--submissions', '.', '-i', 'single', '--out', 'marks', '--time-limit', '5m'], 'number of minutes'],
-  [['file-manager', '--context', 'k'], 'goes with --kubeconfig'],
+  [['file-manager', '--context', 'k'], 'requires --kubeconfig'],
   [['file-manager', '--out', 'a', '--html', 'a'], 'the same file'],
   [['file-manager', '--out', 'package.json'], 'an unrelated file'],
 ])('refuses %j', async (args, message) => {

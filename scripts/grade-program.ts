@@ -56,7 +56,7 @@ const about: About = {
   patienceSeconds: 10,
 }
 
-/** Main program of scripts/grade.mjs. Returns its exit status. It is no playbook, because it may work without a lab. */
+/** Main program of scripts/grade.mjs. Returns its exit status. Not a playbook, because it may work without a lab. */
 export async function gradeProgram(args: readonly string[], io: ProgramEnvironment = process): Promise<ExitCode> {
   const read = readOptions('grade', args, about)
   if ('help' in read) {
@@ -72,7 +72,7 @@ export async function gradeProgram(args: readonly string[], io: ProgramEnvironme
     if (rubric) return await grade(rubric, read, options, io)
     throw usageError({
       message: 'There is no rubric to grade',
-      next: 'Name a YAML file, or a shipped rubric such as file-manager.',
+      next: 'Pass a YAML file, or a shipped rubric such as file-manager.',
     })
   }, io)
 }
@@ -102,14 +102,14 @@ function validateFlags(read: Read): void {
   }
   for (const [flag, ...others] of required)
     if (has(flag) && !others.some(has))
-      throw usageError({ message: `--${flag} goes with --${others.join(' or --')}`, next: `Add --${others[0]}.` })
+      throw usageError({ message: `--${flag} requires --${others.join(' or --')}`, next: `Add --${others[0]}.` })
 }
 
 function withNamespace(rubric: Rubric, namespace: string | undefined): Rubric {
   if (namespace === undefined) return rubric
   if (namespacePattern.test(namespace)) return { ...rubric, namespace }
   throw usageError({
-    message: `--namespace ${namespace} is not the name of a namespace`,
+    message: `--namespace ${namespace} is not a valid namespace name`,
     next: 'Write lower-case letters, digits and dashes.',
   })
 }
@@ -194,7 +194,7 @@ async function collect(
 ): Promise<ExitCode> {
   const roster = rosterFile === undefined ? undefined : await loadRoster(rosterFile)
   if (out && rosterFile && existsSync(out) && realpathSync(out) === realpathSync(rosterFile))
-    throw usageError({ message: '--out would overwrite the roster', next: 'Give the CSV a name of its own.' })
+    throw usageError({ message: '--out would overwrite the roster', next: 'Set --out to another file.' })
   if (out) await refuseUnwritable(out, csvStart(roster))
   const ownFiles = [out, rosterFile, args.rubric].filter(file => file !== undefined)
   const { csv, count, leftOut, unmarked, warnings } = await collectResults(folder, rubric, { roster, column, ownFiles })

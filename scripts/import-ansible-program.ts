@@ -67,7 +67,9 @@ function noHostError(from: readonly string[], notes: readonly string[]): Andamio
     code: 'ansible-inventory-invalid',
     message: `${from.join(', ')}: no host found`,
     ...(notes.length === 0 ? {} : { cause: notes.join('\n') }),
-    next: `Name the file or folder that Ansible uses. If a plugin or a program lists the hosts, have Ansible ask it: ansible-inventory ${sources} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`,
+    next:
+      'Pass the file or folder that Ansible uses. If a plugin or a script lists the hosts, export them: ' +
+      `ansible-inventory ${sources} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`,
   })
 }
 
@@ -98,7 +100,7 @@ function parseRenames(given: readonly string[], known: readonly string[]): Reado
       if (!known.includes(from))
         throw usageError({
           message: `--group ${pair}: there is no group ${from}`,
-          next: `There are: ${known.join(', ')}`,
+          next: `Known groups: ${known.join(', ')}`,
         })
       return [from, to]
     }),

@@ -69,7 +69,7 @@ export const isCompact = (from: string, hosts: readonly string[]): boolean =>
     ? hosts.includes('cp') && hosts.every(host => /^(cp|worker\d+)$/.test(host))
     : (compactLabs[from] ?? []).some(names => isDeepStrictEqual(names, hosts))
 
-/** Turns local.yaml or docker.yaml into a compact lab with these hosts. Its `cp` has the size of that in single.yaml. */
+/** Turns local.yaml or docker.yaml into a compact lab with these hosts. Its `cp` is sized as in single.yaml. */
 export function makeCompact(inventory: Document, names: readonly string[]): void {
   const { cp, nfs, worker1: worker } = inventory.toJS().hosts
   const groups = ['control-plane', 'workers', ...(names.includes('nfs') ? [] : nfs.groups)]
@@ -113,7 +113,7 @@ const assumed = {
   millicores: 150,
 }
 
-/** A higher limit without a request is more likely a safeguard than a need. */
+/** Caps an estimate taken from a memory limit: a higher limit is more likely a safeguard than actual use. */
 const largestEstimate = 2048 * mebibyte
 
 const memoryLimitOf = (workload: AnyObject): number =>
@@ -143,7 +143,7 @@ export function findOvercommitment(inventory: Document, objects: readonly AnyObj
   ]
 }
 
-/** Such pods exclude each other from a node, or may take a port of the control plane. */
+/** Whether the pods cannot share a node with each other, or may take a host port that the control plane uses. */
 const needsOwnNodes = (workload: AnyObject): boolean =>
   [
     'hostNetwork',

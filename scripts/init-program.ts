@@ -56,9 +56,9 @@ export async function initProgram(args: readonly string[]): Promise<number> {
   return runScript(program, about, args, async () => {
     const { from, out, compose } = program.opts<{ from: string; out: string; compose?: true }>()
     const root = resolve(program.args[0] ?? '.')
-    if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Name the project's folder." })
+    if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Pass the project's folder." })
     if (existsSync(out))
-      throw usageError({ message: `${out} exists already`, next: 'Delete it, or name another file with --out.' })
+      throw usageError({ message: `${out} exists already`, next: 'Delete it, or set --out to another file.' })
     const name = nameApp(basename(root), 17)
     const project = { root, name, nameApp, dockerfiles: findDockerfiles(root), progress: console.error }
     const draft = await draftEntries(project, dirname(resolve(out)), compose)
@@ -97,7 +97,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
   })
 }
 
-/** A valid name of an app, cut after a word. The default length leaves room for a number. */
+/** A valid app name, truncated at a word boundary. The default length leaves room for a numeric suffix. */
 function nameApp(text: string, length = 36): string {
   const plain = text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
   const dashed = plain.replace(/[^a-z0-9]+/g, '-').replace(/^[^a-z]+/, '')

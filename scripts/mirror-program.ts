@@ -57,7 +57,7 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     if (options.export !== undefined) return transfer('exportMirror', options.export, options.inventory)
     if (options.import !== undefined) return transfer('importMirror', options.import, options.inventory)
     if (options.inventory !== undefined)
-      throw usageError({ message: '--inventory goes with --export or --import', next: 'up builds what a lab needs.' })
+      throw usageError({ message: '--inventory requires --export or --import', next: 'up builds what a lab needs.' })
     if (options.prune) return prune(options.check ?? false)
     if (options.source === 'upstream') {
       console.log('Packages and images come from pkgs.k8s.io, registry.k8s.io and ghcr.io: there is nothing to build.')

@@ -18,12 +18,12 @@ export function newRoleProgram(args: readonly string[]): Promise<number> {
     const folder = `roles/${name}`
     if (!/^[a-z][a-z0-9-]{0,39}$/.test(name))
       throw usageError({
-        message: `${name} cannot be the name of a role`,
+        message: `${name} is not a valid role name`,
         next: 'Use lower-case letters, digits and hyphens, as in web-server.',
       })
     if (builtInNames.includes(name))
       throw usageError({
-        message: `The name ${name} is taken by a role of andamio`,
+        message: `The name ${name} is taken by a built-in role`,
         next: `Choose another, such as my-${name}.`,
       })
     if (existsSync(folder))

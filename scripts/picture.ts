@@ -11,7 +11,7 @@ const commands = [
   'npx andamio ssh nfs -- sudo cat /mnt/nfs-share/FileManagerDir/greeting.txt',
 ]
 
-/** In pixels, for a monospace font of 14. */
+/** In pixels, for a 14 px monospace font. */
 const [columnWidth, lineHeight, margin] = [8.5, 20, 20]
 
 /** Returns the lines that a terminal shows. Throws if the command fails. */

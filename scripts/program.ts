@@ -8,7 +8,7 @@ import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors } from '../lab/program/playbook.ts'
 import type { CommandName } from '../lab/program/words.ts'
 
-/** The parser of a script, to which it adds its flags. `details` follow its summary in `--help`. */
+/** Creates an argument parser, to which a script adds its flags. `details` follow the summary in `--help`. */
 export const scriptCommand = (name: CommandName, details?: string): Command =>
   quietly(new Command(calledAs(name))).description(describeCommand(name, details))
 

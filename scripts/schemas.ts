@@ -13,7 +13,7 @@ import { kubernetesMinors } from '../kube/versions.ts'
 /** Manifests do not set a status, and the schema inside a CRD is large and may hold any value. */
 const unchecked = /Status$|JSONSchemaProps$|RawExtension$/
 
-/** Required by the document, but the API server has a default or accepts the zero value. */
+/** Required by the OpenAPI spec, but the API server has a default or accepts the zero value. */
 const defaulted = ['apiGroup', 'value']
 
 function extract(source: Definitions): ReadonlyMap<string, object> {

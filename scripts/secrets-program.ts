@@ -1,4 +1,4 @@
-/** `andamio secrets edit FILE`: decrypts a file for an editor, and encrypts what the editor leaves. */
+/** `andamio secrets edit FILE`: decrypts a file for an editor, and encrypts the edited text. */
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -80,7 +80,7 @@ async function editSecrets(file: string): Promise<string> {
   if ((await versionOf(file)) !== version)
     throw await saveDraftAndBuildError(
       'something else has changed it meanwhile',
-      `Copy from it: ${editCommand} ${quote(draft)}`,
+      `Copy your changes from the draft: ${editCommand} ${quote(draft)}`,
     )
   const warnings: string[] = []
   const values = parseSecrets(text, warning => warnings.push(warning))
@@ -101,7 +101,7 @@ async function chooseEditor(): Promise<string> {
     throw usageError({
       code: 'cannot-ask',
       message: 'There is no terminal for an editor',
-      next: 'Run it on a terminal, or name a program in EDITOR.',
+      next: 'Run it on a terminal, or set EDITOR.',
     })
   return (await findProgram('nano', [])) ? 'nano' : 'vi'
 }
@@ -109,7 +109,7 @@ async function chooseEditor(): Promise<string> {
 /** Creates a missing key. That happens only for a new file, because a new key cannot decrypt an existing one. */
 async function prepareNew(file: string): Promise<void> {
   if (!file.endsWith('.age'))
-    throw usageError({ message: `There is no file ${file}`, next: 'The name of a new one must end in .age.' })
+    throw usageError({ message: `There is no file ${file}`, next: 'The name of a new file must end in .age.' })
   await mkdir(dirname(file), { recursive: true }).catch(error => Promise.reject(fileUnwritable(file, error)))
   if (process.env.ANDAMIO_AGE_KEY || existsSync(ageKeyFile())) return
   await createKey(ageKeyFile())
@@ -133,14 +133,14 @@ async function recipientsOf(file: string): Promise<readonly string[]> {
   for (const [index, line] of listed.entries())
     if (isEntry(line) && !isRecipient(line))
       throw usageError({
-        message: 'This line is not a public key of age',
+        message: 'This line is not an age public key',
         place: `${list}:${index + 1}`,
         next: 'Write one key on each line; it begins with age1.',
       })
   return [...new Set([...(await ownRecipients()), ...listed.filter(isEntry)])]
 }
 
-/** Adds the user's own keys to the list, or the next colleague who saves the file would shut them out. */
+/** Adds the user's own keys to the list, or the next colleague who saves the file would lock the user out. */
 async function appendRecipients(file: string, recipients: readonly string[]): Promise<void> {
   const list = recipientsFile(file)
   if (!existsSync(list)) return
@@ -184,9 +184,9 @@ async function assertNoOtherRecipients(file: string): Promise<void> {
   if (others > 0)
     throw usageError({
       code: 'secrets-not-saved',
-      message: `${file} is also encrypted for ${counted(others, 'other key')}, which an edit would shut out`,
+      message: `${file} is also encrypted for ${counted(others, 'other key')}, which would lose access after an edit`,
       place: file,
-      next: `List the public keys that shall open it in ${recipientsFile(file)}, one on each line.`,
+      next: `List the public keys of all recipients in ${recipientsFile(file)}, one on each line.`,
     })
 }
 

@@ -122,7 +122,7 @@ function parseVariable(text: string, role: AnyRole): readonly [string, unknown] 
     })
   const warn = (warning: string) => process.stderr.write(`${warning}\n`)
   const read = readValue({ role: role.name, name, text: value }, role.vars[name], warn)
-  // The inventory of a test is in another folder.
+  // Secret paths must be absolute, because the test's inventory is in another folder.
   return [name, replaceSecrets(read, secret => ({ secret: `${resolve(secret.file)}#${secret.name}` }))]
 }
 
@@ -194,7 +194,7 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
       code: 'role-test-failed',
       message: `The role ${role} has ${counted(problems.length, 'problem')}`,
       cause: problems.join('\n'),
-      next: 'List what a command modifies in its option alters, and keep times and random values out of content.',
+      next: 'List what a command modifies in its `alters` option, and keep times and random values out of content.',
     })
   return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${filterByOutcome(check, 'unknown').length} as unknown; the second run changed nothing${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
 }

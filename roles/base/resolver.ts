@@ -10,7 +10,7 @@ export const resolverFact = defineFact<string | null>("this machine's resolver")
 
 const path = '/etc/resolv.conf'
 const seedTime = seedDate.getTime() / 1000
-/** Copies that containerd has made for pods. Pods with the host's name servers, such as CoreDNS, still read theirs. */
+/** containerd's per-pod copies of resolv.conf. Pods with the host's name servers, such as CoreDNS, read these. */
 const copies = '/var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes'
 
 /** The outdated content; null if the file is current, or has been edited and so belongs to the user. */
@@ -37,7 +37,7 @@ export function resolver(content: string): Resource<Outdated> {
           ? undefined
           : {
               part: 'The resolver of the hosts',
-              state: `is that of another network (${current.state}); this machine now has ${inOneLine(content)}`,
+              state: `belongs to another network (${current.state}); this machine now has ${inOneLine(content)}`,
               isHarmless: true,
             },
     },
@@ -46,7 +46,7 @@ export function resolver(content: string): Resource<Outdated> {
         ? []
         : [{ attribute: 'content', before: current.state, after: inOneLine(content) }],
     async apply(on) {
-      // The host's file comes last, so that an interrupted run repeats all of it. USR1 makes CoreDNS reload.
+      // The host's file comes last, so that an interrupted run repeats every step. USR1 makes CoreDNS reload.
       const script = sh`old=$(grep ^nameserver ${path})
 for copy in ${copies}/*/resolv.conf; do
   if [ "$(grep -s ^nameserver "$copy")" = "$old" ]; then printf %s ${content} >"$copy"; fi

@@ -131,14 +131,14 @@ export function preflight(limits: {
   ]
 }
 
-/** `stat -f` prints type, total blocks, free blocks and the size of a block; `column` is one of the numbers. */
+/** `stat -f` prints type, total blocks, free blocks and the size of a block; `column` selects total or free. */
 function disk(what: string, column: 1 | 2, mebibytes: number, next: string): AnyResource {
   return requirement({
     id: `${what} of /var is at least ${mebibytes} MiB`,
     found: values => {
       const fields = values['/var']?.split(' ') ?? []
       const found = Math.floor((Number(fields[column]) * Number(fields[3])) / 2 ** 20)
-      if (!Number.isInteger(found)) throw new Error(`no size of /var: ${values['/var']}`)
+      if (!Number.isInteger(found)) throw new Error(`cannot parse the size of /var: ${values['/var']}`)
       return found >= mebibytes ? 'enough' : `${found} MiB`
     },
     expect: 'enough',

@@ -20,7 +20,8 @@ import { fileSet } from './file-set.ts'
 const aptFile = '/etc/apt/apt.conf.d/99andamio-proxy'
 
 /**
- * A new local host has inherited this machine's proxy, which must not come back when the inventory's is removed.
+ * Deletes the apt proxy that a local host inherits from this machine, so that it does not apply again when the
+ * inventory's proxy is removed.
  * Containers keep running while containerd restarts.
  */
 const reload = `if [ -e ${aptFile} ] && grep -q 'User Mode Linux' /proc/cpuinfo; then rm -f /etc/apt/apt.conf.d/80-proxy; fi
@@ -50,7 +51,7 @@ export function accessFiles(view: RoleView): readonly FilePart[] {
   return [rootFile(hostEnvironment, environment, '0600'), ...files]
 }
 
-/** Hosts, pods, Services and the lab's registry. */
+/** Destinations that bypass the proxy: hosts, pods, Services and the lab's registry. */
 const labTraffic = 'localhost,127.0.0.1,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,.svc,.cluster.local,.lab.internal'
 
 function proxyVariables(proxy: HostProxy, registry: readonly string[]): readonly string[] {
@@ -77,7 +78,7 @@ const proxyFiles = (proxy: HostProxy, view: RoleView): readonly FilePart[] => [
   ...(proxy.ca ? [rootFile('/usr/local/share/ca-certificates/andamio-proxy.crt', proxy.ca)] : []),
 ]
 
-/** apt's exceptions are single hosts, so a domain is applied to the repositories that the inventory names. */
+/** apt bypasses a proxy only per host, so a `noProxy` domain is expanded to the matching repository hosts. */
 function aptSettings(proxy: HostProxy, view: RoleView): FilePart {
   const { kubernetesUrl, dockerUrl } = upstreamVarsOf(view)
   const repositories = [kubernetesUrl, dockerUrl].map(url => new URL(url).hostname)

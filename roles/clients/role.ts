@@ -29,7 +29,7 @@ export const clientAccessAbsent = (lab: string, { name, access }: AnySystem): re
   ...(access?.revoke(lab) ?? []),
 ]
 
-/** The same for several systems, as one resource: most labs have few of them. */
+/** `clientAccessAbsent` for several systems as one resource, because most systems are not installed in a lab. */
 function combinedAccessAbsent(lab: string, systems: readonly AnySystem[]): Resource<true, undefined> {
   const parts = systems.flatMap(system => clientAccessAbsent(lab, system))
   const remaining = async () => {

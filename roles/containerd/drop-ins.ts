@@ -5,12 +5,12 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import { rootFile } from '../../engine/resources/file-part.ts'
 import { fileSet } from '../base/file-set.ts'
 
-/** The hosts are those of the provider `local`, which are slow and restart every day. */
+/** True for the provider `local`, whose hosts are slow and restart every day. */
 export const localHostsFact = defineFact<boolean>('local hosts')
 
 const units = '/etc/systemd/system'
 
-/** Pods inherit containerd's limit, and since version 2 its unit sets none: they could open only 1,024 files. */
+/** Pods inherit containerd's open-file limit. Since version 2 its unit sets none, which leaves only 1,024. */
 const openFiles = rootFile(`${units}/containerd.service.d/limits.conf`, '[Service]\nLimitNOFILE=1048576\n')
 
 const fastBoot = rootFile(
@@ -38,7 +38,7 @@ TimeoutStopSec=30
 `,
 )
 
-/** Running pods go on while containerd restarts, and keep the limit that they have. */
+/** Pods keep running while containerd restarts, and keep their current open-file limit. */
 const reload = `systemctl daemon-reload
 if systemctl is-active --quiet containerd; then systemctl restart containerd; fi`
 

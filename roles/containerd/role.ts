@@ -43,7 +43,7 @@ export const containerd = defineRole({
   },
   resources: (_, view) => {
     const config = file({ path: configFile, content: containerdConfig(version) })
-    // Docker's package starts with a configuration that disables what the kubelet needs. For `replaces`, see
+    // Docker's package starts with a configuration that disables the CRI plugin. For `replaces`, see
     // debian/control of docker/containerd-packaging.
     const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
     const packages = aptPackages([desired], { starts: ['containerd'] })
@@ -71,7 +71,7 @@ export const containerd = defineRole({
 })
 
 /**
- * Reads dpkg and the file itself, because starting containerd to get its version takes half a second on a small host.
+ * Reads dpkg and config.toml, because starting containerd to get its version takes half a second on a small host.
  * Prints the whole version, `2.3.7`, or its minor.
  */
 function installedScript(exact: boolean): string {
@@ -97,12 +97,12 @@ export function schemaOf(version: string): number {
     code: 'version-unsupported',
     message: `The configuration schema of containerd ${version} is unknown.`,
     cause: `kube/versions.ts knows ${Object.keys(known).join(', ')}.`,
-    next: 'Set one of these, or add the schema that `containerd config default` of that version prints.',
+    next: 'Use one of these versions, or add the schema that `containerd config default` of that version prints.',
   })
 }
 
 /**
- * Configuration file for that version. Schemas 3 and 4 have the same names for what is set here; schema 2 has others.
+ * config.toml for a containerd version. Schemas 3 and 4 use the same keys for our settings; schema 2 differs.
  */
 export function containerdConfig(version: string): Content {
   const schema = schemaOf(version)
@@ -122,7 +122,7 @@ const endpointOf = (name: string, { mirror, login, ca }: PullSettings): Endpoint
 /** Registries in the names of a cluster's own images: `registry.k8s.io`, `ghcr.io`. */
 const upstreamNames = [...new Set(Object.values(images).map(image => image.slice(0, image.indexOf('/'))))].sort()
 
-/** One folder for each registry with another source: the upstream ones, and the lab's own. */
+/** A certs.d folder for each upstream registry, which may be mirrored, and for the lab's own registry. */
 export function registries(view: RoleView): readonly AnyResource[] {
   const source = sourceOf(view)
   const given = readAccess(view).registries

@@ -31,7 +31,7 @@ export const vars = {
 
 export type Vars = Resolved<typeof vars>
 
-/** The key that all Secrets should be stored with; undefined if the API server has no configuration of ours. */
+/** The key that all Secrets should be stored with; undefined if we do not manage an EncryptionConfiguration. */
 export function encryptionKeyOf(
   { encryptSecrets, encryptionKey, apiServerFlags }: Vars,
   view: Pick<RoleView, 'lab'>,

@@ -27,7 +27,7 @@ export const etcdSnapshots = defineRole({
   },
   resources({ keep, schedule }, view) {
     if (!Number.isInteger(keep) || keep < 0) throw new TypeError(`keep is ${keep}, not a number of snapshots`)
-    if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a calendar event of systemd`)
+    if (!/^[\w*:,./~ -]+$/.test(schedule)) throw new TypeError(`${schedule} is not a systemd calendar event`)
     if (keep === 0 || !timerHosts(view).includes(view.host)) return [snapshotTimerAbsent]
     return [
       file({

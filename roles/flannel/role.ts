@@ -35,8 +35,8 @@ export const flannel = defineRole({
 const daemonSet = { apiVersion: 'apps/v1', kind: 'DaemonSet', namespace: 'kube-flannel', name: 'flannel' } as const
 
 /**
- * After a change of the DaemonSet, all its pods are replaced. The plays of the workers expect them to be ready, so they
- * wait for that here, unless a node that is not ready delays it.
+ * After a change of the DaemonSet, all its pods are replaced. The workers' plays expect ready pods, so this waits for
+ * the rollout, unless a node is not ready and would stall it.
  */
 function withRollout(resource: AnyResource): AnyResource {
   if (resource.id !== showRef(daemonSet)) return resource

@@ -26,7 +26,7 @@ export const builderFact = defineFact<BuildInLab>('builder')
 /** Builds and pushes an image for the play on `target`. Returns false if this machine must build it instead. */
 export type BuildInLab = (image: ImageContext, registry: ExternalRegistry, target: string) => Promise<boolean>
 
-/** Where the hosts cannot build, for example because they do not reach Docker Hub, this machine does so if it can. */
+/** Falls back to building on this machine if no host can build, for example because Docker Hub is unreachable. */
 export const buildInLab =
   (run: Run): BuildInLab =>
   async (image, registry, target) => {

@@ -59,7 +59,7 @@ export const buildsInLab = (view: RoleView): boolean =>
 
 const shippedImages = fileURLToPath(new URL('../../images', import.meta.url))
 
-/** The image that nodes pull instead of a build of this one. */
+/** The official image that nodes pull, if there is one, so that this image need not be built. */
 const officialImage = (view: RoleView, { folder }: ImageContext): string | undefined =>
   buildsInLab(view) ? officialImages[relative(shippedImages, folder)] : undefined
 
@@ -71,7 +71,7 @@ export const referenceOf = (view: RoleView, context: ImageContext): string =>
 export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
   selectImageRegistry(view.varsOf(images)) === labImageRegistry ? allImages(view) : []
 
-/** Images to build, wherever they go. */
+/** Images to build, for any registry. */
 export function allImages(view: RoleView): readonly ImageContext[] {
   const platform = platformOf(view)
   const app = selectedApp(view)

@@ -49,7 +49,7 @@ export function kubeletResources(
   ]
 }
 
-/** An existing cluster keeps its version, whatever newer patch upstream offers. */
+/** An existing cluster keeps its version, even if upstream has a newer patch release. */
 export const nodeSettingsOf = (view: RoleView, version: string | undefined): DesiredSettings => ({
   lab: view.lab.name,
   host: view.host,

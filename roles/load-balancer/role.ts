@@ -26,7 +26,7 @@ export function loadBalancerHostOf({ lab }: RoleView): string | undefined {
 
 const folder = '/etc/haproxy'
 const config = `${folder}/haproxy.cfg`
-/** Shows that the lab has installed HAProxy: one that others have installed is not removed. */
+/** Marks HAProxy as installed by the lab. Without this file, HAProxy is never removed. */
 const markerFile = `${folder}/lab`
 
 export const loadBalancer = defineRole({

@@ -15,7 +15,7 @@ export const localStorage = defineRole({
   resources: ({ uid, backup }, view) => {
     const invalid = backup.find(path => !isDataFolder(path))
     if (invalid !== undefined)
-      throw new TypeError(`backup has ${invalid}: name a data folder by its absolute path, without a final slash`)
+      throw new TypeError(`backup has ${invalid}: use the absolute path of a data folder, without a trailing slash`)
     const isFirst = view.lab.hostsOf('workers')[0] === view.host
     const folderOf = (storage: Storage | undefined) => {
       if (storage && 'eachWorker' in storage) return [storage.eachWorker]

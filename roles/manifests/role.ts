@@ -70,7 +70,7 @@ export const manifests = defineRole({
 
 type Images = ReturnType<typeof imagesOfSystem>
 
-/** Saves hashing the sources of images where their names do not matter. */
+/** Placeholder that avoids hashing image sources when the image names do not matter. */
 const withoutImages: Images = { image: () => 'image', replace: object => object }
 
 /** The lab's objects with all mistakes and notes about them. Needs no host: unknown values and images are placeholders. */

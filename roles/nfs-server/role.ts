@@ -70,7 +70,7 @@ const systemFolders = ['/boot', '/dev', '/etc', '/run', '/usr/bin', '/var/lib', 
 const isRiskyExportPath = (path: string): boolean =>
   /^\/(root|home(\/[^/]+)?)(\/\.ssh)?$/.test(path) || systemFolders.some(folder => isWithin(folder, path))
 
-/** The export is closed to all users but its owner, so sshd could no longer read a login's keys in it. */
+/** Only its owner can enter the exported folder, so sshd could no longer read an authorized_keys file inside it. */
 const safeExportPathAssertion = (path: string): Resource<string> =>
   assertion({
     id: `the export ${path} contains neither the login's keys nor the system`,

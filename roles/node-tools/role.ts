@@ -17,7 +17,7 @@ import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { kubernetesImage, sourceOf } from '../../kube/source.ts'
 import { images } from '../../kube/versions.ts'
 
-/** Its files are written once: later edits by the user are kept. */
+/** This role's files are written once: later edits by the user are kept. */
 export const nodeTools = defineRole({
   name: 'node-tools',
   summary: "Installs what work by hand needs: crictl, etcdctl, etcdutl, kubeadm's images and Flannel's manifest.",
@@ -47,7 +47,7 @@ function crictl(view: RoleView): AnyResource {
   return file({ path: '/usr/local/bin/crictl', content, mode: '0755', once: true })
 }
 
-/** Copied from etcd's image, so that they have its version. */
+/** Copied from etcd's image, so that etcdctl and etcdutl match etcd's version. */
 function etcdTools(): readonly AnyResource[] {
   const pulled = imagesPulled('of etcd', [images.etcd])
   const run = sh`folder=$(mktemp -d)

@@ -35,7 +35,7 @@ export const registry = defineRole({
       content: template(here('pull.yml'), { ...settings, port: labRegistry.pullPort }),
     })
     return [
-      // The package starts its own registry on the port that ours pulls from; the first unit below replaces it.
+      // The package starts its own registry on our pull port; the first unit below replaces it.
       aptPackages(['docker-registry'], { starts: ['docker-registry'] }),
       directory({ path: folder, owner: 'docker-registry', mode: '0750' }),
       certificate,

@@ -18,7 +18,7 @@ export const serviceNetwork = defineRole({
     const invalid = except.find(network => !isIPv4(network.replace(/\/([12]?\d|3[0-2])$/, '')))
     if (invalid !== undefined) throw new TypeError(`except has ${invalid}, which is not an IPv4 address or network`)
     const subnet = serviceSubnetOf(view)
-    // A cluster from an earlier release or from a backup may have hosts in its range.
+    // A cluster from an earlier release or from a backup may have host addresses inside its Service subnet.
     const hosts = view.lab
       .hostsOf('all')
       .flatMap(host => view.lab.addressOf(host).value ?? [])
@@ -29,7 +29,7 @@ export const serviceNetwork = defineRole({
   },
 })
 
-/** Prints the range that a node filters, or nothing. */
+/** Prints the Service subnet that a node filters, or nothing. */
 export const filteredSubnetScript = sh`awk '/^ExecStart=/ { print $3 }' /etc/systemd/system/${name}.service 2>/dev/null || :`
 
 const renderUnit = (subnet: string, except: readonly string[]): string => `[Unit]

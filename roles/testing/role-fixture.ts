@@ -59,7 +59,7 @@ export function resourcesOf(role: AnyRole, fixture: LabFixture): readonly AnyRes
   return [...(role.sources?.(vars, view) ?? []), ...flatResources(role.resources(vars, view), role.name)]
 }
 
-/** `kind id` of each, in order. */
+/** `kind id` of each resource, in order. */
 export const names = (resources: readonly AnyResource[]): readonly string[] =>
   resources.map(({ kind, id }) => `${kind} ${id}`)
 
@@ -74,5 +74,5 @@ export function changesOnEmptyHost(resources: readonly AnyResource[], name: stri
 /** Value in reports for a file with this text: its hash. */
 export const contentHash = (text: string): string => sha256(text)
 
-/** The same for a secret text, whose plain hash is never reported. */
+/** Like `contentHash`, for a secret text, whose plain hash is never reported. */
 export const secretContentHash = (text: string): string => secretDigest(sha256(text))

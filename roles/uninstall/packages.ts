@@ -11,6 +11,7 @@ interface LabPackages {
   readonly inUse: string
 }
 
+/** Names of the packages to purge (`leaving`) and of those that remain installed (`staying`). */
 type RemovalPlan = { readonly leaving: readonly string[]; readonly staying: readonly string[] }
 
 /**

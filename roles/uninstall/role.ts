@@ -27,7 +27,7 @@ import { packagesRemoved } from './packages.ts'
 const { manifests, etcdMember } = nodePaths()
 const treeAbsent = (path: string): AnyResource => directoryAbsent(path, { recursive: true })
 
-/** Removes the chains of the kubelet, kube-proxy, Flannel and the CNI plugins, and the rules that lead to them. */
+/** Removes the chains of the kubelet, kube-proxy, Flannel and the CNI plugins, and the rules that jump to them. */
 const removeFirewallRulesScript = String.raw`
 for iptables in iptables ip6tables; do
   command -v $iptables-save >/dev/null || continue

@@ -8,8 +8,9 @@ import { type ImportedVars, importVars, type PlainVars } from './variables.ts'
 
 export interface ConvertedHost {
   readonly name: string
-  /** The name in Ansible's inventory, which may be a range. */
+  /** The name in Ansible's inventory. */
   readonly original: string
+  /** The host pattern as written there, which may be a range. */
   readonly writtenAs: string
   /** `file:line:col` in Ansible's inventory. */
   readonly place: string
@@ -21,7 +22,7 @@ export interface ConvertedHost {
   readonly notes: readonly string[]
 }
 
-/** An Ansible inventory in the fields of an andamio inventory, and notes about settings without a field. */
+/** An Ansible inventory converted to andamio's fields, with notes about the settings that have no equivalent. */
 export interface Converted {
   /** Fields with the same value for all hosts. */
   readonly login: Login
@@ -107,7 +108,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
       ...inventory.notes.map(({ place, text }) => `${place}: ${text}`),
       ...omittedHosts,
       ...(sshConfigs.size > 1
-        ? ['ssh -F: the hosts have different files; join them and name that one as static.sshConfig']
+        ? ['ssh -F: the hosts use different config files; merge them and set static.sshConfig to the result']
         : []),
       ...shared.values(),
       ...noteMissingUsers(hosts),
@@ -123,14 +124,14 @@ function noteMissingUsers(hosts: readonly ConvertedHost[]): readonly string[] {
   const which = names.length === hosts.length ? 'all hosts' : formatList(names)
   return names.length === 0
     ? []
-    : [`the login user of ${which}, which Ansible leaves to ssh: here it is root, unless ~/.ssh/config names another`]
+    : [`the login user of ${which}, which Ansible leaves to ssh: andamio uses root, unless ~/.ssh/config sets a User`]
 }
 
 const describeOmitted = ({ omitted }: ImportedVars): readonly string[] =>
   [...omitted].map(([reason, names]) => `${reason}: ${names.join(', ')}`)
 
 /**
- * Returns notes about several hosts, each once for all of them: otherwise a large inventory would consist mostly of
+ * Merges each note that several hosts share into one note: otherwise a large inventory would consist mostly of
  * comments.
  */
 function sharedNotes(hosts: readonly ConvertedHost[]): ReadonlyMap<string, string> {
@@ -182,7 +183,7 @@ function groupsOf(inventory: AnsibleInventory, host: string): readonly AnsibleGr
 
 /**
  * Returns a host's variables with Ansible's precedence: from the inventory, then from `group_vars`; groups before their
- * children; then its own.
+ * children; then the host's own.
  */
 export function varsOf(inventory: AnsibleInventory, name: string): AnsibleVars {
   const groups = groupsOf(inventory, name)
@@ -224,7 +225,7 @@ interface Named {
   readonly place: string
 }
 
-/** Throws if names differ only by case, which Ansible distinguishes, but neither DNS nor andamio. */
+/** Throws if names differ only by case, because DNS and andamio, unlike Ansible, are case-insensitive. */
 function assertNoCaseCollisions(all: readonly Named[], what: string): void {
   const seen = new Map<string, Named>()
   for (const one of all) {

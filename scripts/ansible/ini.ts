@@ -8,7 +8,7 @@ interface Section {
 
 /**
  * Reads an inventory in Ansible's INI format. Throws at the first line that Ansible would refuse, too. Errors contain
- * the place but not the text, which may be a secret.
+ * the position but not the text, which may be a secret.
  */
 export function readIni(text: string, file: string, into: AnsibleInventory): void {
   /** Groups that are used as children, or get variables, before they are declared, with their place. */
@@ -53,7 +53,7 @@ function sectionOf(line: string, place: string): Section | undefined {
     return undefined
   }
   if (!/^(hosts|vars|children)$/.test(kind))
-    throw ansibleError(place, `[${group}:${kind}] is none of [${group}], [${group}:vars], [${group}:children]`)
+    throw ansibleError(place, `[${group}:${kind}] must be [${group}], [${group}:vars] or [${group}:children]`)
   return { group, kind }
 }
 

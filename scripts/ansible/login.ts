@@ -37,7 +37,7 @@ export interface HostContext {
   readonly path: (path: string, base?: string) => string
 }
 
-/** If two variables set one field, the first counts, as for Ansible (`plugins/connection/ssh.py`). */
+/** If two variables set one field, the first wins, as in Ansible (`plugins/connection/ssh.py`). */
 const variableNames = {
   address: ['ansible_ssh_host', 'ansible_host'],
   port: ['ansible_ssh_port', 'ansible_port'],
@@ -61,7 +61,7 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ParsedLogin 
     const value = found?.value
     if (value === undefined || value === null || value === '' || typeof value === 'object') return undefined
     const filled = expandTemplate(String(value), vars, context)
-    if (filled === undefined) notes.push(`${name}: only Ansible can fill in its template`)
+    if (filled === undefined) notes.push(`${name}: only Ansible can render its template`)
     return filled
   }
   const first = (field: keyof typeof variableNames) => {
@@ -156,7 +156,7 @@ function readArguments(name: string, text: string | undefined, into: Arguments):
   if (words.length === 0) into.notes.push(`${name}: its quotes do not match`)
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
     const letters = /^-(.+)$/s.exec(word)?.[1] ?? ''
-    if (letters === '') into.notes.push(`${name}: a word that is not an option of ssh`)
+    if (letters === '') into.notes.push(`${name}: an argument is not an ssh option`)
     for (const [at, letter] of [...letters].entries()) {
       if (withArgument.test(letter)) {
         takeOption(name, letter, letters.slice(at + 1) || (words.shift() ?? ''), into)
@@ -186,7 +186,7 @@ function readOption(name: string, option: string, { login, notes, path }: Argume
     const command = value.replace(/^(["'])(.*)\1$/s, '$2')
     const proxy = command === 'none' ? { jump: command, keys: [] } : readProxyCommand(splitWords(command, false) ?? [])
     if (proxy === undefined)
-      notes.push(`${name}: ProxyCommand: commands are not supported here; set the jump hosts as jump`)
+      notes.push(`${name}: ProxyCommand: commands are not supported here; list the jump hosts under jump`)
     else takeJump(name, proxy.jump, login, notes)
     if (proxy?.port !== undefined) login.port = proxy.port
     for (const key of proxy?.keys ?? [])
@@ -214,7 +214,7 @@ function takeJump(name: string, text: string, login: Login, notes: string[]): vo
 
 function noteUnconverted(name: string, value: Json, notes: string[]): void {
   if (/^ansible_(become|sudo|su)_pass/.test(name))
-    notes.push(`${name}: set \`sudoPassword: ask\`, or name a secret there, as in secrets.age#sudo`)
+    notes.push(`${name}: set \`sudoPassword: ask\`, or set it to a secret, such as secrets.age#sudo`)
   else if (/passw|_pass$/.test(name)) notes.push(`${name}: hosts must accept a key`)
   else if (/^ansible_(become|sudo)$/.test(name) && !truthy.test(String(value)))
     notes.push(`${name}: the login user always becomes root`)

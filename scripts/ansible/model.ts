@@ -8,7 +8,7 @@ interface AnsibleVar {
   readonly value: Json
   readonly place: string
   readonly vaulted?: true
-  /** Folder to which a path in it is relative, if it is not the one in which Ansible is run. */
+  /** Base folder for a relative path in the value. Default: the folder in which Ansible is run. */
   readonly base?: string
 }
 export type AnsibleVars = Map<string, AnsibleVar>
@@ -43,7 +43,7 @@ const MAX_MENTIONS = 100 * MAX_STATIC_HOSTS
 /** Aborts the import. After other errors, the file is tried in another format, or skipped. */
 export class InventoryTooLargeError extends AndamioError {
   constructor(place: string, message: string) {
-    super(ansibleError(place, message, 'Import a part of the hosts at a time.').failure, exitCode.usage)
+    super(ansibleError(place, message, 'Import the hosts in smaller batches.').failure, exitCode.usage)
   }
 }
 
@@ -147,7 +147,7 @@ export function hostsOf(pattern: string, place: string): { readonly names: reado
   const { name, port } = withoutPort(pattern)
   if (/:$/.test(pattern) && !isIPv6(pattern))
     throw ansibleError(place, 'the name of a host ends in a colon: the port is missing')
-  if (name === '---') throw ansibleError(place, '--- begins YAML: name the file .yaml')
+  if (name === '---') throw ansibleError(place, '--- begins YAML: give the file the extension .yaml')
   if (isIPv6(name)) return { names: [name], ...(port === undefined ? {} : { port }) }
   const names = expandRange(name.replace(/\[:/g, '[0:'))
   if (typeof names === 'string') throw ansibleError(place, names)

@@ -20,7 +20,7 @@ const MAX_BYTES = 4 * 1024 * 1024
 /**
  * Reads Ansible inventories in this order into one: files in INI or YAML, folders of them, and the `group_vars` and
  * `host_vars` beside them. In a folder, a file that is not an inventory is skipped and listed, as Ansible does; a file
- * that is given itself must be one. Throws `ansible-inventory-invalid` (exit 64).
+ * that is passed directly must be an inventory. Throws `ansible-inventory-invalid` (exit 64).
  */
 export function readAnsible(paths: readonly string[]): AnsibleInventory {
   let into = new AnsibleInventory()
@@ -67,13 +67,13 @@ const structure = /^\s*\[[^\]\n]+\]|^\s*[^\s#;=]+[ \t]+[\w.-]+=|\b(hosts|childre
 function readInventory(file: string, before: AnsibleInventory, inFolder = false): AnsibleInventory {
   const text = textOf(file)
   const exportAdvice = `Have Ansible read it: ansible-inventory -i ${file} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`
-  if (text.startsWith('#!')) throw ansibleError(`${file}:1:1`, 'this is a program that prints hosts', exportAdvice)
+  if (text.startsWith('#!')) throw ansibleError(`${file}:1:1`, 'this is a dynamic inventory script', exportAdvice)
   if (text.includes('\0')) throw ansibleError(file, 'this is not a text file', exportAdvice)
   if (extname(file) === '.toml')
     throw ansibleError(`${file}:1:1`, 'inventories in TOML are not supported here', exportAdvice)
   if (isVault(text)) throw ansibleError(`${file}:1:1`, 'this is encrypted', `Open it first: ansible-vault view ${file}`)
   if (inFolder && /^\s*[^\s#;]/m.test(text) && !structure.test(text))
-    throw ansibleError(file, 'it has neither groups nor variables; if it lists hosts, name the file itself')
+    throw ansibleError(file, 'it has neither groups nor variables; if it lists hosts, pass the file directly')
 
   const hasYamlExtension = yamlExtensions.includes(extname(file))
   const formats = hasYamlExtension ? [readYaml, readIni] : inFolder ? [readIni] : [readIni, readYaml]

@@ -5,8 +5,8 @@ import { decodeTextFile, displayPath } from '../../engine/inventory/text-file.ts
 import type { AnsibleVars } from './model.ts'
 
 /**
- * Ansible's settings for logins (`plugins/connection/ssh.py`, `config/base.yml`), and the variable that each is the
- * default of.
+ * Ansible's settings for logins (`plugins/connection/ssh.py`, `config/base.yml`), each with the inventory variable
+ * that overrides it.
  */
 const loginSettings = [
   { variable: 'ansible_user', env: 'ANSIBLE_REMOTE_USER', section: 'defaults', key: 'remote_user' },
@@ -48,8 +48,8 @@ interface Environment {
 }
 
 /**
- * Reads login settings from outside the inventory: environment variables, then `ansible.cfg`. Ansible reads the one in
- * the folder in which it is run, mostly the project's. The import may run elsewhere, so the folders from the inventory
+ * Reads login settings from outside the inventory: environment variables, then `ansible.cfg`. Ansible reads the file in
+ * the folder in which it is run, usually the project's. The import may run elsewhere, so the folders from the inventory
  * upwards are searched as well.
  */
 export function readSettings(inventories: readonly string[], { cwd, env }: Environment): AnsibleSettings {

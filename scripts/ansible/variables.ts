@@ -14,7 +14,7 @@ export interface ImportedVars {
   readonly omitted: ReadonlyMap<string, readonly string[]>
 }
 
-/** Later layers override earlier ones. `used` are those that became login settings. */
+/** Later layers override earlier ones. `used` names the variables that became login settings. */
 export function importVars(layers: readonly AnsibleVars[], used: ReadonlySet<string>): ImportedVars {
   const vars: [string, Json][] = []
   const omitted = new Map<string, string[]>()

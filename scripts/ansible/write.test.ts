@@ -79,9 +79,9 @@ it('converts no secrets, and lists what it leaves out', () => {
   )
   for (const note of [
     'ansible_password: hosts must accept a key',
-    'ansible_become_pass: set `sudoPassword: ask`, or name a secret there, as in secrets.age#sudo',
+    'ansible_become_pass: set `sudoPassword: ask`, or set it to a secret, such as secrets.age#sudo',
     'variables that may be secret, for `andamio secrets edit`: token',
-    'ansible_user: only Ansible can fill in its template',
+    'ansible_user: only Ansible can render its template',
     'ansible_port: it is encrypted',
     'ansible_port: 70000 is not a port',
     'ansible_become_user: the login user always becomes root, with sudo',
@@ -207,7 +207,7 @@ it.each([
   [
     'hosts.py',
     '#!/usr/bin/env python3\n',
-    'hosts.py:1:1 this is a program that prints hosts (Have Ansible read it: ansible-inventory -i',
+    'hosts.py:1:1 this is a dynamic inventory script (Have Ansible read it: ansible-inventory -i',
   ],
   [
     'vault.yml',
@@ -215,7 +215,7 @@ it.each([
     'vault.yml:1:1 this is encrypted (Open it first: ansible-vault view',
   ],
   ['vars.ini', '[gone:vars]\na=1\n', 'vars.ini:1:1 [gone:vars]: the group gone is not declared'],
-  ['kind.ini', '[a:hots]\n', 'kind.ini:1:1 [a:hots] is none of [a], [a:vars], [a:children]'],
+  ['kind.ini', '[a:hots]\n', 'kind.ini:1:1 [a:hots] must be [a], [a:vars] or [a:children]'],
   ['head.ini', '[a b]\n', 'head.ini:1:1 [a b] is not a section: expected [group], [group:vars] or [group:children]'],
   ['word.ini', 'h a\n', 'word.ini:1:1 expected name=value after the name of the host'],
   ['quote.ini', "h a='b\n", 'quote.ini:1:1 a quote is not closed'],

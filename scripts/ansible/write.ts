@@ -35,7 +35,7 @@ export function write(converted: Converted, options: WriteOptions): string {
     parse(text)
     return text
   } catch (error) {
-    // The hosts are worth having even if their variables are too many or too deep.
+    // Import the hosts without variables if the variables are too many or too deeply nested.
     const text = textOf(withoutVars(converted, problemsOf(error)[0]?.message), options)
     try {
       parse(text)
@@ -63,7 +63,7 @@ const withoutVars = (converted: Converted, problem: string | undefined): Convert
   vars: {},
   hosts: converted.hosts.map(host => ({ ...host, vars: {} })),
   groups: converted.groups.map(group => ({ ...group, vars: {} })),
-  notes: [...converted.notes, `all your variables, with which this inventory would be refused: ${problem}`],
+  notes: [...converted.notes, `all your variables, because they would make this inventory invalid: ${problem}`],
 })
 
 function conversionError(
@@ -97,7 +97,7 @@ function textOf(converted: Converted, { lab, from, settingsFrom = [] }: WriteOpt
     ? [`static: ${flow(settings)} # how to log in to all of them`]
     : []
   return [
-    comment(`Made from ${from.join(', ')}, an inventory of Ansible's.`),
+    comment(`Made from ${from.join(', ')}, an Ansible inventory.`),
     ...settingsFrom.map(source => comment(`Login settings were also read from ${source}.`)),
     ...notes.map(note => comment(`Not carried over: ${note}`)),
     ...([converted, ...hosts, ...groups].some(({ vars }) => hasAny(vars))

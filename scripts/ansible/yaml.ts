@@ -12,7 +12,7 @@ import {
 import type { Json } from '../../engine/report/events.ts'
 import { type AnsibleInventory, type AnsibleVars, ansibleError, hostsOf } from './model.ts'
 
-/** Reads an inventory in Ansible's YAML format, or the output of a program or of `ansible-inventory --list`. */
+/** Reads an Ansible YAML inventory, or the output of an inventory script or of `ansible-inventory --list`. */
 export function readYaml(text: string, file: string, into: AnsibleInventory): void {
   const yaml = new AnsibleYaml(file, text)
   const groups = yaml.entries(yaml.root, 'groups, each as `name: { hosts: ... }`')
@@ -25,7 +25,7 @@ export function readYaml(text: string, file: string, into: AnsibleInventory): vo
       `Have Ansible read it: ansible-inventory -i ${file} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`,
     )
   }
-  if (groups.length === 0 || isScalar(yaml.root)) throw ansibleError(`${file}:1:1`, 'there is no group in it')
+  if (groups.length === 0 || isScalar(yaml.root)) throw ansibleError(`${file}:1:1`, 'the file has no groups')
   const listed = groups.some(({ name }) => name === '_meta')
   for (const group of groups) {
     if (listed) readListed(yaml, group, into)
@@ -73,7 +73,7 @@ function assertStringName({ place, type }: Entry, what: string): void {
     throw ansibleError(place, `YAML reads the name of this ${what} as ${type}`, 'Put the name in quotes there.')
 }
 
-/** Reads a group from a program's output: names in lists, and the variables of all hosts under `_meta`. */
+/** Reads a group from an inventory script's output: names in lists, and the variables of all hosts under `_meta`. */
 function readListed(yaml: AnsibleYaml, { name, place, value }: Entry, into: AnsibleInventory): void {
   if (name === '_meta') {
     const vars = yaml.entries(value, '`hostvars`').find(part => part.name === 'hostvars')
@@ -101,7 +101,7 @@ class Vaulted {}
 
 /**
  * Plain text that PyYAML, which Ansible uses, reads as another type (`resolver.py`), each with an example value for its
- * tag of YAML 1.1. `y`, `08` and `01:30` are text there.
+ * tag of YAML 1.1. `y`, `08` and `01:30` are strings in PyYAML.
  */
 const pythonTypes: readonly (readonly [string, RegExp])[] = [
   ['yes', /^(?:[Yy]es|YES|[Tt]rue|TRUE|[Oo]n|ON)$/],
@@ -235,7 +235,7 @@ export class AnsibleYaml {
     try {
       return node === null ? null : node.toJS(this.#document, { maxAliasCount: MAX_ALIASES })
     } catch {
-      throw ansibleError(this.placeOf(node), 'its aliases expand to too much, or to nothing')
+      throw ansibleError(this.placeOf(node), 'its aliases are undefined, or expand to too many values')
     }
   }
 

@@ -45,7 +45,7 @@ export const pipeline: Lesson = {
     const pods = `/api/v1/namespaces/${namespace}/pods`
     const requests = [
       ['no credentials', pods, undefined, [401, 403]],
-      ['a false token', pods, 'false', [401]],
+      ['an invalid token', pods, 'false', [401]],
       ['no rights', pods, nobody, [403]],
       ['viewer', pods, viewer, [200]],
       ['/api/v1', '/api/v1', nobody, [200]],
@@ -98,9 +98,9 @@ export const watch: Lesson = {
     })
     const path = `/api/v1/namespaces/${sandbox.namespace}/configmaps?fieldSelector=metadata.name%3Dwatched`
     let version = ''
-    await sandbox.until('the right to watch', async () => {
+    await sandbox.until('permission to watch', async () => {
       const { status, text } = await requestApi(run, path, token)
-      if (status !== 200) return `a list is answered with ${status}`
+      if (status !== 200) return `a list request returned ${status}`
       version = JSON.parse(text).metadata.resourceVersion
       return true
     })
@@ -109,7 +109,7 @@ export const watch: Lesson = {
     )
     let text = ''
     try {
-      expect(stream.statusCode === 200, `the watch is answered with ${stream.statusCode}`)
+      expect(stream.statusCode === 200, `the watch request returned ${stream.statusCode}`)
       await sandbox.create(kinds.configMap, 'watched', { data: { step: '1' } })
       await writer.patch(sandbox.ref(kinds.configMap, 'watched'), { data: { step: '2' } })
       await writer.delete(sandbox.ref(kinds.configMap, 'watched'))
@@ -172,7 +172,7 @@ export const rbac: Check = {
       const reviews = Object.entries(actions).map(async ([action, resourceAttributes]) => {
         const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
         const { status, text } = await requestApi(run, path, token, { spec: { resourceAttributes } })
-        expect(status === 201, `the review for ${account} is answered with ${status}: ${text}`)
+        expect(status === 201, `the access review for ${account} returned ${status}: ${text}`)
         return JSON.parse(text).status.allowed ? [action] : []
       })
       allowed[account] = (await Promise.all(reviews)).flat()

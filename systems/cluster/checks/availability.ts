@@ -101,7 +101,7 @@ async function leaseOf(run: Run, name: string): Promise<LeaseSpec> {
 /** An identity is `HOST_UUID`. */
 const holderOf = ({ holderIdentity = '' }: LeaseSpec): string => holderIdentity.split('_')[0] ?? ''
 
-/** Waits for a renewal, because a Lease also names a holder that has died. */
+/** Waits for a renewal, because a Lease still names its holder after the holder has died. */
 async function untilLeaseRenewed(run: Run, name: string): Promise<LeaseSpec> {
   let lease = await leaseOf(run, name)
   await until(run, `a renewal of the Lease ${name}`, limitSeconds, async () => {
@@ -153,7 +153,7 @@ async function killLeader(run: Run, name: (typeof electedComponents)[number]): P
   })
 }
 
-/** Sequential: both may be on one host, and an interrupted run does not wait for its lock to start a part again. */
+/** Sequential: the leaders may share a host, and an interrupted run does not wait for its lock to restart them. */
 async function killLeaders(run: Run): Promise<string> {
   const summaries: string[] = []
   for (const name of electedComponents) summaries.push(await killLeader(run, name))
@@ -172,7 +172,7 @@ export const stoppedKubelet: Check = {
   title: 'A node without its kubelet becomes NotReady',
   async look(run) {
     const host = hostsOf(run, 'workers').at(-1) ?? ''
-    expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready before`, statusHint)
+    expect((await readyCondition(run, host))?.status === 'True', `${host} is not Ready before the test`, statusHint)
     const experiment = whileStopped(run, [{ host, name: 'kubelet' }], async () => {
       let message: string | undefined
       const seconds = await until(run, `${host} to be NotReady`, limitSeconds, async () => {
@@ -219,7 +219,7 @@ async function loseWorker(sandbox: Sandbox, spare: readonly string[]): Promise<s
   return whileStopped(run, [{ host, name: 'kubelet' }], async () => {
     await (await run.hostWriter(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
     let fewest = replicas
-    const seconds = await sandbox.until(`pods in place of those on ${host}`, async () => {
+    const seconds = await sandbox.until(`replacements for the pods on ${host}`, async () => {
       const ready = (await readyEndpoints(sandbox)).filter(name => !lost.includes(name))
       fewest = Math.min(fewest, ready.length)
       expect(ready.length > 0, `without ${host}, the Service has no endpoint`)
@@ -276,7 +276,10 @@ async function loseQuorum(sandbox: Sandbox, show: () => Promise<void>): Promise<
     return whileStopped(run, decisive, async () => {
       const args = ['-n', sandbox.namespace, 'create', 'configmap', 'with-minority', '--request-timeout=10s']
       const [refusal, created] = await Promise.all([tryEtcdWrite(), runKubectl(run, args).catch(() => undefined)])
-      expect(refusal !== undefined && created === undefined, `${needed - 1} of ${parts.length} members took a write`)
+      expect(
+        refusal !== undefined && created === undefined,
+        `${needed - 1} of ${parts.length} members accepted a write`,
+      )
       const { status } = await requestText('GET', url, { limitMs: 30_000, run })
       expect(status === 200, `without a quorum, a running pod answers with ${status}`)
       await show()

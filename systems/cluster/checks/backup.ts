@@ -26,7 +26,7 @@ import { kinds } from '../../lessons/checks/lesson.ts'
 import { inSandbox } from '../../sandbox.ts'
 import { etcdctl, etcdHosts, firstEtcdHost, keysIn } from './etcd.ts'
 
-/** `output` ends with that of `etcdutl snapshot status`; etcd had `revision` before the snapshot. */
+/** `output` ends with the output of `etcdutl snapshot status`; etcd had `revision` before the snapshot. */
 export function checkSnapshot(output: string, revision: number): string {
   const [, hash, saved, keys, size] = /^([0-9a-f]+), (\d+), (\d+), ([\d.]+ \w+)/m.exec(output) ?? []
   expect(hash !== undefined, `the snapshot has no status: ${output.slice(-200)}`)
@@ -96,7 +96,7 @@ const stagingFolder = `${nodePaths().stateDir}/restore`
 
 /**
  * Starts an etcd on the data in `folder`, and prints its keys below a prefix. It has its own network, ends with its
- * PID namespace, and has another name, so that nothing takes it for the host's member.
+ * PID namespace, and has another process name, so that it is not mistaken for the host's etcd member.
  */
 export const readRestoredScript = (folder: string, prefix: string): string => sh`
 cp "$programs/etcd" ${folder}/rehearsal
@@ -104,7 +104,7 @@ unshare --net --pid --fork sh -ec 'ip link set lo up
 "$1/rehearsal" --data-dir "$1/etcd" --log-level error &
 "$2/etcdctl" --dial-timeout 100s --command-timeout 100s get --prefix --keys-only "$3"' sh ${folder} "$programs" ${prefix}`
 
-/** Uses the folder of `restore`, so it needs the lab's lock. The running cluster is not replaced. */
+/** Shares the staging folder of `andamio restore`, so it needs the lab's lock. The running cluster is not replaced. */
 export const restore: Check = {
   id: 'S4-10',
   title: 'A restored backup has the objects of its time, and no later ones',

@@ -31,7 +31,7 @@ function issuerOf(file: string): string {
   return file.includes('front-proxy') ? 'pki/front-proxy-ca.crt' : 'pki/ca.crt'
 }
 
-/** All hosts must have the same CAs, and the cluster's must be `ca`. */
+/** All hosts must have the same CAs, and the cluster CA must be `ca`. */
 export function checkCertificates(hosts: ReadonlyMap<string, Certificates>, ca: string, now = new Date()): string {
   const all = [...hosts].flatMap(([host, files]) =>
     [...files].map(([file, certificate]) => ({ host, file, certificate })),

@@ -65,7 +65,7 @@ export function checkMembers(hosts: readonly string[], members: readonly EtcdMem
   const leaders = [...new Set(votes)].map(id => members.find(member => member.id === id)?.name)
   const [leader] = leaders
   const isAgreed = votes.length === members.length && leaders.length === 1 && leader !== undefined
-  expect(isAgreed, `${votes.length} members name as their leader: ${leaders.map(name => name ?? 'none')}`, statusHint)
+  expect(isAgreed, `${votes.length} members report as their leader: ${leaders.map(name => name ?? 'none')}`, statusHint)
   return `${describeHealth(members)}, the quorum is ${quorumOf(members.length)}, ${leader} leads`
 }
 
@@ -84,7 +84,7 @@ export const store: Lesson = {
     const key = `/registry/pods/${sandbox.namespace}/stored`
     const listKeys = async () => keysIn(await etcdctl(run, 'get --prefix --keys-only /registry/pods/'))
     expect(!(await listKeys()).includes(key), `${key} exists before its pod`)
-    // The scheduling gate saves a node from starting the pod.
+    // The scheduling gate keeps the pod from starting: only its etcd key is needed.
     await sandbox.createPod('stored', { schedulingGates: [{ name: 'andamio.dev/verify' }] })
     const keys = await listKeys()
     expect(keys.includes(key), `no ${key} among ${counted(keys.length, 'key')}`)
@@ -116,7 +116,7 @@ export function checkTopology(
     const isRight = String(servers.split(',').sort()) === String(urls.toSorted())
     expect(isRight, `the API server of ${host} uses ${servers || 'no etcd'}, not ${urls}`, 'Run up.')
     const certificate = flag('etcd-certfile')
-    expect(certificate === `${pki}/apiserver-etcd-client.crt`, `${host} shows etcd ${certificate || 'no certificate'}`)
+    expect(certificate === `${pki}/apiserver-etcd-client.crt`, `${host} sends etcd ${certificate || 'no certificate'}`)
     const unused = endpoints.filter(address => !peers.includes(`${address}:${clientPort}`))
     expect(unused.length === 0, `the API server of ${host} has no connection to ${unused.join(', ')}`, statusHint)
   }
@@ -147,14 +147,14 @@ export const topology: Check = {
   },
 }
 
-/** Both are outputs of `etcdctl get --write-out fields`, for objects that contain `text`. */
+/** `secret` and `configMap` are outputs of `etcdctl get --write-out fields`, for objects that contain `text`. */
 export function checkEncryption(text: string, secret: string, configMap: string): string {
   expect(configMap.includes(text), 'the text of a ConfigMap is not found in etcd, so its absence would prove nothing')
   const advice = 'Set vars: { control-plane: { encryptSecrets: true } }, then run up.'
   expect(!secret.includes(text), 'etcd has a new Secret in plain text', advice)
   const [, prefix] = /^"Value" : "(k8s:enc:\w+:v\d:[^:]+):/m.exec(secret) ?? []
   expect(prefix !== undefined, 'etcd has no encrypted value for a new Secret')
-  return `a Secret is stored as ${prefix}:..., a ConfigMap with the same text in plain`
+  return `a Secret is stored as ${prefix}:..., a ConfigMap with the same text in plain text`
 }
 
 export const encryption = (run: Run): Lesson => ({

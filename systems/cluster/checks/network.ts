@@ -15,7 +15,7 @@ import { inSandbox, type Sandbox } from '../../sandbox.ts'
 import { statusHint } from './etcd.ts'
 import { ensureClientPod, ensureWeb, getFromClient, nameOf, port, readInPod, replicas, startPod } from './web.ts'
 
-/** The Service `kubernetes` has the first address of the lab's range, which is at least a /24. */
+/** The Service `kubernetes` has the first address of the Service subnet, which is at least a /24. */
 export async function readServiceAddresses(reader: Pick<ClusterReader, 'get'>): Promise<{ api: string; dns: string }> {
   const service = await reader.get<Service>({ ...kinds.service, namespace: 'default', name: 'kubernetes' })
   const api = service?.spec.clusterIP
@@ -29,7 +29,7 @@ export const serviceLoadBalancing: Lesson = {
   async look(sandbox) {
     const { pods, clusterIP } = await ensureWeb(sandbox)
     let counts: readonly number[] = []
-    await sandbox.until('answers of all pods', async () => {
+    await sandbox.until('responses from all pods', async () => {
       const responses = await getFromClient(sandbox, Array(30).fill(`http://${clusterIP}:${port}`))
       counts = pods.map(pod => responses.filter(response => response === nameOf(pod)).length)
       return counts.includes(0) ? `its pods answered ${counts.join(', ')} requests` : true
@@ -64,7 +64,7 @@ export const podNetwork: Lesson = {
       const backend = await startPod(sandbox, 'backend', hasOtherNode ? { affinity } : {})
       const urls = [backend.status.podIP, 'backend'].map(host => `http://${host}:${port}/peer`)
       let sources: readonly string[] = []
-      await sandbox.until('answers of backend', async () => {
+      await sandbox.until('responses from backend', async () => {
         sources = await getFromClient(sandbox, urls)
         return true
       })
@@ -103,7 +103,7 @@ async function lookUp(sandbox: Sandbox, expected: Readonly<Record<string, string
   return findWrongLookups(expected, await sandbox.exec('client', 'lookup', ...Object.keys(expected))).join('; ') || true
 }
 
-/** A name that ends with a dot is not tried in other domains, so no query leaves the cluster. */
+/** A name that ends with a dot is not tried in the search domains, so no query leaves the cluster. */
 const apiName = 'kubernetes.default.svc.cluster.local.'
 
 export const dns: Lesson = {
@@ -137,7 +137,7 @@ export const lostDnsReplica: Check = {
       await sandbox.until('a first answer', () => lookUp(sandbox, expected))
       await sandbox.writer.delete(refOf(pods[0]))
       let lookups = 0
-      const seconds = await sandbox.until('its successor', async () => {
+      const seconds = await sandbox.until('a replacement CoreDNS pod', async () => {
         const isGone = !(await sandbox.writer.get(refOf(pods[0])))
         const failure = await lookUp(sandbox, expected)
         expect(failure === true, `after ${counted(lookups++, 'good lookup')}: ${failure}`)
@@ -182,7 +182,7 @@ export const cni: Lesson = {
     ]
     const subnets = checkSubnets(nodes, flannel, [from, ...pods])
     const urls = pods.map(({ status }) => `http://${status.podIP}:${port}`)
-    await sandbox.until('answers of all pods', async () => {
+    await sandbox.until('responses from all pods', async () => {
       const responses = await getFromClient(sandbox, urls)
       return String(responses) === String(pods.map(nameOf)) ? true : `${urls.join(', ')} answer ${responses.join(', ')}`
     })
