@@ -2,12 +2,12 @@ import { defineConfig } from 'vitest/config'
 
 export const testedFolders = 'engine kube lab mirror providers roles systems playbooks scripts images bench'.split(' ')
 
-// Unit and integration tests only: `*.test.ts` beside what they test. End-to-end proofs live in test/ and are run by
-// `npm run e2e -- NAME`, for they boot hosts and take minutes.
+// Unit and integration tests only: `*.test.ts` beside what they test. End-to-end tests live in test/ and are run by
+// `npm run e2e -- NAME`, because they boot hosts and take minutes.
 export default defineConfig({
   test: {
     include: testedFolders.map(folder => `${folder}/**/*.test.ts`),
-    // For what hangs. A machine that is busy with labs starts a program in ten times the time that it takes alone.
+    // Only meant to catch hangs: on a machine that is busy with labs, programs take ten times as long to start.
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
@@ -17,7 +17,7 @@ export default defineConfig({
     server: { deps: { external: [/\?plays$/] } },
     runner: 'engine/testing/runner.ts',
     setupFiles: ['vitest.setup.ts', 'engine/testing/restore.ts'],
-    // Most of the time a test waits for a program that it has started: more than there are processors keep them busy.
+    // Tests mostly wait for child processes, so it takes more workers than CPUs to keep the CPUs busy.
     maxWorkers: 6,
   },
 })

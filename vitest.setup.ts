@@ -1,7 +1,7 @@
 import { afterAll, expect, vi } from 'vitest'
 
-// Test files share processes, for to start one takes longer than most of them run. So each file gets modules of its
-// own: which secrets were revealed, or what was read once, no other file's tests can see.
+// Test files share processes, because starting a process takes longer than running most files. Resetting the modules
+// keeps module state, such as revealed secrets and cached reads, from leaking between files.
 vi.resetModules()
 
 // No test asks a metadata address for credentials or for defaults, wherever it runs: AWS's client does so by itself.
@@ -26,7 +26,7 @@ process.env.ANDAMIO_NO_REGISTRY_CHECK = '1'
 // this value it starts none (golang.org/x/telemetry, start.go).
 process.env.GO_TELEMETRY_CHILD = '2'
 
-/** What else a process has that one file's tests could leave changed for the next one's. */
+/** Other process state that one test file could leak into the next. */
 const surroundings = () => ({ ...process.env, cwd: process.cwd(), umask: process.umask() })
 
 const before = surroundings()
@@ -34,5 +34,5 @@ const { PATH } = process.env
 afterAll(() => {
   // `needs` has added the folders of the programs that this file declares.
   if (process.env.ANDAMIO_HIDDEN_PATH) process.env.PATH = PATH
-  expect(surroundings(), 'this file leaves its process changed for others').toEqual(before)
+  expect(surroundings(), 'this file did not restore the environment, cwd or umask').toEqual(before)
 })

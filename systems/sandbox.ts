@@ -45,7 +45,7 @@ export function createSharedSandbox(
   return () => (pending ??= begin())
 }
 
-/** A namespace for a check, with pods whose commands are those of images/toolbox. */
+/** A namespace for a check, with pods that run the commands of images/toolbox. */
 export class Sandbox {
   readonly run: Run
   readonly writer: ClusterWriter
@@ -58,7 +58,7 @@ export class Sandbox {
   }
 
   async begin(): Promise<void> {
-    // Kubernetes' own default, which a hardened cluster has changed.
+    // `privileged` is the Kubernetes default, but a hardened cluster enforces a stricter level.
     const labels = { 'pod-security.kubernetes.io/enforce': 'privileged' }
     await this.writer.create({ ...namespaceKind, metadata: { name: this.namespace, labels } })
     const account = this.ref({ apiVersion: 'v1', kind: 'ServiceAccount' }, 'default')
@@ -120,7 +120,7 @@ export class Sandbox {
     return deleteAndWait(this.run, this.ref(podKind, name))
   }
 
-  /** Waits until all pods that have the label run, at least one. */
+  /** Waits until at least one pod has this `app` label and all such pods are ready. */
   async untilReady(app: string): Promise<readonly Pod[]> {
     let found: readonly Pod[] = []
     await this.until(`pods ${app}`, async () => {

@@ -13,14 +13,14 @@ import { replicas } from './checks/web.ts'
 const name = 'demo'
 const namespace = sandboxNamespace(name)
 
-/** Shows and runs a command of etcdctl, whatever its status. */
+/** Shows and runs an etcdctl command, ignoring its exit status. */
 async function showEtcdctl(run: Run, args: string): Promise<void> {
   showCommand(run, `etcdctl ${args}`, firstEtcdHost(run))
   // Lines in braces are the client's own log.
   showOutput(run, await etcdctl(run, `${args} 2>&1 | sed '/^{/d'`))
 }
 
-/** Follows one Deployment through the cluster. With several members or control planes, it then stops some. */
+/** Follows one Deployment through the cluster. Then stops etcd members or control planes, if there are several. */
 export function demo(lab: CheckedLab): readonly Check[] {
   const { run } = lab
   const getSandbox = createSharedSandbox(lab, name)
@@ -38,13 +38,13 @@ export function demo(lab: CheckedLab): readonly Check[] {
   }
   const members = etcdHosts(run).length
   return [
-    scene('S4-02', 'The API server takes a Deployment', async () => {
+    scene('S4-02', 'The API server accepts a Deployment', async () => {
       await getSandbox()
       const create = `create deployment web --replicas ${replicas} --image ${imageOf(run, 'toolbox')}`
       await kubectl(`${create} -v6 -- /toolbox serve 2>&1 | grep -oE 'verb="POST".*|^[a-z].*'`)
       await pods()
     }),
-    scene('S4-06', 'etcd stores it, and what the controllers make of it', async () => {
+    scene('S4-06', 'etcd stores the Deployment, its ReplicaSet and its pods', async () => {
       for (const kind of ['deployments', 'replicasets', 'pods'])
         await showEtcdctl(run, `get --prefix --keys-only /registry/${kind}/${namespace}/`)
       await kubectl(
@@ -52,7 +52,7 @@ export function demo(lab: CheckedLab): readonly Check[] {
       )
     }),
     scene('S4-12', 'The scheduler gives each pod a node', () => events('reason=Scheduled')),
-    scene('S4-16', 'The kubelet has containerd start it', async () => {
+    scene('S4-16', 'The kubelet has containerd start the pod', async () => {
       const found = await pods()
       await events(`reportingComponent=kubelet,involvedObject.name=${found[0]?.metadata.name}`)
       const filter = `'labels."io.kubernetes.pod.namespace"==${namespace}'`

@@ -9,7 +9,7 @@ export default defineSystem({
   use({ installed }, { lab }) {
     if (!installed) return undefined
     const stopsComponents = isHighlyAvailable(lab) || etcdHostsOf(lab).length > 1
-    const outage = stopsComponents ? ' It stops parts of the control plane: the API is away for a minute or more.' : ''
+    const outage = stopsComponents ? ' It stops parts of the control plane: the API is down for a minute or more.' : ''
     return {
       images: ['toolbox'],
       manifests: ['cluster'],

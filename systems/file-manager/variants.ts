@@ -14,7 +14,7 @@ export interface Variant {
   readonly shared?: true
 }
 
-/** Folder in the storage host's export with the servers' files; the volume's claim covers all of it. */
+/** Folder in the storage host's export with the servers' files; the volume's claim covers the whole export. */
 export const sharedFolder = 'FileManagerDir'
 /** Folder on the node that stores the files of a pinned variant. */
 export const localFolder = '/srv/file-manager'

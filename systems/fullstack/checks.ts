@@ -35,7 +35,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   },
   {
     id: 'S5-F3',
-    title: 'The second read comes from the cache, and an emptied cache changes no answer',
+    title: 'The second read comes from the cache, and flushing the cache does not change the result',
     look: run =>
       withEntry(run, async ({ text }) => {
         const first = await read(run, text)
@@ -65,7 +65,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
           /dial tcp [\d.]+:5432: i\/o timeout/.test(summary),
           `Expected a timeout in ${sandbox.namespace}, got: ${summary}`,
         )
-        return withEntry(run, async () => `the API writes to it; from a pod in ${sandbox.namespace}: ${summary}`)
+        return withEntry(run, async () => `the API can write; from a pod in ${sandbox.namespace}: ${summary}`)
       }),
   },
   {
@@ -85,7 +85,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     title: 'Requests are spread over the replicas',
     async look(run) {
       const responseCounts = new Map<string, number>()
-      await until(run, 'answers of all replicas', 120, async () => {
+      await until(run, 'responses from all replicas', 120, async () => {
         for (let count = 0; count < 10; count++) {
           const { servedBy } = await read(run, '')
           responseCounts.set(servedBy, (responseCounts.get(servedBy) ?? 0) + 1)
@@ -201,7 +201,7 @@ async function checkPasswordHidden(run: Run): Promise<string> {
     for (const { name } of pod.status.containerStatuses ?? [])
       places.set(`log of ${pod.metadata.name}`, await reader.logs(namespace, pod.metadata.name, name, 10_000))
   const found = [...places].filter(([, text]) => forms.some(form => text.includes(form))).map(([place]) => place)
-  expect(found.length === 0, `it is in ${found.join(', ')}`)
+  expect(found.length === 0, `the password appears in ${found.join(', ')}`)
   return `not in ${places.size} objects and logs of the namespace ${namespace}`
 }
 

@@ -42,7 +42,7 @@ export const checks = (): readonly Check[] => [
 
 /**
  * Lets Flux follow a new repository with these manifests for a namespace. `push` runs a script in a clone, and pushes its
- * commits. Afterwards the repository is deleted with all that it describes.
+ * commits. Afterwards the repository is deleted, along with the objects that Flux applied from it.
  */
 export async function withRepository<T>(
   run: Run,

@@ -10,7 +10,7 @@ import fullstack from '../fullstack/system.ts'
 const release = 'verify'
 const waitFlags = ['--wait', '--timeout', '4m']
 
-/** Output of a command of Helm in its pod; the check fails if the command does. */
+/** Output of a Helm command run in the Helm pod; the check fails if the command does. */
 export const helm = (run: Run, ...args: readonly string[]): Promise<string> =>
   runKubectl(run, ['exec', 'deploy/helm', '--', 'helm', ...args], 300)
 
@@ -49,7 +49,7 @@ const secondStack: Check = {
       const { entries } = JSON.parse(await runKubectl(run, ['get', '--raw', address])) as { entries: readonly object[] }
       const replicas = async () => `${(await deploymentIn(run, 'fullstack')).spec.replicas} replicas`
       const history = await upgradeAndRollBack(run, 'fullstack-app', 'fullstack', ['replicas=2'], replicas)
-      return `it reads ${entries.length} entries of the same database; ${history}`
+      return `the second release reads ${entries.length} entries from the same database; ${history}`
     }),
 }
 

@@ -58,7 +58,7 @@ export function describeAccess(view: RoleView, node?: string): string {
   // Lines that `up` wrote have the hosts' own addresses.
   const missing = forwarded && address !== loopback ? names : findNamesNotInHostsFile(names)
   const pages =
-    secure.length === 0 ? 'an Ingress object for a name' : secure.map(name => `https://${name}${port}`).join(', ')
+    secure.length === 0 ? 'the hostname of an Ingress' : secure.map(name => `https://${name}${port}`).join(', ')
   return [
     `${pages}, in a browser that trusts ${caFile(labKey(view.lab))} (docs/systems/platform.md)`,
     ...(missing.length === 0

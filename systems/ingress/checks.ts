@@ -30,7 +30,7 @@ export const checks = (): readonly Check[] => [
         )
         return `${worker} ${plain.statusCode}`
       })
-      return `${(await Promise.all(seen)).join(', ')} ${hasWildcardRoute ? 'on HTTP, where a route takes any name' : 'to HTTPS'}`
+      return `${(await Promise.all(seen)).join(', ')} ${hasWildcardRoute ? 'on HTTP, which has a wildcard route' : 'to HTTPS'}`
     },
   },
 ]

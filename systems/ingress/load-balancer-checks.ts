@@ -107,7 +107,7 @@ async function addressOf(run: Run, host: string): Promise<string> {
   const server = run.ports.addressOf(balancer)
   expect(server !== undefined, `${balancer} is not running`)
   const [address = ''] = await resolveAt(run.ports, server, host).catch((error: Error) => {
-    expect(false, `${server} does not know ${host}: ${error.message}`)
+    expect(false, `${server} cannot resolve ${host}: ${error.message}`)
     return []
   })
   return address
@@ -137,9 +137,9 @@ export async function checkNodeFailover(
   try {
     const load = await underLoad(run, site, async () => {
       await stopHost(run, victim)
-      await sandbox.until(`${victim} to count as lost`, async () => {
+      await sandbox.until(`${victim} to become NotReady`, async () => {
         const node = (await sandbox.writer.get({ apiVersion: 'v1', kind: 'Node', name: victim })) as Node | undefined
-        return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it counts as ready' : true
+        return conditionOf(node?.status.conditions, 'Ready')?.status === 'True' ? 'it is still Ready' : true
       })
     })
     const summary = `${victim} powered off: ${describeLoad(load)}`

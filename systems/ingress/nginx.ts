@@ -28,6 +28,6 @@ export function warnOfMissingAuthSecret({ metadata }: AnyObject, objects: readon
   const name = metadata.annotations?.['nginx.ingress.kubernetes.io/auth-secret']?.split('/').at(-1)
   if (!name || objects.some(object => object.kind === 'Secret' && object.metadata.name === name)) return []
   return [
-    `Ingress ${metadata.name} is open to everyone while its Secret ${name} is missing, and no app has it. Add it to the app's \`secrets\``,
+    `Ingress ${metadata.name} is open to everyone while its Secret ${name} is missing, and no app declares it. Add it to the app's \`secrets\``,
   ]
 }

@@ -34,7 +34,7 @@ export default defineSystem({
         // A Gateway's listeners must have Traefik's own ports.
         podPorts: hasGatewayApi ? { http: 80, https: 443 } : { http: 8000, https: 8443 },
         nginxClass: dependents.some(hasNginxIngress) ? nginxClass : '',
-        // The system load-balancers gives it an address of its own.
+        // The system load-balancers gives Traefik's Service an external IP.
         type: view.requiredBy.includes('load-balancers') ? 'LoadBalancer' : 'NodePort',
       },
       credentials: { certificate: [`*.${domain}`, domain], tokens: [] },
@@ -57,7 +57,7 @@ export default defineSystem({
 export const servesGatewayApi = (view: RoleView): boolean =>
   systemsOf(view).some(({ system, use }) => system.name === 'ingress' && use.data?.hasGatewayApi)
 
-/** The apps and systems that require this one. Traefik gets only the providers and rights that they need. */
+/** The apps and systems that require ingress. Traefik gets only the providers and RBAC rules that they need. */
 const listDependents = (view: SystemView): readonly Use[] =>
   (view.lab.fact(systemsFact).value ?? [])
     .filter(({ name }) => view.requiredBy.includes(name))
@@ -81,8 +81,8 @@ const invalidDomainError = (domain: string) =>
     code: 'ingress-domain',
     message: `${JSON.stringify(domain)} is not a domain`,
     place: 'vars: { ingress: { domain } }',
-    cause: 'It consists of lower-case letters, digits, dashes and dots, without `*` and `https://`.',
-    next: 'Use a domain that the internet does not have, such as lab.test.',
+    cause: 'A domain consists of lower-case letters, digits, dashes and dots, without `*` and `https://`.',
+    next: 'Use a domain that does not exist in public DNS, such as lab.test.',
   })
 
 const isNodePort = (port: number): boolean => Number.isInteger(port) && port >= 30000 && port <= 32767
@@ -92,5 +92,5 @@ const invalidPortError = ({ http, https }: ReturnType<typeof nodePorts>) =>
     code: 'ingress-port',
     message: `${http} cannot be the NodePort for HTTP`,
     place: 'vars: { ingress: { nodePort } }',
-    next: `Use one from 30000 to 32767; HTTPS has ${https}.`,
+    next: `Use a port from 30000 to 32767; HTTPS already uses ${https}.`,
   })

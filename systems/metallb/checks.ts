@@ -39,7 +39,7 @@ async function untilAnnounced(run: Run): Promise<{ readonly address: string; rea
     if (!given?.ip) return 'the Service ingress/ingress has no external address'
     const list = await reader.list<Announcement>({ apiVersion: 'metallb.io/v1beta1', kind: 'ServiceL2Status' })
     const node = list.find(({ status }) => status?.serviceName === 'ingress')?.status?.node
-    if (!node) return `no node answers for ${given.ip}`
+    if (!node) return `no node announces ${given.ip}`
     found = { address: given.ip, node }
     return true
   })
@@ -74,7 +74,7 @@ export function isInRanges(address: string, ranges: readonly string[]): boolean 
 
 const addressMoves: Check = {
   id: 'S3-10-node',
-  title: 'The node with that address is lost, and another one takes it over',
+  title: 'The node that announces the load balancer IP is lost, and another node takes over',
   look: run =>
     inSandbox(run, 'address', async sandbox => {
       const { address, node } = await untilAnnounced(run)
@@ -93,7 +93,7 @@ const exposedServices: Check = {
     const reader = await clusterOf(run)
     const services = await reader.list<Service>(service)
     const servicesOfType = (type: string) => services.filter(({ spec }) => spec.type === type).map(showService)
-    // Some applications of a lab are there to show a NodePort.
+    // Some applications of a lab deliberately use a NodePort.
     const declared = manifestObjects(run.view(sharedTarget)) as readonly KubeObject[] as readonly Service[]
     const known = declared.filter(({ kind, spec }) => kind === 'Service' && spec.type === 'NodePort').map(showService)
     const [balancers, nodePorts] = [servicesOfType('LoadBalancer'), servicesOfType('NodePort')]

@@ -24,10 +24,10 @@ export default defineSystem({
       data: { addresses: addresses || lab.addressOf(master).map(defaultRangeFor) },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
-      // An app that only requires it still works there, through its NodePorts.
+      // An app that only requires MetalLB still works on EC2, through its NodePorts.
       ...(installed && { unsupportedOn: { ec2: unsupportedOnEc2 } }),
-      disturbs: 'This powers off the worker that answers for the load balancer, and starts it again.',
-      shows: 'The demo shows which node answers for the load balancer.',
+      disturbs: 'This powers off the worker that announces the load balancer IP, and starts it again.',
+      shows: 'The demo shows which node announces the load balancer IP.',
     }
   },
   checks,
@@ -55,5 +55,5 @@ const invalidRangeError = (addresses: string) =>
     code: 'load-balancers-addresses',
     message: `${JSON.stringify(addresses)} is not a range of addresses`,
     place: 'vars: { load-balancers: { addresses } }',
-    next: 'Write the first and the last one, such as 10.20.0.200-10.20.0.210, or a network, such as 10.20.0.64/28.',
+    next: 'Write the first and last address, such as 10.20.0.200-10.20.0.210, or a network, such as 10.20.0.64/28.',
   })

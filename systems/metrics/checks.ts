@@ -24,9 +24,9 @@ export const usage: Check = {
     await until(run, 'metrics of all nodes', metricsTimeoutSeconds, async () => {
       metrics = await reader.list<Usage>({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'NodeMetrics' })
       const missing = nodes.filter(node => !metrics.some(({ metadata }) => metadata.name === node))
-      if (missing.length > 0) return `no metrics of ${missing.join(', ')}`
+      if (missing.length > 0) return `no metrics for ${missing.join(', ')}`
       pods = await reader.list({ apiVersion: 'metrics.k8s.io/v1beta1', kind: 'PodMetrics' })
-      return pods.length > 0 ? true : 'no metrics of any pod'
+      return pods.length > 0 ? true : 'no metrics for any pod'
     })
     return `${metrics.map(({ metadata, usage }) => `${metadata.name} ${formatUsage(usage)}`).join(', ')}; ${pods.length} pods`
   },

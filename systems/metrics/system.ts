@@ -12,7 +12,7 @@ export default defineSystem({
           manifests: ['metrics'],
           credentials: { certificate: ['metrics-server.kube-system.svc'], tokens: [] },
           // Systems that only require metrics have their own autoscaling demos.
-          ...(installed && { shows: 'The demo sends load to a Deployment of its own until it grows.' }),
+          ...(installed && { shows: 'The demo sends load to a Deployment of its own until it scales up.' }),
           next: (_, commandFor) => `\`${commandFor('kubectl')} top nodes\` for CPU and memory usage`,
         }
       : undefined,

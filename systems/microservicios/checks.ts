@@ -21,7 +21,7 @@ interface Order {
   readonly id: string
   readonly state: 'waiting' | 'baking' | 'ready'
   readonly worker?: string
-  /** How many times a worker began it. */
+  /** How many times a worker started processing the order. */
   readonly tries?: number
 }
 
@@ -30,7 +30,7 @@ type OrderCounts = { readonly [state in Order['state']]: { readonly count: numbe
 export const checks = (): readonly Check[] => [
   {
     id: 'S5-M1',
-    title: 'An order is accepted at once, and a worker makes it later',
+    title: 'An order is accepted at once, and a worker processes it later',
     async look(run) {
       const startedAt = performance.now()
       const { id } = await order(run, 'croissant')
@@ -62,7 +62,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
       expect((finished?.tries ?? 0) > 1, `order ${id} was ready before ${victim} was killed`)
       const added = (await countOrders(run)) - before
       expect(added === 1, `one order was placed, and the shop counts ${added}`)
-      return `${victim} killed with order ${id}; begun ${finished?.tries} times, counted once, by ${finished?.worker}`
+      return `${victim} killed with order ${id}; started ${finished?.tries} times, counted once, by ${finished?.worker}`
     },
   },
   {
@@ -104,7 +104,7 @@ export const disruptiveChecks = ({ run, vars: { workers } }: Lab): readonly Chec
 
 const powerFailure: Check = {
   id: 'S5-M-node',
-  title: 'The worker of the broker loses power under load, and no accepted order is lost',
+  title: 'The node of the broker loses power under load, and no accepted order is lost',
   look: async run => writeDuringPowerFailure(run, await bakery.nodeOf(run, 'rabbitmq-0'), whileOrdering),
 }
 
@@ -130,7 +130,7 @@ async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: s
   const load = await writeDuringFault(run, { ...request, idOf: response => idOf(JSON.parse(response)) }, fault)
   const finished = await untilReady(run, load.acknowledged)
   const again = finished.filter(({ tries = 0 }) => tries > 1).length
-  return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${again} were begun again`
+  return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${again} were retried`
 }
 
 export const demo = ({ run }: Lab): readonly Check[] => [
@@ -165,7 +165,7 @@ export const demo = ({ run }: Lab): readonly Check[] => [
   }),
 ]
 
-/** Orders while there are no workers, then starts them again and waits until everything is ready. */
+/** Places orders while there are no workers, then restarts the workers and waits until everything is ready. */
 async function withoutWorkers(run: Run, workers: number, act: () => Promise<void>): Promise<string> {
   const orders: Order[] = []
   try {
@@ -186,7 +186,7 @@ async function withoutWorkers(run: Run, workers: number, act: () => Promise<void
   return `${finished.length} orders waited; with ${workers} workers they were ready after ${seconds} s`
 }
 
-/** Prints how many orders have each state, until all of these are ready. */
+/** Prints how many orders have each state, until all of `orders` are ready. */
 async function watchOrders(run: Run, orders: readonly Order[]): Promise<void> {
   let summary = ''
   await until(run, 'the orders', limitSeconds, async () => {

@@ -20,7 +20,7 @@ export default defineSystem({
       data: { replicas, workers, mostReplicas: 3 * replicas, mostWorkers: 3 * workers },
       credentials: { certificate: [], tokens: ['broker'] },
       needs: { workers: 1 },
-      disturbs: "This kills pods of the bakery and cuts the power of its broker's worker, while it gets orders.",
+      disturbs: "This kills pods of the bakery and cuts the power of its broker's node, while orders arrive.",
       shows: 'The demo orders from the bakery, and kills a worker and the broker meanwhile.',
     }
   },

@@ -29,7 +29,7 @@ export const checks = (): readonly Check[] => [
             // Reads the endpoints before the pod: if the pod is not ready afterwards, it was not ready before.
             const targets = await readyTargets(run)
             const pod = (await writer.get(extra)) as Pod | undefined
-            const { ready, why } = pod ? podReadiness(pod) : { ready: false, why: 'it is not there' }
+            const { ready, why } = pod ? podReadiness(pod) : { ready: false, why: 'it does not exist' }
             if (ready) return true
             expect(!targets.includes(extra.name), `${extra.name} gets requests although it is not ready: ${why}`)
             if (pod?.status.phase === 'Running') pollsWhileLoading++
@@ -38,7 +38,7 @@ export const checks = (): readonly Check[] => [
         const load = await underLoad(run, { ...(await predictions(run)), rate: 2 }, untilLoaded)
         expect(
           load.failed === 0 && pollsWhileLoading > 0,
-          `${describeLoad(load)}, seen loading: ${pollsWhileLoading} x`,
+          `${describeLoad(load)}, polls while loading: ${pollsWhileLoading}`,
         )
         const servers = new Set<string>()
         const untilResponding = () =>
@@ -46,7 +46,7 @@ export const checks = (): readonly Check[] => [
             servers.has(extra.name) ? true : `only ${[...servers].join(', ') || 'no server'} answered`,
           )
         await underLoad(run, await predictions(run, server => servers.add(server)), untilResponding)
-        return `loading, it was seen ${pollsWhileLoading} times without requests, and others answered: ${describeLoad(load)}; then it answered, too`
+        return `the new server got no requests while loading (${pollsWhileLoading} polls), and others answered: ${describeLoad(load)}; then it answered, too`
       } finally {
         await writer.delete(extra)
       }
@@ -104,7 +104,7 @@ export const disruptiveChecks = (): readonly Check[] => [
         await writer.patch(target, withModel(before, 'missing'))
         await until(run, 'the new pod to fail', limitSeconds, async () => {
           const [pod] = await newPods()
-          if (!pod) return 'no new pod is there'
+          if (!pod) return 'there is no new pod yet'
           const { ready, why: reason } = podReadiness(pod)
           expect(!ready, `${pod.metadata.name} is ready without a model`)
           why = reason
@@ -116,7 +116,7 @@ export const disruptiveChecks = (): readonly Check[] => [
         load = await underLoad(run, await predictions(run), deployMissingModel)
       } finally {
         await writer.patch(target, { spec: { template: before.spec.template } })
-        await until(run, 'the old model servers alone', limitSeconds, async () => {
+        await until(run, 'the failed pod to be removed', limitSeconds, async () => {
           const left = await newPods()
           return left.length === 0 ? true : `${left.map(({ metadata }) => metadata.name).join(', ')} is still there`
         })
@@ -140,7 +140,7 @@ async function predictions(run: Run, answeredBy: (server: string) => void = () =
     method: 'POST' as const,
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({ image: seven }),
-    // Slow hosts serve fewer than ten a second, and a backlog would time out whether or not a pod is lost.
+    // Slow hosts serve fewer than ten requests a second, and a backlog would time out whether or not a pod is lost.
     concurrency: 4,
     answered(text: string) {
       const { digit, server } = JSON.parse(text) as { digit: number; server: string }

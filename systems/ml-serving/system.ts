@@ -18,7 +18,7 @@ export default defineSystem({
           manifests: ['ml-serving'],
           data: { model: 'digits', replicas, mostReplicas: 2 * replicas },
           disturbs:
-            'This deletes pods of ml-serving, gives it a model that does not exist, and sends it so many requests that it grows.',
+            'This deletes pods of ml-serving, gives it a model that does not exist, and sends load until it scales up.',
         },
   request: (run, node) => requestSite(run, node, 'ml', '/'),
   checks,

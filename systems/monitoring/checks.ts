@@ -110,7 +110,7 @@ async function checkAlertFires(run: Run): Promise<string> {
       (await isFiring(run, namespace)) ? true : 'Alertmanager has no alert for the pod',
     )
   })
-  const resolved = await until(run, 'the end of the alert', 180, async () =>
+  const resolved = await until(run, 'the alert to resolve', 180, async () =>
     (await isFiring(run, namespace)) ? 'Alertmanager still has the alert' : true,
   )
   return `PodDown reached Alertmanager after ${Math.round(fired)} s, and was resolved ${Math.round(resolved)} s after the clean-up`

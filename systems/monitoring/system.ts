@@ -43,7 +43,7 @@ export default defineSystem({
   checks,
 })
 
-/** A file for a ConfigMap, and the hash by which its pods are replaced when it changes. */
+/** A file for a ConfigMap, and a hash that triggers a rollout when the file changes. */
 function file(name: string): { readonly text: string; readonly hash: string } {
   const text = readFileSync(new URL(`./config/${name}`, import.meta.url), 'utf8')
   return { text: JSON.stringify(text), hash: sha256(text).slice(-12) }

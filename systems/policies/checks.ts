@@ -5,7 +5,7 @@ import { inSandbox, type Sandbox } from '../sandbox.ts'
 /** Pods that answer on a port, each with a Service of its name. */
 const names = ['web', 'friend', 'stranger']
 const port = 8080
-/** Every connection between two of them. */
+/** Every connection between two of these pods. */
 const all = names.flatMap(from => names.filter(to => to !== from).map(to => `${from} -> ${to}`))
 const allowed = 'friend -> web'
 
@@ -37,7 +37,7 @@ export const isolation: Check = {
       await untilConnectivity(sandbox, [allowed])
       // The kubelet's probes must pass in spite of the policies.
       for (const name of names) await sandbox.untilReady(name)
-      return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after one that denies them; then only ${allowed}; names resolve throughout`
+      return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after a default-deny policy; then only ${allowed}; names resolve throughout`
     }),
   ),
 }
@@ -58,7 +58,7 @@ const untilConnectivity = (sandbox: Sandbox, expected: readonly string[]): Promi
     return wrong.length === 0 ? true : `${wrong.join(', ')} ${expected.length > 0 ? 'not as wanted' : 'possible'}`
   })
 
-/** The other pods that one can connect to. The check fails if it cannot resolve their names. */
+/** The other pods that the pod `from` can connect to. The check fails if it cannot resolve their names. */
 async function listReachable(sandbox: Sandbox, from: string): Promise<readonly string[]> {
   const others = names.filter(to => to !== from)
   const lines = (await sandbox.exec(from, 'dial', ...others.map(to => `${to}:${port}`))).split('\n')

@@ -14,11 +14,11 @@ const volumeBound: Check = {
 
 const transferChecks = [
   transfers(5, { bothWays: true }),
-  // Larger than every buffer on the way. One direction only, because it takes long on a small machine.
+  // Larger than every buffer along the network path. One direction only, because it takes long on a small machine.
   transfers(100, { bothWays: false }),
 ]
 
-/** On every lab whose inventory does not remove it from the variables `folders` and `names`. */
+/** Installed on every lab whose inventory does not remove it from the variables `folders` and `names`. */
 export default defineSystem({
   name: 'probe',
   summary: 'Three small servers with a shared volume, with which `verify` tests the lab itself.',

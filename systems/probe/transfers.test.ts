@@ -122,7 +122,7 @@ it('a truncated body fails the check, and is not reported as a bug', async () =>
     answer.writeHead(200, { 'content-length': 10 })
     answer.write('abc', () => answer.destroy())
   })
-  await expect(expectChecksum(url, '', run)).rejects.toThrow(`GET ${url}: cut after 3 bytes: aborted`)
+  await expect(expectChecksum(url, '', run)).rejects.toThrow(`GET ${url}: interrupted after 3 bytes: aborted`)
 })
 
 it('reports the reason of a refusal, also if the server does not read the whole body', async () => {

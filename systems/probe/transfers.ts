@@ -120,7 +120,7 @@ export async function expectChecksum(url: string, sha256: string, run: Run): Pro
       collectGarbageIfDue(chunk.length)
     }
   } catch (error) {
-    expect(false, `GET ${url}: cut after ${bytes} bytes: ${describeRequestError(error)}`)
+    expect(false, `GET ${url}: interrupted after ${bytes} bytes: ${describeRequestError(error)}`)
   }
   const got = hash.digest('base64')
   expect(got === sha256, `GET ${url}: SHA-256 ${got}, sent ${sha256}`)
@@ -133,7 +133,7 @@ let collect: (() => void) | undefined
 let left = 0
 
 /**
- * Called with each chunk after use. On its own, the runtime keeps some 60 MB of them before it collects garbage,
+ * Called with each chunk after use. On its own, the runtime keeps some 60 MB of chunks before it collects garbage,
  * because it does not count the buffers behind its objects; that is half of all memory that a run may take.
  */
 function collectGarbageIfDue(bytes: number): void {

@@ -24,7 +24,7 @@ const maxPauseSeconds = 10
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S2-B1',
-    title: "Server and client run from the registry's images of the present sources",
+    title: "Server and client run from images built from the current source",
     async look(run) {
       const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
         const expected = imageOf(run, folder)
@@ -82,7 +82,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   },
   {
     id: 'S2-B7',
-    title: 'What the client writes, it reads again',
+    title: 'The client reads back what it writes',
     look: async run => (await runClient(run, ['try'])).replaceAll('\n', '; '),
   },
 ]
@@ -124,7 +124,7 @@ const leaderLost = ({ vars: { replicas } }: Lab, how: 'deleted' | 'killed'): Che
     const writer = await writerOf(run)
     const leader = await leaderOf(run)
     const load = runClient(run, ['--json', 'load', '30'])
-    // Handled here too, so that a failure before `await load` is not an unhandled one.
+    // Handled here too, so that a failure before `await load` is not an unhandled rejection.
     load.catch(() => undefined)
     await until(run, 'the first writes', limitSeconds, async () => {
       const keys = await runClient(run, ['list', 'load/'])
@@ -216,7 +216,7 @@ const workerLost = ({ vars: { replicas } }: Lab): Check => ({
   },
 })
 
-/** Output of the client in its pod; the check fails if it does. */
+/** Output of the client in its pod; the check fails if the client fails. */
 const runClient = (run: Run, args: readonly string[]): Promise<string> =>
   runKubectl(run, ['exec', 'cliente', '--', 'cliente', ...args])
 
@@ -262,11 +262,11 @@ async function scale(run: Run, writer: ClusterWriter, replicas: number): Promise
   await writer.patch(store.ref('StatefulSet', 'raft'), { spec: { replicas } })
   await until(run, `${replicas} replicas`, limitSeconds, async () => {
     const { length } = await podsOf(run, 'app=raft')
-    return length === replicas ? true : `${length} pods are there`
+    return length === replicas ? true : `${length} pods exist`
   })
 }
 
-/** Waits for this number of ready replicas, without those that were there before. */
+/** Waits for this number of ready replicas, not counting the pods in `before`. */
 const untilReady = (run: Run, replicas: number, before: readonly KubeObject[]): Promise<number> => {
   const old = new Set(before.map(({ metadata }) => metadata.uid))
   return until(run, 'new replicas', limitSeconds, async () => {

@@ -123,7 +123,7 @@ const strategies = (isDemo: boolean): readonly Check[] => {
     },
     {
       id: 'S5-10-canary',
-      title: 'Canary: the new version gets the share of its pods',
+      title: 'Canary: the new version gets traffic in proportion to its pods',
       async look(run) {
         const measure = async (expected: number): Promise<string> => {
           const { load, versions, summary } = await watchVersions(run, 'canary', versions =>
@@ -184,7 +184,7 @@ const untilReplicas = (run: Run, labelSelector: string, replicas: number): Promi
 const untilVersion = (run: Run, versions: readonly string[], expected: string): Promise<number> =>
   until(run, expected, timeoutSeconds, async () => {
     const last = versions.at(-1)
-    return last === expected ? true : `${last} answers`
+    return last === expected ? true : `the last response came from ${last}`
   })
 
 /** `version 1 gave 40 answers, version 2 gave 30`. */

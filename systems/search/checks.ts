@@ -28,7 +28,7 @@ export const checks = (lab: Lab): readonly Check[] => [
   },
   {
     id: 'S3-29-rest',
-    title: 'Programs reach the cluster by the coordinators alone',
+    title: 'Clients can reach the cluster only through the coordinators',
     look: run =>
       inSandbox(run, 'search', async sandbox => {
         await sandbox.createPod('foreign')
@@ -100,7 +100,7 @@ export const demo = (lab: Lab): readonly Check[] => {
     showKubectl(run, `-n ${namespace} exec coordinador-0 -- curl -s 'localhost:9200/${path}'`)
   const nodes = () => query('_cat/nodes?v&h=name,node.roles,cluster_manager,heap.percent&s=name')
   return [
-    scene('S3-29', 'Nodes of three kinds, and the parts of the manual on the data nodes', async () => {
+    scene('S3-29', 'Nodes of three kinds, and the shards of the manual on the data nodes', async () => {
       await nodes()
       await query('_cat/shards/manual?v')
     }),

@@ -28,7 +28,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   { id: 'S3-23', title: 'A CronJob starts its Job on time', look: checkSchedule },
   {
     id: 'site-uploads',
-    title: 'A file that one pod has received is sent by all',
+    title: 'A file uploaded to one pod is served by all pods',
     look: run => checkSharedUpload(run, replicas),
   },
 ]
@@ -105,10 +105,10 @@ async function checkSchedule(run: Run): Promise<string> {
   await writer.create({ ...kindOf('CronJob'), metadata: { name: copy.name, namespace }, spec: due })
   let summary = ''
   try {
-    await until(run, 'a Job of the next minute', 180, async () => {
+    await until(run, 'the CronJob to start a Job', 180, async () => {
       const jobs = await writer.list<Job>(kindOf('Job'), { namespace })
       const job = jobs.find(({ metadata, status }) => metadata.name.startsWith(copy.name) && status?.startTime)
-      summary = `a copy for every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
+      summary = `a copy scheduled every minute started its Job at ${job?.status?.startTime?.slice(11, 19)}`
       return job ? true : 'there is none yet'
     })
   } finally {
@@ -200,7 +200,7 @@ async function whileWriting(run: Run, fault: () => Promise<unknown>, worker?: st
   return expectNoLostWrites(load, kept.split(' '))
 }
 
-/** Output of PHP code in a pod of the site, with WordPress and its database at hand. */
+/** Output of PHP code in a pod of the site, with WordPress loaded and connected to its database. */
 export const inWordPress = (run: Run, code: string): Promise<string> => {
   const php = `$_SERVER['HTTP_HOST'] = 'localhost'; require '/usr/share/wordpress/wp-load.php'; ${code}`
   return site.exec(run, 'deploy/wordpress', 'php', '-r', php)

@@ -22,7 +22,7 @@ export const checks = (): readonly Check[] => [installed, sameResponses]
 export const disruptiveChecks = (): readonly Check[] => [controllerSwap(false)]
 export const demo = (): readonly Check[] => [...checks(), controllerSwap(true)]
 
-/** An Ingress of a class that no controller serves, before and after one is installed. */
+/** An Ingress of a class that no controller serves, before and after such a controller is installed. */
 export const installed: Check = {
   id: 'S3-14',
   title: 'An Ingress has no effect before a controller for it is installed',
@@ -62,7 +62,7 @@ async function install(sandbox: Sandbox): Promise<number> {
   const reference = imageOf(sandbox.run, 'small-ingress')
   const name = sandbox.namespace
   const roleBinding = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'RoleBinding' }
-  // With a RoleBinding, it sees the objects of this namespace alone.
+  // With a RoleBinding, the controller sees only the objects of this namespace.
   await sandbox.create(roleBinding, name, {
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'small-ingress' },
     subjects: [{ kind: 'ServiceAccount', namespace: name, name: 'default' }],
@@ -153,7 +153,7 @@ const controllerSwap = (isDemo: boolean): Check => ({
     const { http, https } = nodePorts(run.view(sharedTarget))
     /** Traefik redirects with 301, nginx with 308. */
     const untilRedirected = (by: string, status: number) =>
-      until(run, `answers by ${by}`, limitSeconds, async () => {
+      until(run, `responses from ${by}`, limitSeconds, async () => {
         const response = await sendRequest('GET', `http://${page.host}:${http}/`, { ...endpoint, limitMs, run })
         response.destroy()
         return response.statusCode === status ? true : `status ${response.statusCode}`

@@ -3,7 +3,7 @@ import { volumesFromClaims } from './checks.ts'
 
 /** Folder of the NFS export for the volumes of the class `nfs`. */
 export const sharedFolder = 'volumes'
-/** Folder of each node for those of the class `local`. */
+/** Folder of each node for the volumes of the class `local`. */
 export const localFolder = '/srv/volumes'
 
 export default defineSystem({

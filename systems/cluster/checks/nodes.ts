@@ -40,7 +40,7 @@ export const kubelets: Check = {
     const nodes = run.lab.groups.get('cluster') ?? []
     const { dns } = await readServiceAddresses(reader)
     const checked = nodes.map(async node => {
-      // The API server reads it at the same port, with its certificate.
+      // The API server fetches the kubelet's configuration from the same port, with a client certificate.
       const differences = compareKubelet(await reader.kubeletConfig(node), run.view(node).varsOf(kubelet).config, dns)
       expect(differences.length === 0, `${node}: ${differences.join('; ')}`, 'Run up.')
       // A kubelet signs its own certificate, unless it asks the cluster for one.
@@ -106,7 +106,7 @@ const ensureTwoContainerPod = oncePerSandbox(async sandbox => {
   }
   const idOf = (name: string) => status.containerStatuses?.find(each => each.name === name)?.containerID
   const named = (name: string) => find(`the container ${name}`, ({ id }) => `containerd://${id}` === idOf(name))
-  const [pause, host] = [find('pause', ({ program }) => program === 'pause'), find('itself', ({ id }) => id === 'host')]
+  const [pause, host] = [find('pause', ({ program }) => program === 'pause'), find('init', ({ id }) => id === 'host')]
   return { node, host, pause, client: named('client'), server: named('server') }
 })
 

@@ -1,4 +1,4 @@
-// The workload that most checks of the cluster use: the Deployment and Service `ensureWeb`, and a pod that calls them.
+// The workload that most checks of the cluster use: the Deployment and Service `web`, and a pod that calls them.
 
 import { expect } from '../../../engine/play/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
@@ -18,7 +18,7 @@ export interface Web {
   readonly seconds: number
 }
 
-/** Starts pods that answer with their names, spread evenly over the nodes that take pods. */
+/** Starts pods that answer with their names, spread evenly over the schedulable nodes. */
 export async function deployWeb(
   sandbox: Sandbox,
   count: number,
@@ -58,14 +58,14 @@ export const ensureClientPod = oncePerSandbox(sandbox => startPod(sandbox, 'clie
 /** Runs an idempotent command in a pod and returns its output. Retries if the connection to the API is lost. */
 export async function readInPod(sandbox: Sandbox, pod: string, ...command: readonly string[]): Promise<string> {
   let output = ''
-  await sandbox.until(`an answer of ${pod}`, async () => {
+  await sandbox.until(`a response from ${pod}`, async () => {
     output = await sandbox.exec(pod, ...command)
     return true
   })
   return output
 }
 
-/** Sends requests from the pod `ensureClientPod` and returns the responses. Throws `NoResponse`, which `until` retries. */
+/** Sends requests from the pod `client` and returns the responses. Throws `NoResponse`, which `until` retries. */
 export async function getFromClient(sandbox: Sandbox, urls: readonly string[]): Promise<readonly string[]> {
   await ensureClientPod(sandbox)
   const output = await sandbox.exec('client', 'get', ...urls).catch((error: Error) => {
@@ -75,7 +75,7 @@ export async function getFromClient(sandbox: Sandbox, urls: readonly string[]): 
   return output.split('\n')
 }
 
-/** Names of the ready pods behind the Service `ensureWeb`. */
+/** Names of the ready pods behind the Service `web`. */
 export async function readyEndpoints({ writer, namespace }: Sandbox): Promise<readonly string[]> {
   const slices = await writer.list<EndpointSlice>(
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' },

@@ -83,7 +83,7 @@ export const reconciliation: Lesson = {
 
 export const namespaceDeletion = (getSandbox: () => Promise<Sandbox>): Check => ({
   id: 'S4-05-namespace',
-  title: 'A namespace gets a ServiceAccount, and takes its objects with it',
+  title: 'A namespace gets a ServiceAccount, and its objects are deleted with it',
   async look() {
     const sandbox = await getSandbox()
     await sandbox.create(kinds.configMap, 'last', {})
@@ -96,7 +96,7 @@ export const namespaceDeletion = (getSandbox: () => Promise<Sandbox>): Check => 
     const before = await listAll()
     expect(
       before.includes('ServiceAccount default') && before.includes('ConfigMap last'),
-      `it has ${before.join(', ')}`,
+      `the namespace has ${before.join(', ')}`,
     )
     await sandbox.end()
     const after = await listAll()
@@ -127,13 +127,13 @@ export const liveness: Lesson = {
     const livenessProbe = { httpGet: { path: '/', port }, initialDelaySeconds: 10, periodSeconds: 5, timeoutSeconds: 5 }
     const ref = refOf(await startPod(sandbox, 'hangs', { container: { livenessProbe } }))
     const restarts = async () => (await sandbox.writer.get<Pod>(ref))?.status.containerStatuses?.[0]?.restartCount
-    await sandbox.until('an answer of the pod', async () => {
+    await sandbox.until('a response from the pod', async () => {
       const response = await sandbox.writer.getFromPod(sandbox.namespace, 'hangs', port, '/')
       return response.trim() === 'hangs' ? true : response
     })
-    expect((await restarts()) === 0, 'it was restarted while it answered')
+    expect((await restarts()) === 0, 'the container was restarted while it was still healthy')
     await sandbox.writer.getFromPod(sandbox.namespace, 'hangs', port, '/hang')
-    const seconds = await sandbox.until('a restart', async () => ((await restarts()) === 1 ? true : 'there was none'))
+    const seconds = await sandbox.until('a restart', async () => ((await restarts()) === 1 ? true : 'no restart yet'))
     const message = await untilEvent(sandbox, 'hangs', 'Killing')
     expect(message.includes('failed liveness probe'), message)
     return `0 -> 1 restarts ${formatSeconds(seconds)} after its port closed; event: ${message}`
@@ -160,13 +160,13 @@ export function checkLimits(all: readonly Pod[]): string {
     const lacks = [...(isLimited ? [] : ['memory limit']), ...(needsProbe ? ['probe'] : [])]
     return lacks.length > 0 ? `${name} has no ${lacks.join(' and no ')}` : []
   })
-  expect(pods.length > 0, 'there is no pod to judge')
+  expect(pods.length > 0, 'there is no pod to check')
   expect(
     problems.length === 0,
     truncateList(problems, 5).join('; '),
-    'Add resources.limits.memory and a probe to them.',
+    'Add resources.limits.memory and a probe to these pods.',
   )
-  return `${counted(pods.length, 'pod')}; not judged: ${labPods.length - pods.length} of the control plane, kube-proxy and Flannel`
+  return `${counted(pods.length, 'pod')}; exempt: ${labPods.length - pods.length} of the control plane, kube-proxy and Flannel`
 }
 
 export const limits: Check = {

@@ -25,7 +25,7 @@ export const brokerLog = ({ run, variant }: FileManagerFixture): Check => ({
 
 export async function readBrokerLog(reader: ClusterReader): Promise<readonly string[]> {
   const [pod] = await podsOf(reader, 'broker')
-  expect(pod !== undefined, 'there is no pod of the broker')
+  expect(pod !== undefined, 'there is no broker pod')
   return (await reader.logs(namespace, pod.metadata.name, 'broker', maxLogLines)).split('\n')
 }
 

@@ -124,7 +124,7 @@ export const describeConnectionStats = ({ connections, failed, longest }: Connec
     ? `none of ${connections} connections failed meanwhile`
     : `${failed} of ${connections} connections failed meanwhile, for ${longest.toFixed(1)} s`
 
-/** With so many, the chance that one of three servers gets none is about three in ten million. */
+/** With this many connections, the chance that one of three servers gets none is about three in ten million. */
 const connections = 40
 
 /** A18: connections are spread over the servers, and each server's log mentions clients. */

@@ -52,7 +52,7 @@ export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
       await client(node, ['upload', first])
       await client(node, ['lls'])
     }),
-    scene('S1-A14', 'And the others', async () => {
+    scene('S1-A14', 'The other files are uploaded', async () => {
       for (const name of others) await client(node, ['upload', name])
       await client(node, ['lls'])
     }),
@@ -64,12 +64,12 @@ export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
       await showSession(fixture, another)
       await client(another, ['lls'], 'second')
     }),
-    scene('S1-A17', 'It downloads one', async () => {
+    scene('S1-A17', 'The second client downloads a file', async () => {
       await client(another, ['download', first], 'second')
       const content = await readFile(join(await fixture.ensureSubfolder('second'), first), 'utf8')
       showCommand(run, `cat ${first}`)
       showOutput(run, content)
-      expect(content === fixture.files[0]?.content, `it is not what was uploaded: ${content}`)
+      expect(content === fixture.files[0]?.content, `the download differs from the upload: ${content}`)
     }),
     withCommands(loadBalancing(fixture), () => master('logs --selector app=server --prefix --tail 3')),
     ...(deletionCheck

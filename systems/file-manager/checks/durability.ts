@@ -23,7 +23,7 @@ export const workerLost = (fixture: FileManagerFixture): Check => ({
     expect(canRestartHosts(run), `provider ${run.provider.name} cannot start a stopped host again`)
     const writer = await writerOf(run)
     const brokers = new Set((await podsOf(writer, 'broker')).map(nodeOf))
-    // Not the broker's node: there is one broker, without which no client finds a server; this check is not about it.
+    // Avoid the broker's node: clients need the only broker to find a server, and this check tests losing a server.
     const victim = (await readyPods(writer, 'server')).find(pod => !brokers.has(nodeOf(pod)))
     expect(victim !== undefined, "every server runs on the broker's node")
     const worker = nodeOf(victim)
@@ -36,7 +36,7 @@ export const workerLost = (fixture: FileManagerFixture): Check => ({
       // The first reads happen while the cluster still considers the worker alive.
       for (let round = 0; round < rounds; round++)
         served.add(await downloadAll(fixture, others[round % others.length] ?? '', `lost-${round}`))
-      replaced = await until(run, 'a server in its place', limitSeconds, async () => {
+      replaced = await until(run, 'a replacement server', limitSeconds, async () => {
         const ready = (await readyPods(writer, 'server')).filter(pod => nodeOf(pod) !== worker)
         return ready.length >= variant.replicas ? true : `${ready.length} servers are ready`
       })
@@ -47,7 +47,7 @@ export const workerLost = (fixture: FileManagerFixture): Check => ({
     }
     await waitUntilLabReady(run)
     expect(served.size >= 2, `only ${[...served].join(', ')} served`)
-    return `${worker} stopped with ${describePod(victim)}; ${served.size} servers gave every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
+    return `${worker} stopped with ${describePod(victim)}; ${served.size} servers served every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
   },
 })
 
@@ -70,7 +70,7 @@ export const allRestarted = (fixture: FileManagerFixture): Check => ({
     })
     const after = remoteFileNames(await expectClientSuccess(fixture, fixture.node, ['lls'], 'after'))
     const missing = before.filter(name => !after.includes(name))
-    expect(missing.length === 0, `these are gone: ${missing.join(', ')}`)
+    expect(missing.length === 0, `missing files: ${missing.join(', ')}`)
     const server = await downloadAll(fixture, fixture.node, 'restarted')
     return `${pods.length} servers deleted, ${workers.join(', ')} rebooted, settled ${seconds.toFixed(0)} s later; ${after.length} files listed, all test files intact from ${server}`
   },
@@ -84,7 +84,7 @@ export const onStorageHost = ({ run, files }: FileManagerFixture): Check => ({
     const { host, folder } = sharedStorageLocation(run)
     const paths = files.map(({ name }) => `${folder}/${name}`)
     const checksums = await run.reach().readOn(host, `sha256sum -- ${paths.map(quote).join(' ')}`)
-    expect(checksums.is === 'present', checksums.is === 'unknown' ? checksums.why : `${host} is not there`)
+    expect(checksums.is === 'present', checksums.is === 'unknown' ? checksums.why : `${host} does not exist`)
     const expected = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`)
     expect(
       checksums.state.trim() === expected.join('\n'),

@@ -59,12 +59,12 @@ export class FileManagerFixture {
     return folder
   }
 
-  /** Credentials that `up` has written here for clients. Throws a `Problem` if there are none. */
+  /** Credentials that `up` has written on this machine for clients. Throws a `Problem` if there are none. */
   get access(): Access {
     return findAccess('', { lab: labKey(this.run.lab) }, process.env, () => undefined)
   }
 
-  /** Addresses of the nodes, workers first: those that users would get. */
+  /** Addresses of the nodes, workers first, because users are given a worker's address. */
   get nodes(): readonly string[] {
     const all = nodeAddresses(this.run)
     const workers = new Set(this.run.lab.groups.get('workers') ?? [])
@@ -77,7 +77,7 @@ export class FileManagerFixture {
   }
 
   /**
-   * Removes the files created here and, unless they are to be kept, on the lab. A warning names what could not be
+   * Removes the local test files and, unless `keep` is set, their uploads. A warning names what could not be
    * removed.
    */
   async close({ keep = false } = {}): Promise<void> {

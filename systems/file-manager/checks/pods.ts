@@ -15,7 +15,7 @@ export const deploymentOf = (app: App): ObjectRef => ({
 
 export const podRef = (name: string): ObjectRef => ({ apiVersion: 'v1', kind: 'Pod', name, namespace })
 
-/** Pods that are not terminating, by name. */
+/** Pods that are not terminating, sorted by name. */
 export async function podsOf(reader: ClusterReader, app: App): Promise<readonly Pod[]> {
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector: `app=${app}` })
   return pods
@@ -35,7 +35,7 @@ export const describePod = (pod: Pod): string => `${pod.metadata.name} on ${node
 export const restartsOf = ({ status }: Pod): number =>
   (status.containerStatuses ?? []).reduce((sum: number, { restartCount }: ContainerStatus) => sum + restartCount, 0)
 
-/** Ready and wanted replicas of a deployment, as kubectl shows them: `3/3`; or that it does not exist. */
+/** Ready and wanted replicas of a deployment, as kubectl shows them: `3/3`, or `missing`. */
 export async function describeReplicas(reader: ClusterReader, app: App): Promise<string> {
   const found = (await reader.get<AnyObject>(deploymentOf(app))) as Deployment | undefined
   return found ? `${found.status.readyReplicas ?? 0}/${found.spec.replicas ?? 1}` : 'missing'

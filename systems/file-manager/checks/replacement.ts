@@ -62,7 +62,7 @@ async function replaceOne(fixture: FileManagerFixture): Promise<{ readonly newPo
     const same = now.find(({ metadata }) => metadata.uid === pod.metadata.uid)
     return same === undefined || restartsOf(same) !== restartsOf(pod)
   })
-  expect(disturbed.length === 0, `${disturbed.map(describePod).join(', ')} changed as well`)
+  expect(disturbed.length === 0, `${disturbed.map(describePod).join(', ')} also restarted or disappeared`)
   expect(stats.longest <= endpointSeconds, describeConnectionStats(stats))
   expect(newPod !== undefined, 'there is no new server')
   const summary = `${describePod(victim)} deleted, ${describePod(newPod)} ready after ${seconds.toFixed(0)} s; ${describeConnectionStats(stats)}`
@@ -113,7 +113,7 @@ async function mountOf(run: Run, pod: Pod): Promise<string> {
   const result = await run.reach().readOn(node, script)
   expect(
     result.is === 'present',
-    `${describePod(pod)}: ${result.is === 'unknown' ? result.why : 'its host is not there'}`,
+    `${describePod(pod)}: ${result.is === 'unknown' ? result.why : 'its host does not exist'}`,
   )
   return describeMount(result.state)
 }

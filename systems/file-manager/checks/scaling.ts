@@ -12,7 +12,7 @@ const limitSeconds = 300
 /** A23: additional servers see the same files; then the old number is restored. */
 export const scaled = (fixture: FileManagerFixture): Check => ({
   id: 'S1-A23',
-  title: `${replicas} servers see the same files, and are ${fixture.variant.replicas} again`,
+  title: `${replicas} servers see the same files, and are scaled back to ${fixture.variant.replicas}`,
   async look() {
     const writer = await writerOf(fixture.run)
     const before = new Set((await podsOf(writer, 'server')).map(({ metadata }) => metadata.uid))

@@ -130,7 +130,7 @@ const describePulls = ([first, second]: readonly string[]): string =>
 
 function imageOf(app: App, pods: readonly Pod[]): string {
   const [pod] = pods
-  expect(pod !== undefined, `there is no pod of the ${app}`)
+  expect(pod !== undefined, `there is no ${app} pod`)
   const { containers } = pod.spec as unknown as { readonly containers: readonly { readonly image: string }[] }
   const [container] = containers
   expect(container !== undefined, `the pod ${pod.metadata.name} has no container`)

@@ -14,7 +14,7 @@ import { components } from '../../../kube/kubeadm/config.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import { kinds, type Lesson, namespace, untilPods } from './lesson.ts'
 
-/** Seconds until all nodes forward a port: a busy one takes a while to apply the rules of a new Service. */
+/** Seconds until all nodes forward a port: a busy node takes a while to apply the rules of a new Service. */
 const limitSeconds = 180
 
 interface Workflow {
@@ -69,7 +69,7 @@ export const cluster: readonly Lesson[] = [
         (error: Error) => error.message,
       )
       expect(refusal.includes('(Forbidden)'), refusal)
-      return 'reader gets it, visitor 403 Forbidden'
+      return 'reader can read the Secret, visitor gets 403 Forbidden'
     },
   },
   {
@@ -94,7 +94,7 @@ export const cluster: readonly Lesson[] = [
       await writer.patch(serviceRef, { spec: { type: 'ClusterIP' } })
       await sandbox.until('the nodes to close the port', async () => {
         const open = await Promise.all(urls.map(url => responds(run, url)))
-        return open.includes(true) ? 'one still answers' : true
+        return open.includes(true) ? 'a node still answers' : true
       })
       await sandbox.exec('page', 'get', 'http://door')
       const balancer = address ?? 'no address, because the lab has no load balancer'
@@ -110,7 +110,7 @@ export const cluster: readonly Lesson[] = [
       const commands = (parse(pipeline) as Workflow).jobs.check.steps.flatMap(({ run = '' }) =>
         run.startsWith('kubectl ') ? [run.slice('kubectl '.length).replace('=deploy', '=-')] : [],
       )
-      expect(commands.length === 2, `the pipeline has ${commands.length} commands for the cluster`)
+      expect(commands.length === 2, `the pipeline has ${commands.length} kubectl commands`)
       const { connection } = await run.session(pickControlPlane(run))
       /** Why a command refuses these manifests; empty if it does not. */
       const refusal = async (command: string | undefined, text: string): Promise<string> => {

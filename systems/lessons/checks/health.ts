@@ -48,7 +48,7 @@ const hanging = oncePerSandbox(async sandbox => {
 })
 
 export const health: readonly Lesson[] = [
-  { id: 'S3-24', title: 'A startup probe gives a slow container its time, and no more', look: slowStart },
+  { id: 'S3-24', title: 'A startup probe limits how long a container may take to start', look: slowStart },
   { id: 'S3-26', title: 'A readiness probe takes a pod out of its Service, without a restart', look: notReady },
   { id: 'S3-25', title: 'A liveness probe restarts a container that hangs', look: hanging },
   {
@@ -116,7 +116,7 @@ async function readContainerStatus(
   return found?.status.containerStatuses?.[0] ?? { restartCount: 0 }
 }
 
-/** Waits for one more restart. The kubelet counts it a moment before it says how the container ended. */
+/** Waits for one more restart. The kubelet raises `restartCount` shortly before it reports how the container ended. */
 const untilRestarted = (sandbox: Sandbox, before: number): Promise<number> =>
   sandbox.until('a restart of patient', async () => {
     const { restartCount, lastState } = await readContainerStatus(sandbox)
@@ -131,7 +131,7 @@ const untilServing = (sandbox: Sandbox, expected: boolean): Promise<number> =>
       { namespace: sandbox.namespace, labelSelector: 'kubernetes.io/service-name=patient' },
     )
     const ready = slices.flatMap(({ endpoints }) => endpoints ?? []).some(({ conditions }) => conditions?.ready)
-    return ready === expected ? true : `it is ${ready ? 'in' : 'out'}`
+    return ready === expected ? true : `it is ${ready ? 'still' : 'not yet'} a ready endpoint`
   })
 
 async function failedProbes({ writer, namespace }: Sandbox): Promise<string> {

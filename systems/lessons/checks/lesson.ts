@@ -12,7 +12,7 @@ export interface Lesson {
   readonly title: string
   /** Starts after all others, because it would change their results. */
   readonly alone?: true
-  /** Why it cannot run on this lab. */
+  /** Why the lesson cannot run on this lab. */
   readonly skip?: string
   look(sandbox: Sandbox): Promise<string>
 }
@@ -90,7 +90,7 @@ export async function createPodFromDeployment(sandbox: Sandbox, workload: string
   await sandbox.writer.create({ ...kinds.pod, metadata, spec: { ...spec, containers: [first] } })
 }
 
-/** Waits until this number of pods with the label is there, all of them ready, and returns them. */
+/** Waits until exactly `expected` pods have this `app` label and all are ready, and returns them. */
 export async function untilPods(sandbox: Sandbox, app: string, expected: number): Promise<readonly Pod[]> {
   let found: readonly Pod[] = []
   await sandbox.until(`${expected} pods ${app}`, async () => {

@@ -42,7 +42,7 @@ export async function untilUnschedulable(sandbox: Sandbox, name: string): Promis
     const { node, why } = await readSchedulingResult(sandbox, name)
     expect(node === undefined, `${name} is on ${node}`)
     refusal = why ?? ''
-    return why === undefined ? 'it has not seen it yet' : true
+    return why === undefined ? 'the scheduler has not seen it yet' : true
   })
   return refusal
 }
@@ -119,7 +119,7 @@ export const taints: Lesson = {
     }
     expect(refusal.includes('untolerated taint'), refusal)
     await untilScheduled(sandbox, 'stranger', node)
-    return `${node} took the pod that tolerates the taint; the other one waited until it was removed`
+    return `${node} took the pod that tolerates the taint; the other pod waited until the taint was removed`
   },
 }
 

@@ -86,13 +86,13 @@ export const storage: readonly Lesson[] = [
         (await sandbox.writer.get<PersistentVolume>({ ...kinds.volume, name: first }))?.status.phase,
         (await claimOf(sandbox, 'early'))?.status.phase,
       ]
-      await sandbox.until('both to wait', async () => {
+      await sandbox.until('an Available volume and a Pending claim', async () => {
         const summary = (await phases()).join(' and ')
         return summary === 'Available and Pending' ? true : summary
       })
       await Promise.all([claim(sandbox, 'late', first), volume(second)])
       await Promise.all([untilBound(sandbox, 'late'), untilBound(sandbox, 'early')])
-      return 'volume Available, claim Pending; both Bound once the missing halves were there'
+      return 'volume Available, claim Pending; both Bound once a matching claim and volume were created'
     },
   },
   {
@@ -142,8 +142,8 @@ export const storage: readonly Lesson[] = [
       const [pod] = await writer.list<Pod>(kinds.pod, { namespace, labelSelector: 'app=every-node' })
       const files = await writer.getFromPod(namespace, pod?.metadata.name ?? '', 8080, '/files/')
       const missing = nodes.filter(node => !files.includes(`>${node}<`))
-      expect(missing.length === 0, `the shared volume has no file of ${missing.join(', ')}`)
-      return `${packages.join(', ')}; the shared volume has a file of each`
+      expect(missing.length === 0, `the shared volume has no file from ${missing.join(', ')}`)
+      return `${packages.join(', ')}; the shared volume has a file from each node`
     },
   },
 ]

@@ -46,7 +46,7 @@ export const workloads: readonly Lesson[] = [
     title: 'A pod of a StatefulSet keeps its name and its volume when it is replaced',
     async look(sandbox) {
       const spec = await specOf(sandbox, kinds.statefulSet, 'store')
-      // Both at once, to save time. By default, the second pod waits for the first.
+      // Start both pods at once, to save time. By default, the second pod waits for the first.
       const copy = { ...spec, replicas: 2, podManagementPolicy: 'Parallel' }
       await sandbox.create(kinds.statefulSet, 'store', { spec: copy })
       const pods = await untilPods(sandbox, 'store', 2)
@@ -56,7 +56,7 @@ export const workloads: readonly Lesson[] = [
       await sandbox.writer.delete(refOf(victim))
       await sandbox.until('another store-1', async () => {
         const found = await sandbox.writer.get<Pod>(refOf(victim))
-        if (!found || found.metadata.uid === victim.metadata.uid) return 'the old one ends'
+        if (!found || found.metadata.uid === victim.metadata.uid) return 'the old pod is not replaced yet'
         return podReadiness(found).why || true
       })
       const read = await sandbox.writer.getFromPod(sandbox.namespace, 'store-1', 8080, '/files/note')
