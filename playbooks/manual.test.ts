@@ -69,7 +69,7 @@ test('every command in the manual can be pasted', async () => {
 test.each([
   ['npx andamio stauts', 'no command stauts'],
   ['npx andamio up --chekc', "unknown option '--chekc'"],
-  ['npx zx playbooks/up.mjs --out plan.json', '--out goes with --check'],
+  ['npx zx playbooks/up.mjs --out plan.json', '--out requires --check'],
   ['npx andamio init --from nowhere', 'Allowed choices'],
   ['npx andamio forward   local ports', 'needs a #'],
 ])('%s is found to be wrong', (line, message) => expect(parse(line)).rejects.toThrow(message))

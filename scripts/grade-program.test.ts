@@ -174,7 +174,7 @@ describe('--kubeconfig', () => {
 
   test('starts no program that the file names', async () => {
     const { exit, stderr } = await gradeWith({ user: { exec: { command: 'touch', args: [at('ran')] } } })
-    expect([exit, stderr, existsSync(at('ran'))]).toEqual([64, expect.stringContaining('starts no program'), false])
+    expect([exit, stderr, existsSync(at('ran'))]).toEqual([64, expect.stringContaining('runs no program'), false])
   })
 
   test.each([
@@ -257,7 +257,7 @@ describe('--collect', () => {
     write('in/ana/shop/package.json', {})
     write('in/bo/result.html', '')
     const { exit, stderr } = await grade('--collect', at('in'))
-    expect([exit, stderr]).toEqual([3, '  bo: there is no result as JSON\n1 self-reported result; 1 file left out\n'])
+    expect([exit, stderr]).toEqual([3, '  bo: there is no JSON result file\n1 self-reported result; 1 file left out\n'])
   })
 
   test('a roster in the folder is no submission, and is never overwritten', async () => {

@@ -451,5 +451,5 @@ it('the plan warns of a server without a Service, but not of settings that are o
     Dockerfile: `${emptyImage}ARG KEY\nRUN if [ -n "$KEY" ]; then register; fi`,
   })
   const { stdout, stderr } = await plan()
-  expect((stdout + stderr).match(/^ {2}! .*/gm)).toEqual([expect.stringContaining('no Service leads to it')])
+  expect((stdout + stderr).match(/^ {2}! .*/gm)).toEqual([expect.stringContaining('no Service exposes it')])
 })

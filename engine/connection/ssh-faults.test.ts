@@ -72,7 +72,7 @@ describe('sessions', () => {
   test('a host that allows none is unreachable', () =>
     withFake({ maxSessions: 0 }, async (_, connect) => {
       const run = (await connect()).exec('true', { timeoutSeconds: 30 })
-      await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause: 'its sshd opens no session' } })
+      await expect(run).rejects.toMatchObject({ exit: 69, failure: { cause: 'sshd refuses to open a session' } })
     }))
 })
 

@@ -320,7 +320,7 @@ describe('around', () => {
   it('refuses a group for its host, and an attempt around it', async () => {
     const { failure } = await run(on('a', ({ host }) => drained(host, [release(host, '1')], 'web')))
     expect([failure?.next, readdirSync(folder)]).toEqual([expect.stringContaining("lab.hostsOf('web')"), []])
-    expect(() => attempt(drained('a', [release('a', '1')]))).toThrow('put the attempt inside it')
+    expect(() => attempt(drained('a', [release('a', '1')]))).toThrow('put attempt inside around')
   })
 })
 
@@ -361,7 +361,7 @@ describe('fetchFile', () => {
   })
 
   it.each(['../x', '/etc/x', 'a/../..', '', '../got-2/x'])('refuses the name %j', name => {
-    expect(() => fetchFile({ from: '/etc/x', into: at('got'), name })).toThrow('leads out of')
+    expect(() => fetchFile({ from: '/etc/x', into: at('got'), name })).toThrow('points outside')
   })
 
   it('takes ~ for the home folder', () => {
@@ -371,7 +371,7 @@ describe('fetchFile', () => {
 
   it('is what a read of bytes advises', async () => {
     const { notices } = await run(on('a', () => [read({ id: 'dump', script: "printf '\\377'" }, () => [])]))
-    expect(notices).toEqual([expect.stringContaining('fetchFile copies bytes')])
+    expect(notices).toEqual([expect.stringContaining('Use fetchFile for binary data')])
   })
 })
 
@@ -389,5 +389,5 @@ it('firstSelected refuses a misspelled group, where nothing would run', async ()
 
 it('refuses a firewall that would replace the one of other roles', () => {
   const before = [resources.firewall({ allow: [{ port: 22 }] })]
-  expect(() => resources.around([], { on: 'a', before, afterwards: [] })).toThrow('would replace that of other roles')
+  expect(() => resources.around([], { on: 'a', before, afterwards: [] })).toThrow("would replace other roles' rules")
 })

@@ -83,7 +83,7 @@ it.each([
   [
     'a status of cloud-init',
     `mkdir -p /run/cloud-init; echo '{"v1": [' >/run/cloud-init/status.json`,
-    'cloud-init writes',
+    'unexpected cloud-init output',
   ],
 ])('reports a host that gives an invalid answer for %s', async (_, garble, cause) => {
   await root().sh(garble)

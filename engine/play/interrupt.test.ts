@@ -72,7 +72,7 @@ it('reports commands still under way, and how to resume, before it exits at the 
       type: 'notice',
       level: 'warning',
       text: expect.stringMatching(
-        /^Still under way on a: make the thing, for \d+ s so far\. .* the next one waits for it/,
+        /^Still under way on a: make the thing, for \d+ s so far\. .* the next run waits for it/,
       ),
     },
     { type: 'run.end', exit: 130, resume: 'the same again', roundTrips: 1, hosts: {} },

@@ -131,7 +131,7 @@ describe('after', () => {
       { check },
     )
     expect(notices).toEqual([
-      expect.stringContaining('lab.yaml:7:5: because of after, release reaches all its hosts before health'),
+      expect.stringContaining('lab.yaml:7:5: because of "after", release runs on all its hosts before health'),
     ])
     expect(events[1]?.type).toBe('notice')
   })

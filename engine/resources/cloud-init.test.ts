@@ -111,7 +111,7 @@ describe('cloud-init', () => {
 
   it('with malformed files is an error', async () => {
     await layOut({ '/run/cloud-init/status.json': '{}', '/run/cloud-init/result.json': '{"v1": {}}' })
-    await expect(stateOf()).rejects.toThrow('not what cloud-init writes')
+    await expect(stateOf()).rejects.toThrow('unexpected cloud-init output')
   })
 
   it('is not changed by the probe', () => {

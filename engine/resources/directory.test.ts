@@ -100,6 +100,6 @@ test("in a user's role, defaults warn if they clear a setgid bit or ignore it", 
   ].map(resource => ({ ...resource, site: {} }))
   expect((await runList(root(), list, true)).warnings).toEqual([
     expect.stringContaining('clears the setuid, setgid and sticky bits of /srv/team: 2755 -> 0755'),
-    expect.stringContaining('/srv/team/default gets the default group root, although its folder passes on adm'),
+    expect.stringContaining('/srv/team/default gets the default group root, but its setgid directory has adm'),
   ])
 })

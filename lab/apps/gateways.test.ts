@@ -105,7 +105,7 @@ test.each<readonly [string, readonly AnyObject[]]>([
   ['refers to Secret default/tls', [gateway('tls', [{ ...secure, tls: { certificateRefs: [{ name: 'tls' }] } }])]],
   ['http is not called web', [route('blog', { parentRefs: [{ name: 'main', sectionName: 'web' }] })]],
   [
-    'only routes of the namespace default',
+    'only routes from the namespace default',
     [
       withMetadata(route('blog', { parentRefs: [{ name: 'main', namespace: 'default' }], rules: [] }), {
         namespace: 'blog',

@@ -77,7 +77,7 @@ it.each([
   ['apps: { a: { folder: ., requires: [volume] } }', [], 'did you mean volumes'],
   [oneLine, ['--app', 'guestbok'], 'did you mean guestbook'],
   [oneLine, ['--app', 'guestbok', '--watch'], 'did you mean guestbook'],
-  [oneLine, ['--watch'], 'goes with --app'],
+  [oneLine, ['--watch'], 'requires --app'],
 ])('refuses %s %j', async (entry, args, message) => {
   expect(await check(project(entry), args)).toEqual({ exit: 64, output: expect.stringContaining(message) })
 })

@@ -51,7 +51,7 @@ it('refuses more nodes than fit into the pod network', () => {
       .filter(text => text.includes('has room for 256'))
       .map(text => text.replace(/ and .*/, ''))
   expect(refused(256)).toEqual([])
-  expect(refused(257)).toEqual(['5:3 hosts.w[1:257]: makes 257 nodes with the others,'])
+  expect(refused(257)).toEqual(['5:3 hosts.w[1:257]: is over the limit: the lab has 257 nodes,'])
 })
 
 it('refuses a value that a role cannot use, at its line', () => {

@@ -24,7 +24,7 @@ it('refuses a cycle, and names the system that requires a missing one', () => {
   expect(() => used(always('a', ['b']), always('b', ['c']), always('c', ['a']))).toThrow('a -> b -> c -> a')
   expect(() => used(always('a', ['none']))).toThrow('The system a requires none, which does not exist')
   const off = defineSystem({ name: 'off', summary: '', vars: {}, use: () => undefined })
-  expect(() => used(always('a', ['off']), off)).toThrow('a requires the system off, which its variables leave out')
+  expect(() => used(always('a', ['off']), off)).toThrow('a requires the system off, which is disabled in vars')
 })
 
 // Node caches modules by their path, so each test needs another one.

@@ -133,7 +133,7 @@ describe('a variable that names a secret', () => {
 
   it('cannot be set by --var, whose value is not repeated', async () => {
     const { exit, output } = await check(named(), ['--var', 'db.password=typed-in'])
-    expect([exit, output.includes('this variable has a secret'), output.includes('typed-in')]).toEqual([
+    expect([exit, output.includes('this variable holds a secret'), output.includes('typed-in')]).toEqual([
       64,
       true,
       false,

@@ -64,7 +64,7 @@ it('builds nothing of Kubernetes without a control plane', async () => {
 
 it.each([
   ['roles: [./none]', 'The role ./none cannot be loaded'],
-  ['roles: [./theirs]', 'it is a role of Ansible'],
+  ['roles: [./theirs]', 'it is an Ansible role'],
   ['roles: [./plain.mjs]', 'its default export is not a role'],
   ['roles: [./base.mjs]', 'The name base is taken'],
 ])('refuses %s at its line, but can still remove the lab', async (roles, message) => {
@@ -78,7 +78,7 @@ it.each([
 it('finds a mistake in the last role before the first step', async () => {
   const { exit, stdout, rolesOn } = await check('up', [cluster, 'roles: [./typo.mjs]'])
   expect([exit, rolesOn('a')]).toEqual([64, []])
-  expect(stdout).toMatch(/typo\.mjs:\d+:\d+: a value in it is undefined/)
+  expect(stdout).toMatch(/typo\.mjs:\d+:\d+: a value to insert is undefined/)
 })
 
 it('validates their variables', async () => {

@@ -60,7 +60,7 @@ it('exits with 2 and one line per difference, and changes nothing', async () => 
   lab   files: late x  not known: until it is started
 1 resource differs on lab, 1 resource not known: 2 resources checked in N s.
 To see more: npx zx playbooks/up.mjs --inventory /lab.yaml --check --diff
-To bring it back: npx zx playbooks/up.mjs --inventory /lab.yaml
+To fix the drift: npx zx playbooks/up.mjs --inventory /lab.yaml
 `)
   expect(await readFile(path('a'), 'utf8')).toBe('changed by hand')
 })
@@ -68,7 +68,7 @@ To bring it back: npx zx playbooks/up.mjs --inventory /lab.yaml
 it('suggests a repair limited to the hosts that it checked', async () => {
   await writeFile(path('a'), 'changed by hand', { mode: 0o644 })
   const { stdout } = await drift(['--limit', 'cp'])
-  expect(stdout).toMatch(/To bring it back: .*up\.mjs --inventory \/lab\.yaml --limit cp$/m)
+  expect(stdout).toMatch(/To fix the drift: .*up\.mjs --inventory \/lab\.yaml --limit cp$/m)
 })
 
 it('does not count unknown resources as unchanged', async () => {

@@ -193,7 +193,7 @@ it.each([
   [['--plan', 'p', '--check'], '--plan and --check exclude each other'],
   [['--plan', 'p', '--inventory', 'x'], '--plan and --inventory exclude each other'],
   [['--plan', 'p', '--take-over', 'x'], '--plan and --take-over exclude each other'],
-  [['--out', 'p'], '--out goes with --check'],
+  [['--out', 'p'], '--out requires --check'],
 ])('refuses %s', async (args, why) => {
   expect(await run(args, files())).toMatchObject({ exit: 64, stderr: expect.stringContaining(why) })
 })

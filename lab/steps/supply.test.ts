@@ -169,6 +169,6 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
 
   it('keeps an expiring key without a network, and warns', async () => {
     const { events } = await plan({ validity: '1d', isOffline: true })
-    expect(events).toMatchObject([{ level: 'warning', text: expect.stringContaining('The nodes keep theirs') }])
+    expect(events).toMatchObject([{ level: 'warning', text: expect.stringContaining('keep their current keys') }])
   })
 })

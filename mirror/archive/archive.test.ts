@@ -72,7 +72,7 @@ test('a truncated archive is refused wherever it was cut, and the complete one i
 
 test('a changed member is refused', async () => {
   repack('cp programs.tar.gz disk.tar.gz')
-  await expectRefusal('mirror-archive-damaged', 'disk.tar.gz does not have its checksum')
+  await expectRefusal('mirror-archive-damaged', 'disk.tar.gz has the wrong checksum')
 })
 
 test('an archive of another release is refused if no part fits', async () => {

@@ -1113,7 +1113,7 @@ declare const aptHoldAbsent: (names: readonly string[]) => Resource<PackagesStat
 /** State of a path; symbolic links are not followed. */
 type PathState = {
   readonly type: 'file' | 'directory' | 'symlink' | 'other'; /** Four octal digits. */
-  readonly mode: string; /** By number and by name, because either may be declared. */
+  readonly mode: string; /** The owner, as `uid:gid` here and as `user:group` in `names`, because either may be declared. */
   readonly ids: string;
   readonly names: string; /** `sha256:<hex>` of a regular file. */
   readonly sha256?: string; /** Target of a symbolic link. */

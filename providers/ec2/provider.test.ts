@@ -69,7 +69,7 @@ const provider = (there: There, settings: object = {}, size: object = {}, notice
 }
 
 test.each([
-  ['a network of its own', { groupsIn: 'vpc-default' }, { network: '10.60.0.0/24' }],
+  ['a VPC of its own', { groupsIn: 'vpc-default' }, { network: '10.60.0.0/24' }],
   ['vpc-mine', { groupsIn: 'vpc-default' }, { subnet: 'subnet-mine' }],
   ['vpc-mine', { groupsIn: 'vpc-default' }, { vpc: 'vpc-mine' }],
   ['vpc-default', { groupsIn: 'vpc-own', own: 'vpc-own' }, {}],
@@ -77,7 +77,7 @@ test.each([
 ])('a lab does not move to %s, even without missing hosts, and --check says so', async (to, there, settings) => {
   const refused = {
     code: 'ec2-network-differs',
-    message: `The lab is in the network ${there.groupsIn}, and the inventory wants ${to}`,
+    message: `The lab is in the VPC ${there.groupsIn}, and the inventory wants ${to}`,
   }
   for (const type of [null, 't3.medium'])
     expect(await provider({ ...there, type }, settings).findBlockers?.()).toMatchObject([refused])

@@ -87,7 +87,7 @@ it.each([
     'none in the network named',
     guest(second),
     { network: '10.9.0.0/16' },
-    'it has none in 10.9.0.0/16, only 10.0.2.15, 10.1.1.1',
+    'no address in 10.9.0.0/16, only 10.0.2.15, 10.1.1.1',
   ],
 ])('refuses a machine without an address for others: %s', async (_, says, settings, cause) => {
   const own = provider({ Master: { state: 'running', guest: says } }, undefined, settings)
@@ -131,10 +131,10 @@ it('refuses settings that would have no effect, and machines whose names are too
       expect.stringMatching(/hosts\.a\.address: is not in the network of the hosts$/),
     ])
   expect(messages(`${theirs}hosts:\n  a: { memory: 1G }\n`)).toEqual([
-    '5:16 hosts.a.memory: your own Vagrantfile says this',
+    '5:16 hosts.a.memory: your own Vagrantfile sets this',
   ])
   expect(messages(`${theirs}hosts:\n  a: { machine: N1 }\n  b: { machine: n1 }\n`)).toEqual([
-    '6:17 hosts.b.machine: is also the machine of a, apart from upper and lower case',
+    '6:17 hosts.b.machine: is also the machine of a, ignoring case',
   ])
   expect(messages('vagrant: { folder: gone }\nhosts:\n  a: {}\n')).toEqual(['3:20 vagrant.folder: has no Vagrantfile'])
   expect(messages('hosts:\n  a: { machine: x }\n')).toEqual([

@@ -152,7 +152,7 @@ describe('a server that sends', () => {
     port = listening.port
     const one = new TestClient(listening.port, made)
     expect(await one.run('lls')).toBe(70)
-    expect(one.problems()).toEqual(['the server lists files without an end'])
+    expect(one.problems()).toEqual(['the server sent an endless file list'])
     await one.close()
   })
 })

@@ -47,9 +47,9 @@ describe('many small files', () => {
     expect(await one.run('download a b c d e f')).toBe(70)
     expect(one.eventsOf('transfers.end')[0]?.tally).toMatchObject({ done: 2, same: 1, failed: 3 })
     expect(one.problems().sort()).toEqual([
-      'b is here already, and is not the same',
+      'b already exists locally and differs',
       'c is a folder here',
-      'd is here already, and is not the same',
+      'd already exists locally and differs',
     ])
     const contents = ['a', 'b', 'e', 'f'].map(name => readFileSync(join(one.folder, name), 'utf8'))
     expect(contents).toEqual(['a', 'another', 'e', 'f'])

@@ -432,13 +432,13 @@ test('the same finding about several objects is one', () => {
   const databases = ['a', 'b'].map(name => deployment(name, { container: { image: 'mongo' } }))
   expect(mergeRepeats(lintApp([...databases, withPod({ nodeName: 'minikube' })])).map(show)).toEqual([
     expect.stringContaining('minikube'),
-    expect.stringMatching(/^Deployment default\/a runs mongo .* The same holds for Deployment default\/b \(k8s/),
+    expect.stringMatching(/^Deployment default\/a runs mongo .* The same applies to Deployment default\/b \(k8s/),
   ])
 })
 
 test('a Secret that several namespaces lack is one finding, as one line supplies it', () => {
   const readers = ['a', 'b'].map(namespace => withMetadata(readsKey(), { namespace }))
-  expect(mergeRepeats(lintApp(readers)).map(show)).toEqual([expect.stringContaining('holds for Deployment b/web')])
+  expect(mergeRepeats(lintApp(readers)).map(show)).toEqual([expect.stringContaining('applies to Deployment b/web')])
 })
 
 test('no finding quotes the login in an address', () => {

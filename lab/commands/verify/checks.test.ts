@@ -44,7 +44,7 @@ test('a completed pod is healthy; a failing one is reported with its reason', ()
 
 test('ignores the state of nodes and pods from before their host was started', () => {
   const restarted = new Map([['cp', { id: 'next-boot', earlierContainers: [] }]])
-  const stale = 'no new report yet: cp: its kubelet has not reported since its host started'
+  const stale = 'status not updated since boot: cp: its kubelet has not reported since its host started'
   expect(findUnready(['cp'], [node], [], restarted)).toBe(stale)
   const running = {
     name: 'web',
@@ -60,7 +60,7 @@ test('ignores the state of nodes and pods from before their host was started', (
     ...pod('web', { phase: 'Running', conditions, containerStatuses: [running] }),
     spec: { nodeName: 'cp', containers: [] },
   }
-  expect(findUnready(['cp'], [node], [old], boots)).toContain('cp: the report of pod web is from before its start')
+  expect(findUnready(['cp'], [node], [old], boots)).toContain('cp: the status of pod web predates the last boot')
   expect(findUnready(['cp'], [node], [{ ...old, spec: { nodeName: 'nfs', containers: [] } }], boots)).toBeUndefined()
 })
 

@@ -39,7 +39,7 @@ describe('the members of etcd', () => {
   test.each([
     ['two leaders', hosts, healthy, votes(cp, cp2, cp), 'leader: cp,cp2'],
     ['no leader', hosts, healthy, votes('0', '0', '0'), 'leader: none'],
-    ['a silent member', hosts, healthy, votes(cp, cp), '2 members name'],
+    ['a silent member', hosts, healthy, votes(cp, cp), '2 members report'],
     ['a host that is no member', [...hosts, 'cp4'], healthy, votes(cp, cp, cp), 'their hosts cp,cp2,cp3,cp4'],
   ])('fail with %s', (_, hosts, members, status, saw) => {
     expect(() => checkMembers(hosts, members, status)).toThrow(saw)
@@ -179,10 +179,10 @@ test('limits are wanted of every container, a probe of every pod that runs on', 
   const limited = { resources: { limits: { memory: '1Mi' } } }
   const good = [pod('a', [{ ...limited, readinessProbe: {} }, limited]), pod('job', [limited], 'Never')]
   const exempt = [pod('kube-system', [{}], 'Always', { tier: 'control-plane' }), pod('verify-x', [{}])]
-  expect(checkLimits([...good, ...exempt])).toMatch(/^2 pods; not judged: 1 of/)
+  expect(checkLimits([...good, ...exempt])).toMatch(/^2 pods; exempt: 1 of/)
   expect(() => checkLimits([...good, pod('b', [limited, {}])])).toThrow(/^b\/it has no memory limit and no probe$/)
   expect(() => checkLimits([pod('b', [{}], 'Always', { tier: 'control-plane' })])).toThrow('b/it has no')
-  expect(() => checkLimits(exempt)).toThrow('no pod to judge')
+  expect(() => checkLimits(exempt)).toThrow('no pod to check')
 })
 
 test('a lookup is right only with its own result', () => {

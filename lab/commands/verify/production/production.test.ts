@@ -276,7 +276,7 @@ describe('where a value would not help', () => {
     const state = await readState(silent, { readOn, hostsOf: viewOf(weak).lab.hostsOf } as Reach)
     expect(await failureAt('CIS-read-only-port', state)).toMatch(/^no answer \(refused\) on cp, worker2\. Find/)
     expect(await failureAt('S4-30-snapshots', state)).toMatch(/^no answer \(timed out\) on cp\. Find/)
-    expect(await failureAt('CIS-profiling-api', state)).toMatch(/^no host runs it/)
+    expect(await failureAt('CIS-profiling-api', state)).toMatch(/^no host runs this component/)
     expect(await failureAt('S4-30-dns', state)).toContain('--replicas=2')
   })
 
