@@ -199,7 +199,7 @@ async function checkPasswordHidden(run: Run): Promise<string> {
       places.set(`${kind} ${object.metadata.name}`, JSON.stringify(object))
   for (const pod of await notebook.pods(run))
     for (const { name } of pod.status.containerStatuses ?? [])
-      places.set(`log of ${pod.metadata.name}`, await reader.logs(namespace, pod.metadata.name, name, 10_000))
+      places.set(`log of ${pod.metadata.name}/${name}`, await reader.logs(namespace, pod.metadata.name, name, 10_000))
   const found = [...places].filter(([, text]) => forms.some(form => text.includes(form))).map(([place]) => place)
   expect(found.length === 0, `the password appears in ${found.join(', ')}`)
   return `not in ${places.size} objects and logs of the namespace ${namespace}`
