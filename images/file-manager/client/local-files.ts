@@ -83,7 +83,7 @@ function expressionOf(token: string): string {
   if (token.length > 2 && token.startsWith('[')) {
     const not = token.charAt(1) === '!'
     const set = token.slice(not ? 2 : 1, -1)
-    return `[${not ? '^' : ''}${set.replace(/[\\\]^[&~|]/g, '\\$&')}]`
+    return `[${not ? '^' : ''}${set.replace(/[\\\]^[]/g, '\\$&')}]`
   }
   return escapeRegExp(token.startsWith('\\') && token.length > 1 ? token.slice(1) : token)
 }

@@ -135,7 +135,7 @@ function* listing(files: readonly ListedFile[], table: boolean, where: 'here' | 
     return
   }
   const sizes = files.map(({ size }) => (size === undefined ? '' : formatSize(size)))
-  const widest = Math.max(0, ...sizes.map(size => size.length))
+  const widest = sizes.reduce((width, size) => Math.max(width, size.length), 0)
   for (const [index, file] of files.entries())
     yield `${(sizes[index] ?? '').padStart(widest)}  ${formatDate(file.modified)}  ${shown(file)}`
   const bytes = files.reduce((sum, { size }) => sum + (size ?? 0), 0)

@@ -44,6 +44,7 @@ describe('a pattern', () => {
     ['?.txt', ['a.txt', 'b.txt', 'ñ.txt', '*.txt']],
     ['[ab].*', ['a.txt', 'b.txt', 'b.md']],
     ['[!a-z].txt', ['ñ.txt', '*.txt']],
+    ['[ñ~&|].txt', ['ñ.txt']],
     ['.*', ['.hidden.txt']],
     ['\\*.txt', ['*.txt']],
     ['"*".txt', ['*.txt']],
