@@ -27,12 +27,12 @@ process.env.ANDAMIO_NO_REGISTRY_CHECK = '1'
 process.env.GO_TELEMETRY_CHILD = '2'
 
 /** Other process state that one test file could leak into the next. */
-const surroundings = () => ({ ...process.env, cwd: process.cwd(), umask: process.umask() })
+const processState = () => ({ ...process.env, cwd: process.cwd(), umask: process.umask() })
 
-const before = surroundings()
+const before = processState()
 const { PATH } = process.env
 afterAll(() => {
   // `needs` has added the folders of the programs that this file declares.
   if (process.env.ANDAMIO_HIDDEN_PATH) process.env.PATH = PATH
-  expect(surroundings(), 'this file did not restore the environment, cwd or umask').toEqual(before)
+  expect(processState(), 'this file did not restore the environment, cwd or umask').toEqual(before)
 })

@@ -33,17 +33,17 @@ type FileManager = Awaited<ReturnType<typeof startFileManager>>
 type Scp = Awaited<ReturnType<typeof startScp>>
 
 async function measure(name: string, act: () => Promise<TransferTimes>): Promise<void> {
-  const one = await act()
-  samples.set(name, [...(samples.get(name) ?? []), one])
-  const seconds = `${one.transfer.toFixed(2).padStart(8)} s, whole command ${one.command.toFixed(2)} s`
+  const times = await act()
+  samples.set(name, [...(samples.get(name) ?? []), times])
+  const seconds = `${times.transfer.toFixed(2).padStart(8)} s, whole command ${times.command.toFixed(2)} s`
   const [load] = loadavg()
   process.stdout.write(
-    `${name.padEnd(32)} ${seconds}, CPU time ${one.processor.toFixed(2)} s, load ${load?.toFixed(1)}\n`,
+    `${name.padEnd(32)} ${seconds}, CPU time ${times.processor.toFixed(2)} s, load ${load?.toFixed(1)}\n`,
   )
 }
 
 const medianOf = (name: string, what: keyof TransferTimes): number =>
-  median((samples.get(name) ?? []).map(one => one[what]))
+  median((samples.get(name) ?? []).map(times => times[what]))
 
 function reportGoal(what: string, ratio: number, goal: number): void {
   const met = ratio >= goal
@@ -51,20 +51,20 @@ function reportGoal(what: string, ratio: number, goal: number): void {
   if (!met) process.exitCode = 1
 }
 
-let folders = 0
+let folderCount = 0
 function makeFolder(dir = folder): string {
-  const path = join(dir, `fresh-${++folders}`)
+  const path = join(dir, `fresh-${++folderCount}`)
   mkdirSync(path)
   return path
 }
 
 async function largeFile(fileManager: FileManager, scp: Scp): Promise<void> {
   const remoteFolder = makeFolder()
-  const [bare, down, copied] = [makeFolder(), makeFolder(), makeFolder()]
+  const [bare, downloadFolder, copied] = [makeFolder(), makeFolder(), makeFolder()]
   for (const [name, act] of [
     ['bare TLS stream', () => timeBareStream(folder, big, join(bare, 'big'))],
     ['upload', () => fileManager.client(folder, 'upload', 'big')],
-    ['download', () => fileManager.client(down, 'download', 'big')],
+    ['download', () => fileManager.client(downloadFolder, 'download', 'big')],
     ['scp upload', () => scp.copy(big, scp.remote(join(remoteFolder, 'big')))],
     ['scp download', () => scp.copy(scp.remote(big), join(copied, 'big'))],
   ] as const) {
@@ -72,7 +72,7 @@ async function largeFile(fileManager: FileManager, scp: Scp): Promise<void> {
     await timeSync(folder)
     await measure(name, act)
   }
-  for (const each of [remoteFolder, bare, down, copied]) rmSync(each, { recursive: true })
+  for (const each of [remoteFolder, bare, downloadFolder, copied]) rmSync(each, { recursive: true })
   rmSync(join(data, 'big'))
 }
 
@@ -93,13 +93,18 @@ async function smallFilesOn(dir: string, scp: Scp): Promise<number> {
   for (let i = 0; i < files; i++) writeFileSync(join(small, `file-${i}`), randomBytes(1024))
   const names = readdirSync(small)
   const fileManager = await startFileManager(makeFolder(), makeFolder(dir))
-  const [remoteFolder, down, copied, bare] = [makeFolder(dir), makeFolder(dir), makeFolder(dir), makeFolder(dir)]
+  const [remoteFolder, downloadFolder, copied, bare] = [
+    makeFolder(dir),
+    makeFolder(dir),
+    makeFolder(dir),
+    makeFolder(dir),
+  ]
   try {
     await timeSync(dir)
     await measure('upload of small files', () => fileManager.client(small, 'upload', ...names))
     await measure('scp -r upload', () => scp.copy('-r', small, scp.remote(remoteFolder)))
     await measure('sync afterwards', () => timeSync(dir))
-    await measure('download of small files', () => fileManager.client(down, 'download', ...names))
+    await measure('download of small files', () => fileManager.client(downloadFolder, 'download', ...names))
     await measure('scp -r download', () => scp.copy('-r', scp.remote(small), copied))
     await measure('sync afterwards', () => timeSync(dir))
     await measure('bare loop without a network', () => timeLocalCopy(small, names, bare))

@@ -38,14 +38,14 @@ if (!positionals[0]) throw new Error('missing cache folder: npm run bench:first-
 const folder = resolve(positionals[0])
 const stagesFile = join(folder, 'stages.json')
 const checkout = release ? join(folder, 'release') : project
-const withoutGo = (process.env.PATH ?? '').split(delimiter).filter(entry => !existsSync(join(entry, 'go')))
+const pathWithoutGo = (process.env.PATH ?? '').split(delimiter).filter(entry => !existsSync(join(entry, 'go')))
 const env = {
   XDG_STATE_HOME: join(folder, 'state'),
   XDG_CONFIG_HOME: join(folder, 'config'),
   XDG_CACHE_HOME: join(folder, 'cache'),
   GOCACHE: join(folder, 'go-build'),
   GOMODCACHE: join(folder, 'go-modules'),
-  ...(!release && { PATH: withoutGo.join(delimiter) }),
+  ...(!release && { PATH: pathWithoutGo.join(delimiter) }),
 }
 
 const sum = (numbers: readonly number[]): number => Math.round(numbers.reduce((total, one) => total + one, 0))

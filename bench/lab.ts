@@ -27,12 +27,12 @@ async function measure(release: string, name: string, scratch: string): Promise<
   await writeFile(inventory, stringify({ ...builtin, lab }))
   const playbook = (which: string, ...args: readonly string[]) =>
     runPlaybookOf(release, which, ['--inventory', inventory, ...args], env)
-  const expect = (result: PlaybookResult, what: string, exit = 0) => {
+  const requireExit = (result: PlaybookResult, what: string, exit = 0) => {
     if (result.exit !== exit) throw new Error(`${what} of ${name} exited with ${result.exit}: ${result.stderr}`)
     return result
   }
   try {
-    const up = expect(await playbook('up', '--yes'), 'up')
+    const up = requireExit(await playbook('up', '--yes'), 'up')
     say(`${name}: plays of up`)
     const ends = up.events.filter((event): event is PlayEnd => event.type === 'play.end')
     for (const { play, seconds } of ends) say(`  ${seconds.toFixed(1).padStart(6)} s  ${play}`)
@@ -45,8 +45,8 @@ async function measure(release: string, name: string, scratch: string): Promise<
 
     const [converged, check]: [number[], number[]] = [[], []]
     for (let round = 0; round < rounds; round++) {
-      converged.push(expect(await playbook('up', '--yes'), 'a converged up').seconds)
-      check.push(expect(await playbook('up', '--check'), 'up --check').seconds)
+      converged.push(requireExit(await playbook('up', '--yes'), 'a converged up').seconds)
+      check.push(requireExit(await playbook('up', '--check'), 'up --check').seconds)
     }
     say(`${name}: converged runs took ${converged.map(seconds => seconds.toFixed(1)).join(', ')} s`)
     return {

@@ -58,11 +58,11 @@ const unknown = [
   ...(only ?? []).filter(name => !(name in contenders)),
 ]
 const start = starts.find(each => each === from)
-const isIntegerFrom = (value: number, min: number): boolean => Number.isInteger(value) && value >= min
+const isIntegerAtLeast = (value: number, min: number): boolean => Number.isInteger(value) && value >= min
 if (
   unknown.length > 0 ||
-  ![rounds, hosts ?? 1].every(value => isIntegerFrom(value, 1)) ||
-  !isIntegerFrom(delay, 0) ||
+  ![rounds, hosts ?? 1].every(value => isIntegerAtLeast(value, 1)) ||
+  !isIntegerAtLeast(delay, 0) ||
   (resources !== '20' && resources !== '100') ||
   start === undefined ||
   [isCustom, values.native, positionals.length > 0].filter(Boolean).length > 1

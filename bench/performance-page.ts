@@ -95,14 +95,14 @@ function comparison(rows: readonly Row[]): string {
 
 function conditionsOf(rows: readonly Row[]): string {
   const distinct = (values: readonly (string | number)[]) => [...new Set(values)].join(' or ')
-  const busy = rows
+  const loadNote = rows
     .filter(row => otherLoad(row) > 0.1)
     .map(
       row =>
         `\nDuring "${row.title}", other programs used ${Math.round(100 * otherLoad(row))} % of the CPUs, so read only the ratios.`,
     )
     .join('')
-  return `Medians of ${distinct(rows.map(roundsOf))} rounds, ${distinct(rows.map(({ results }) => results.date))}, on ${distinct(rows.map(row => row.processors ?? row.results.machine.processors))}; in brackets, relative to the bold time.${busy}`
+  return `Medians of ${distinct(rows.map(roundsOf))} rounds, ${distinct(rows.map(({ results }) => results.date))}, on ${distinct(rows.map(row => row.processors ?? row.results.machine.processors))}; in brackets, relative to the bold time.${loadNote}`
 }
 
 /** The share of this machine's CPUs that other programs used. */
@@ -226,11 +226,11 @@ Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${labs.
 }
 
 function everydaySection(all: readonly Results[]): string | undefined {
-  const isOurs = ({ cell }: ScenarioResult) => cell.startsWith('everyday-')
-  const results = all.find(({ cells }) => cells.some(isOurs))
+  const isInSection = ({ cell }: ScenarioResult) => cell.startsWith('everyday-')
+  const results = all.find(({ cells }) => cells.some(isInSection))
   if (!results) return undefined
   const lines = results.cells
-    .filter(isOurs)
+    .filter(isInSection)
     .map(({ title, samples: { andamio = [], release = [] } }) => [
       title,
       timeOf(andamio, andamio),
@@ -240,16 +240,16 @@ function everydaySection(all: readonly Results[]): string | undefined {
   return `## Everyday commands
 ${table(['', 'andamio', 'release 0.4.0', 'runs'], lines)}
 
-Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.cells.find(isOurs)?.processors ?? results.machine.processors}.
+Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.cells.find(isInSection)?.processors ?? results.machine.processors}.
 Single runs vary by a fifth. Most of a converged run is the start of processes on the hosts. After a changed flag,
 the API is back in 30 s; \`up\` then waits until the kubelet reports the new pod as Ready.
 Each such run starts with a restarted kubelet. Within two minutes of another outage, the back-off of its watches adds up to a minute.`
 }
 
 function manifestsSection(all: readonly Results[]): string | undefined {
-  const isOurs = ({ cell }: ScenarioResult) => cell.startsWith('manifests-')
-  const results = all.find(({ cells }) => cells.some(isOurs))
-  const measured = results?.cells.filter(isOurs) ?? []
+  const isInSection = ({ cell }: ScenarioResult) => cell.startsWith('manifests-')
+  const results = all.find(({ cells }) => cells.some(isInSection))
+  const measured = results?.cells.filter(isInSection) ?? []
   const [first] = measured
   if (!results || !first) return undefined
   const lines = measured.map(({ cell, samples }) => [
@@ -257,12 +257,12 @@ function manifestsSection(all: readonly Results[]): string | undefined {
     ...['andamio', 'kubectl', 'andamio-5000'].map(name => timeOf(samples[name] ?? [], samples.andamio)),
   ])
   const load = otherLoad({ ...first, results })
-  const busy =
+  const loadNote =
     load > 0.1 ? `\nOther programs used ${Math.round(100 * load)} % of the CPUs, so read only the ratios.` : ''
   return `## Manifests
 ${table(['', 'andamio, 500 objects', '`kubectl apply --server-side`, 500', 'andamio, 5,000'], lines)}
 
-Medians of ${first.samples.andamio?.length} alternating rounds, and one run with 5,000: \`npx tsx bench/manifests.ts\`, ${results.date}, on ${first.processors ?? results.machine.processors}.${busy}
+Medians of ${first.samples.andamio?.length} alternating rounds, and one run with 5,000: \`npx tsx bench/manifests.ts\`, ${results.date}, on ${first.processors ?? results.machine.processors}.${loadNote}
 
 Each run reads the files (ServiceAccounts, ConfigMaps, Secrets, Services and Deployments), and applies them to a real API
 server and etcd on loopback, without fsync. No controller runs, so nothing is waited for. kubectl's time includes its start.
@@ -279,10 +279,10 @@ function scaleSection(all: readonly Results[]): string | undefined {
     `${Math.round(memoryBytes / 2 ** 20)} MiB`,
     roundTrips / hosts,
   ])
-  const busy = scale.load > 1 ? ' The machine had other work.' : ''
+  const loadNote = scale.load > 1 ? ' The machine had other work.' : ''
   return `## Many hosts
 These hosts are simulated: SSH servers with real handshakes that return the recorded answers of a converged host. The
-elapsed time includes their work, the CPU time does not. Medians of five runs: \`npm run bench:scale\`, ${date}.${busy}
+elapsed time includes their work, the CPU time does not. Medians of five runs: \`npm run bench:scale\`, ${date}.${loadNote}
 
 ${table(['hosts', 'elapsed', 'CPU time', 'peak memory', 'round trips per host'], lines)}`
 }

@@ -117,8 +117,8 @@ export const machine = (): Results['machine'] => ({
  */
 export function currentCommit(): string {
   const git = (...args: readonly string[]): string => outputOf('git', '-C', projectFolder, ...args)
-  const written = [':!bench/results', ':!docs/performance.md']
-  const clean = git('status', '--porcelain', '--', '.', ...written) === ''
+  const excludedOutputs = [':!bench/results', ':!docs/performance.md']
+  const clean = git('status', '--porcelain', '--', '.', ...excludedOutputs) === ''
   return `${git('rev-parse', '--short', 'HEAD')}${clean ? '' : '-dirty'}`
 }
 

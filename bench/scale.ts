@@ -20,14 +20,14 @@ import { record } from './scale/record.ts'
 import { runWork, type WorkRun } from './scale/run-work.ts'
 import { simulateHosts } from './scale/simulated-hosts.ts'
 
-const recorded = fileURLToPath(new URL('./scale/answers.json', import.meta.url))
+const recordingFile = fileURLToPath(new URL('./scale/answers.json', import.meta.url))
 const rounds = 5
-const given = process.argv.slice(2)
-const sizes = given.map(Number)
+const args = process.argv.slice(2)
+const sizes = args.map(Number)
 
-if (given.includes('--record')) {
-  await record(recorded)
-  say(`recorded in ${recorded}`)
+if (args.includes('--record')) {
+  await record(recordingFile)
+  say(`recorded in ${recordingFile}`)
 } else if (sizes.some(size => !Number.isInteger(size) || size < 1)) {
   process.stderr.write('usage: npm run bench:scale -- [--record | HOSTS...]\n')
   process.exitCode = 64
@@ -43,7 +43,7 @@ if (given.includes('--record')) {
 
 async function measure(count: number): Promise<ScaleResult> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-scale-'))
-  const answers = JSON.parse(await readFile(recorded, 'utf8')) as readonly RecordedResponse[]
+  const answers = JSON.parse(await readFile(recordingFile, 'utf8')) as readonly RecordedResponse[]
   const hosts = await simulateHosts(count, answers, folder)
   try {
     writeFiles(folder, renderAndamio(createWorkload(20), [], ''))

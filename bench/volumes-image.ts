@@ -22,9 +22,9 @@ function readCpuSeconds(): number {
 }
 
 async function measure(cache: string): Promise<readonly Sample[]> {
-  const [began, spent] = [performance.now(), readCpuSeconds()]
+  const [began, cpuBefore] = [performance.now(), readCpuSeconds()]
   await withBuiltImage(provisionerImage(), async () => undefined, { cache: new ImageCache(join(folder, cache)), emit })
-  return [{ seconds: (performance.now() - began) / 1000, cpuSeconds: readCpuSeconds() - spent }]
+  return [{ seconds: (performance.now() - began) / 1000, cpuSeconds: readCpuSeconds() - cpuBefore }]
 }
 
 try {

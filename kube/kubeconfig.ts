@@ -36,8 +36,8 @@ const readIfExists = (path: string): Promise<string | undefined> =>
  * The cluster's kubeconfig for the operator: one context, named after the lab, with the address at which this machine
  * reaches the control plane. The server's certificate is verified by name, so it need not contain that address.
  */
-function operatorKubeconfig(lab: string, reached: AdminAccess): string {
-  const { conf } = reached
+function operatorKubeconfig(lab: string, access: AdminAccess): string {
+  const { conf } = access
   const base64 = (pem: string): string => Buffer.from(pem).toString('base64')
   const user = `${lab}-admin`
   const config = {
@@ -47,7 +47,7 @@ function operatorKubeconfig(lab: string, reached: AdminAccess): string {
       {
         name: lab,
         cluster: {
-          server: serverOf(reached),
+          server: serverOf(access),
           'tls-server-name': serverName,
           'certificate-authority-data': base64(conf.ca),
         },
@@ -64,13 +64,13 @@ function operatorKubeconfig(lab: string, reached: AdminAccess): string {
 
 /**
  * Writes the lab's kubeconfig to `path`, mode 0600, but never over a file that does not belong to this lab. Throws
- * `kubeconfig-not-ours` before it connects, and `no-cluster` with `build` as the next step.
+ * `kubeconfig-not-ours` before it connects, and `no-cluster` with `buildAdvice` as the next step.
  */
-export async function writeKubeconfig(reach: Reach, path: string, build: string): Promise<void> {
+export async function writeKubeconfig(reach: Reach, path: string, buildAdvice: string): Promise<void> {
   const existing = await readIfExists(path)
   if (existing !== undefined && !existing.startsWith(marker(reach.lab))) throw foreignKubeconfigError(path, existing)
   const found = await fetchAdminConf(reach)
-  if (found.is !== 'present') throw noCluster(reach.lab, build, found.is === 'unknown' ? found.why : undefined)
+  if (found.is !== 'present') throw noCluster(reach.lab, buildAdvice, found.is === 'unknown' ? found.why : undefined)
   await writePrivateFile(path, operatorKubeconfig(reach.lab, found.state))
 }
 

@@ -48,7 +48,7 @@ export const vendors = ['kubernetes', 'docker'] as const
 export type Vendor = (typeof vendors)[number]
 export type Origins = Readonly<Record<Vendor, KeyedOrigin>>
 
-/** `given` are the variables of a validated inventory, all strings. */
+/** `exampleVars` are the variables of a validated inventory, all strings. */
 export function originsFrom(given: Partial<Record<string, Json>> = {}): Origins {
   const { kubernetesUrl, kubernetesKeyUrl, kubernetesFingerprint, dockerUrl, dockerKeyUrl, dockerFingerprint } = {
     ...upstreamVars,
@@ -96,7 +96,7 @@ interface KeyFailure {
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
 function unreadableKeysError(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): AndamioError {
-  const given = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
+  const exampleVars = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
   const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
   return new AndamioError({
     code: 'upstream-key-unreadable',
@@ -105,7 +105,7 @@ function unreadableKeysError(failed: readonly KeyFailure[], { mirror }: Upstream
     cause: [...new Set(failed.map(({ error }) => error.message))].join('; '),
     next: mirror
       ? `${advice} Or use an inventory with \`source: mirror\`, which needs no internet.`
-      : `${advice} If only a copy of the repository is reachable, set its URLs: vars: { upstream: { ${given} } } (docs/reference/inventory.md).`,
+      : `${advice} If only a copy of the repository is reachable, set its URLs: vars: { upstream: { ${exampleVars} } } (docs/reference/inventory.md).`,
   })
 }
 
@@ -169,8 +169,8 @@ export async function fetchPackageLists(
  * resolve upstream's name to another server, so if only the key URL is overridden, and its path has an unknown layout,
  * no server is used: upstream itself may be unreachable from here, or have other packages than the hosts see.
  */
-function baseUrlsOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, below: RegExp): readonly string[] {
-  const besideKey = below.test(keyUrl) ? [keyUrl.replace(below, '')] : []
+function baseUrlsOf({ url, keyUrl }: KeyedOrigin, official: KeyedOrigin, keyPathPattern: RegExp): readonly string[] {
+  const besideKey = keyPathPattern.test(keyUrl) ? [keyUrl.replace(keyPathPattern, '')] : []
   return url === official.url ? besideKey : [...new Set([url, ...besideKey])]
 }
 

@@ -10,7 +10,7 @@ import type { StepWork } from './step.ts'
  * mkfs.ext4 options for a disk image. Sparse: a guest sees 16 GiB, the file contains only what was written. The inode
  * tables are initialised here, because otherwise every guest would do so in the background of its first minutes.
  */
-const format = ['-m', '1', '-J', 'size=64', '-i', '32768', '-E', 'lazy_itable_init=0,lazy_journal_init=1']
+const mkfsOptions = ['-m', '1', '-J', 'size=64', '-i', '32768', '-E', 'lazy_itable_init=0,lazy_journal_init=1']
 const size = '16G'
 /** Label of the disk that names its release; the default release has none. */
 const labelOf = (release: DebianRelease) => (release === 'bookworm' ? [] : ['-L', release])
@@ -38,7 +38,7 @@ export interface DebianImage {
 /** Everything that affects an image's content, for `MirrorStep.inputs`. */
 export async function imageInputs({ release, folders }: DebianImage): Promise<readonly string[]> {
   const files = await Promise.all(folders.map(filesOf))
-  return [debianReleases[release], release, size, ...format, ...labelOf(release), ...bootstrap, ...files.flat(2)]
+  return [debianReleases[release], release, size, ...mkfsOptions, ...labelOf(release), ...bootstrap, ...files.flat(2)]
 }
 
 /** Creates `image.ext4`. `repositories` are apt sources in addition to Debian's. */
@@ -60,7 +60,7 @@ export async function buildImage({ release, folders }: DebianImage, work: StepWo
 mount -t tmpfs -o mode=0755 none ${root}
 "$@"
 truncate --size ${size} ${file}
-mkfs.ext4 -q ${[...format, ...labelOf(release)]} -d ${root} ${file}`
+mkfs.ext4 -q ${[...mkfsOptions, ...labelOf(release)]} -d ${root} ${file}`
   await bootstrapDebian({ release, options, into: root, repositories, wrapper: ['sh', '-euc', script, 'sh'] }, work)
 }
 
@@ -89,8 +89,8 @@ export async function bootstrapDebian(
     stdin: [sourcesFor(await machineArchives(), release), repositories].join('\n'),
     env,
     onLine: line => {
-      const set = count(line)
-      if (set) progress(set.name, set)
+      const installed = count(line)
+      if (installed) progress(installed.name, installed)
     },
     next: 'It uses the Debian archives of this machine: check that `apt-get update` works here.',
   })

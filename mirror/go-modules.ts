@@ -10,7 +10,7 @@ const folderFor = (name: 'kubernetes' | 'etcd' | 'coredns', version: string): st
 /** Programs for packages and images. */
 export function kubernetesProgramsOf(version: string): MirrorStep {
   const [major, minor] = version.split('.')
-  const set = ['k8s.io/component-base/version', 'k8s.io/client-go/pkg/version'].flatMap(path => [
+  const versionVariables = ['k8s.io/component-base/version', 'k8s.io/client-go/pkg/version'].flatMap(path => [
     `${path}.gitVersion=v${version}`,
     `${path}.gitMajor=${major}`,
     `${path}.gitMinor=${minor}`,
@@ -20,7 +20,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
     name: folderFor('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
     coldSeconds: 400,
-    linkerVariables: set,
+    linkerVariables: versionVariables,
     programs: [
       'kubelet',
       'kubeadm',

@@ -29,19 +29,19 @@ export type ImageFlavour = keyof typeof flavours
  */
 function imageStep(release: DebianRelease, flavour: ImageFlavour): MirrorStep {
   const { has, coldSeconds } = flavours[flavour]
-  const own = flavour === 'base' ? [] : [flavour]
-  const image: DebianImage = { release, folders: [folderOf('host'), ...own.map(folderOf)] }
-  const suffixes = [...own, ...(release === 'bookworm' ? [] : [release])]
-  const packaged = flavour === 'lab'
+  const extraFlavours = flavour === 'base' ? [] : [flavour]
+  const image: DebianImage = { release, folders: [folderOf('host'), ...extraFlavours.map(folderOf)] }
+  const suffixes = [...extraFlavours, ...(release === 'bookworm' ? [] : [release])]
+  const hasClusterPackages = flavour === 'lab'
   return {
     name: ['host-image', ...suffixes].join('-'),
     summary: `base disk of local hosts: Debian ${debianReleases[release]} with systemd, sshd and ${has}`,
-    needs: packaged ? [apt, aptKeys] : [],
+    needs: hasClusterPackages ? [apt, aptKeys] : [],
     debianPackages: imagePackages,
-    needsPlainPath: packaged,
+    needsPlainPath: hasClusterPackages,
     coldSeconds,
     inputs: () => imageInputs(image),
-    build: async work => buildImage(image, work, packaged ? await localRepositories(work, release) : ''),
+    build: async work => buildImage(image, work, hasClusterPackages ? await localRepositories(work, release) : ''),
   }
 }
 
@@ -62,8 +62,8 @@ const packagedGroups = ['cluster', 'etcd', 'storage', 'registry']
 /** An inventory can set `base` or `cloud`. With the source `upstream`, mirror packages must not be preinstalled. */
 export function flavourOf({ source }: Pick<LabHosts, 'source'>, { groups, size }: InventoryHost): ImageFlavour {
   const { image } = size as HostFieldsOf<'local'>
-  const packaged = source === 'mirror' && groups.some(group => packagedGroups.includes(group))
-  return image ?? (packaged ? 'lab' : 'base')
+  const hasClusterPackages = source === 'mirror' && groups.some(group => packagedGroups.includes(group))
+  return image ?? (hasClusterPackages ? 'lab' : 'base')
 }
 
 /** Image of a host in an inventory of local hosts. */

@@ -6,10 +6,10 @@ import { chooseSource, sourceInputs, unpackSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 const labConfig = new URL('./kernel/lab.config', import.meta.url)
-const omitted = new URL('./kernel/omitted.config', import.meta.url)
+const omittedConfig = new URL('./kernel/omitted.config', import.meta.url)
 const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
-const objects = 1320
+const expectedObjectCount = 1320
 
 /**
  * User Mode Linux from Debian's own source package. Debian's ready-made kernels cannot run a cluster: bookworm's uses
@@ -46,7 +46,7 @@ export const kernel: MirrorStep = {
     await make(['defconfig'])
     // Copies, because merge_config.sh splits its arguments at spaces, which the checkout's path may contain.
     await cp(labConfig, join(tree, 'lab.config'))
-    await cp(omitted, join(tree, 'omitted.config'))
+    await cp(omittedConfig, join(tree, 'omitted.config'))
     const merge = ['-m', '-Q', '.config', 'lab.config', 'omitted.config']
     await work.run('./scripts/kconfig/merge_config.sh', merge, { cwd: tree })
     await make(['olddefconfig'])
@@ -59,7 +59,7 @@ export const kernel: MirrorStep = {
       const [, object] = /^ {2}CC +(\S+)$/.exec(line) ?? []
       if (object === undefined) return
       const { size: done } = compiled.add(object)
-      work.progress('compiling', { done, total: Math.max(objects, done), unit: 'objects' })
+      work.progress('compiling', { done, total: Math.max(expectedObjectCount, done), unit: 'objects' })
     })
     await work.run('strip', ['-o', join(work.out, 'linux'), 'linux'], { cwd: tree })
     await cp(join(tree, '.config'), join(work.out, 'config'))

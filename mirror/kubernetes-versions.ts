@@ -17,19 +17,22 @@ interface ServedSteps {
 function stepsOf(version: string): ServedSteps {
   const suffix = version.replaceAll('.', '-')
   const { etcd, etcdBefore = etcd, coredns } = componentVersionsOf(version)
-  const others = (product: 'etcd' | 'coredns', wanted: readonly string[], stepOf: (version: string) => MirrorStep) =>
-    [...new Set(wanted)].filter(one => one !== versions[product].version).map(one => [one, stepOf(one)] as const)
+  const nonDefaultSteps = (
+    product: 'etcd' | 'coredns',
+    wanted: readonly string[],
+    stepOf: (version: string) => MirrorStep,
+  ) => [...new Set(wanted)].filter(one => one !== versions[product].version).map(one => [one, stepOf(one)] as const)
   const kubernetes = kubernetesProgramsOf(version)
-  const etcds = others('etcd', [etcdBefore, etcd], etcdProgramsOf)
-  const nameServers = others('coredns', [coredns], corednsProgramOf)
-  const programs = [kubernetes, ...[...etcds, ...nameServers].map(([, step]) => step)]
-  const both = new Map([
+  const etcds = nonDefaultSteps('etcd', [etcdBefore, etcd], etcdProgramsOf)
+  const corednsSteps = nonDefaultSteps('coredns', [coredns], corednsProgramOf)
+  const programs = [kubernetes, ...[...etcds, ...corednsSteps].map(([, step]) => step)]
+  const programsByVersion = new Map([
     [versions.kubernetes.version, kubernetesPrograms],
     [version, kubernetes],
   ])
   return {
     programs,
-    apt: aptWith(`apt-${suffix}`, both),
+    apt: aptWith(`apt-${suffix}`, programsByVersion),
     registry: {
       name: `registry-${suffix}`,
       summary: `The registry, with the images of Kubernetes ${version} too`,
@@ -43,7 +46,7 @@ function stepsOf(version: string): ServedSteps {
         await pushImages(work, [
           ...kubernetesImagesFrom(work, version, kubernetes),
           ...etcds.map(([one, step]) => etcdImageFrom(etcdImage(one), work.outputOf(step))),
-          ...nameServers.map(([one, step]) => corednsImageFrom(corednsImage(one), work.outputOf(step))),
+          ...corednsSteps.map(([one, step]) => corednsImageFrom(corednsImage(one), work.outputOf(step))),
         ])
       },
     },

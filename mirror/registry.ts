@@ -74,7 +74,7 @@ export const corednsImageFrom = (reference: string, folder: string): Image =>
 function programImage(
   reference: string,
   files: Readonly<Record<string, string>>,
-  below: readonly LayerContent[] = [],
+  baseLayers: readonly LayerContent[] = [],
 ): Image {
-  return { reference, layers: [...below, { files }], entrypoint: Object.keys(files).slice(0, 1) }
+  return { reference, layers: [...baseLayers, { files }], entrypoint: Object.keys(files).slice(0, 1) }
 }

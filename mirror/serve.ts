@@ -84,9 +84,11 @@ export async function stopMirror(stateFolder: string): Promise<void> {
 }
 
 /** Lets `stopMirror` find the servers of a state folder that has been deleted. */
-export async function recoverMirror(stateFolder: string, lost: string): Promise<void> {
+export async function recoverMirror(stateFolder: string, deletedStateFolder: string): Promise<void> {
   await Promise.all(
-    serverNames.map(name => recoverDaemon({ name, folder: mirrorFolder(stateFolder) }, mirrorFolder(lost))),
+    serverNames.map(name =>
+      recoverDaemon({ name, folder: mirrorFolder(stateFolder) }, mirrorFolder(deletedStateFolder)),
+    ),
   )
 }
 

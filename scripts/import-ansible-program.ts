@@ -83,11 +83,11 @@ function report({ hosts, groups }: Converted, text: string, skipped: AnsibleInve
   for (const { place, text } of skipped) console.error(`Skipped ${place}: ${text}`)
   const missing = [...labGroups.keys()].filter(name => !groups.some(one => one.name === name))
   if (missing.length === 0) return
-  const known = missing.flatMap(name => {
+  const suggestedFlags = missing.flatMap(name => {
     const from = groups.find(({ original }) => labGroups.get(name)?.includes(original))
     return from ? [`--group ${from.original}=${name}`] : []
   })
-  const advice = known.length > 0 ? `try ${known.join(' ')}` : 'edit the file, or use --group FROM=TO'
+  const advice = suggestedFlags.length > 0 ? `try ${suggestedFlags.join(' ')}` : 'edit the file, or use --group FROM=TO'
   console.error(`No host is in ${missing.join(', ')}, which a cluster needs: ${advice}.`)
   console.error(resolveDocPaths('Without a cluster, the hosts need only your own `roles:` (docs/guides/roles.md).'))
 }

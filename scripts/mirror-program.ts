@@ -141,7 +141,7 @@ export function progressLine(progress: Omit<Progress, 'at'>): string {
 }
 
 /** `removed       kernel/5270220720227ef5           74 MB`. */
-export function partLine({ name, bytes, usedBy }: StalePart, done: string): string {
-  const line = `${(usedBy ? 'kept' : done).padEnd(12)}  ${name.padEnd(36)} ${megabytes(bytes).padStart(9)}`
+export function partLine({ name, bytes, usedBy }: StalePart, actionLabel: string): string {
+  const line = `${(usedBy ? 'kept' : actionLabel).padEnd(12)}  ${name.padEnd(36)} ${megabytes(bytes).padStart(9)}`
   return usedBy ? `${line}  in use by ${usedBy}` : line
 }

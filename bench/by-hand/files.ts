@@ -20,7 +20,7 @@ export interface ScriptInputs {
 
 const image = 'registry.lab.internal/probe:by-hand'
 const [pullPort, pushPort] = [5000, 5001]
-const secret = /\/(tls\.key|htpasswd)$|^auth\.json$/
+const secretPathPattern = /\/(tls\.key|htpasswd)$|^auth\.json$/
 
 /** Writes the input of the scripts, which their author would have prepared before the measurement. */
 export async function writeFiles(folder: string, inputs: ScriptInputs): Promise<void> {
@@ -28,10 +28,10 @@ export async function writeFiles(folder: string, inputs: ScriptInputs): Promise<
   const write = async (files: Readonly<Record<string, string>>): Promise<void> => {
     for (const [path, content] of Object.entries(files)) {
       await mkdir(dirname(join(folder, path)), { recursive: true })
-      await writeFile(join(folder, path), content, { mode: secret.test(path) ? 0o600 : 0o644 })
+      await writeFile(join(folder, path), content, { mode: secretPathPattern.test(path) ? 0o600 : 0o644 })
     }
   }
-  const names = `127.0.0.1 localhost\n${[...inputs.hosts].map(([name, { address }]) => `${address} ${name}\n`).join('')}`
+  const hostsFile = `127.0.0.1 localhost\n${[...inputs.hosts].map(([name, { address }]) => `${address} ${name}\n`).join('')}`
   const login = Buffer.from(`push:${inputs.registry.password.reveal()}`).toString('base64')
   const auths = { [`${address('nfs')}:${pushPort}`]: { auth: login } }
   const settings = {
@@ -60,8 +60,8 @@ export async function writeFiles(folder: string, inputs: ScriptInputs): Promise<
     }),
     'certs/ca.crt': inputs.registry.ca,
     'auth.json': JSON.stringify({ auths }),
-    ...under('node', { 'etc/hosts': names, ...nodeFiles(inputs, address('nfs')) }),
-    ...under('storage', { 'etc/hosts': names, ...storageFiles(inputs.registry, address('nfs')) }),
+    ...under('node', { 'etc/hosts': hostsFile, ...nodeFiles(inputs, address('nfs')) }),
+    ...under('storage', { 'etc/hosts': hostsFile, ...storageFiles(inputs.registry, address('nfs')) }),
   })
   await cp(join(manifestsRoot, '..', 'images', 'probe'), join(folder, 'probe'), { recursive: true })
 }

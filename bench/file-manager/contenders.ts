@@ -47,12 +47,16 @@ export async function startFileManager(folder: string, data: string) {
     ['server', 'images/file-manager/server/main.ts'],
   ] as const)
     await bundle({ root, entry }, join(folder, `${name}.mjs`))
-  const made = makeCredentials(join(folder, 'credentials'))
+  const credentials = makeCredentials(join(folder, 'credentials'))
   const config = join(folder, 'file-manager.json')
-  writeFileSync(config, JSON.stringify({ lab: 'bench', nodes: [], ca: made.authority, token: made.clientToken }), {
-    mode: 0o600,
-  })
-  const commonFlags = ['--listen', '127.0.0.1:0', '--config', made.folder]
+  writeFileSync(
+    config,
+    JSON.stringify({ lab: 'bench', nodes: [], ca: credentials.authority, token: credentials.clientToken }),
+    {
+      mode: 0o600,
+    },
+  )
+  const commonFlags = ['--listen', '127.0.0.1:0', '--config', credentials.folder]
   // The server starts first: the broker needs its port, and it can listen before the broker is up.
   const brokerPort = await findFreePort()
   const server = new Program(
@@ -61,7 +65,7 @@ export async function startFileManager(folder: string, data: string) {
     join(folder, 'server.mjs'),
   )
   const port = await server.port()
-  const advertise = ['--advertise', `127.0.0.1:${port}`, '--config', made.folder]
+  const advertise = ['--advertise', `127.0.0.1:${port}`, '--config', credentials.folder]
   const broker = new Program(
     'broker',
     ['--listen', `127.0.0.1:${brokerPort}`, ...advertise],
@@ -69,9 +73,9 @@ export async function startFileManager(folder: string, data: string) {
   )
   await broker.waitFor(/(server registered)/)
   const env = { ...process.env, XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-  const call = [client, `127.0.0.1:${brokerPort}`, '--config', config]
+  const clientArgs = [client, `127.0.0.1:${brokerPort}`, '--config', config]
   const runClient = (cwd: string, ...args: readonly string[]) =>
-    run(process.execPath, [...call, ...args], { cwd, env, maxBuffer: 2 ** 28 })
+    run(process.execPath, [...clientArgs, ...args], { cwd, env, maxBuffer: 2 ** 28 })
   // After this first call, the client runs from its bundle, as for most users.
   await runClient(folder, 'lls')
   return {
@@ -107,12 +111,12 @@ export async function timeBareStream(folder: string, file: string, target: strin
   })
   const finished = once(receiver, 'close')
   const [port] = await once(receiver.stdout, 'data')
-  const taken = await timed(receiver.pid ?? 0, async () => {
+  const times = await timed(receiver.pid ?? 0, async () => {
     const { stdout } = await run(process.execPath, [program, 'send', credentials, file, String(port).trim()])
     return Number(stdout)
   })
   await finished
-  return taken
+  return times
 }
 
 /** Runs scp to and from a real sshd on loopback. */

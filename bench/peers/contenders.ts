@@ -62,11 +62,11 @@ function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Testbed): void 
 const names = (hosts: Testbed['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
 const invalid = (output: string, why: string): Error => new Error(`${why}:\n${output.slice(-3000)}`)
 
-const andamioCommand = (playbook: string, program: string, ...before: readonly string[]): Contender['command'] => {
+const andamioCommand = (playbook: string, program: string, ...leadingArgs: readonly string[]): Contender['command'] => {
   return (testbed, peers) => ({
     program,
     args: [
-      ...before,
+      ...leadingArgs,
       join(testbed.folder, 'andamio', playbook),
       '--inventory',
       join(testbed.folder, 'andamio/lab.yaml'),

@@ -117,10 +117,10 @@ async function takeSample(
 }
 
 /** Checks the result on every host with an independent script. */
-async function verifyHosts(testbed: Testbed, by: string): Promise<void> {
+async function verifyHosts(testbed: Testbed, appliedBy: string): Promise<void> {
   for (const [host, found] of await testbed.runOnAll(fingerprintScript(testbed.work))) {
     const wrong = differences(testbed.work, found)
     if (wrong.length > 0)
-      throw new Error(`wrong result of ${by} on ${host}, so this run is invalid:\n${wrong.join('\n')}`)
+      throw new Error(`wrong result of ${appliedBy} on ${host}, so this run is invalid:\n${wrong.join('\n')}`)
   }
 }

@@ -12,6 +12,6 @@ export function describeSample(
   name: string,
   { seconds, cpuSeconds = 0, hostCpuSeconds = 0, othersCpuSeconds = 0 }: Sample,
 ): string {
-  const here = `CPU time: ${cpuSeconds.toFixed(2)} s here, ${hostCpuSeconds.toFixed(1)} s on the hosts`
-  return `round ${round}: ${name.padEnd(22)} ${seconds.toFixed(2)} s (${here}, ${othersCpuSeconds.toFixed(1)} s of other programs)`
+  const cpuSummary = `CPU time: ${cpuSeconds.toFixed(2)} s here, ${hostCpuSeconds.toFixed(1)} s on the hosts`
+  return `round ${round}: ${name.padEnd(22)} ${seconds.toFixed(2)} s (${cpuSummary}, ${othersCpuSeconds.toFixed(1)} s of other programs)`
 }

@@ -102,10 +102,10 @@ export interface ScenarioSpec extends Pick<Scenario, 'hosts' | 'delayMillisecond
 }
 
 export function createScenario({ resources, hosts, delayMilliseconds, from }: ScenarioSpec): Scenario {
-  const [starts, contenders] = initialStates[from]
-  const trip = delayMilliseconds === 0 ? '' : `, ${delayMilliseconds} ms a round trip`
+  const [stateLabel, contenders] = initialStates[from]
+  const delaySuffix = delayMilliseconds === 0 ? '' : `, ${delayMilliseconds} ms a round trip`
   return {
-    title: `${starts}, ${resources} resources, ${hosts} ${hosts === 1 ? 'host' : 'hosts'}${trip}`,
+    title: `${stateLabel}, ${resources} resources, ${hosts} ${hosts === 1 ? 'host' : 'hosts'}${delaySuffix}`,
     work: createWorkload(resources),
     hosts,
     delayMilliseconds,

@@ -41,7 +41,7 @@ export class Testbed {
   readonly hosts: readonly BenchHost[]
   readonly work: Workload
   readonly machines: Machines
-  #blank = new Map<string, string>()
+  #blankFingerprints = new Map<string, string>()
 
   private constructor(folder: string, work: Workload, machines: Machines) {
     this.folder = folder
@@ -61,7 +61,7 @@ export class Testbed {
       await testbed.#write(peers)
       say('preparing the hosts')
       await testbed.runOnAll(prepare)
-      testbed.#blank = await testbed.runOnAll(fingerprintScript(spec.work))
+      testbed.#blankFingerprints = await testbed.runOnAll(fingerprintScript(spec.work))
       if (spec.delayMilliseconds > 0)
         await testbed.runOnAll(`tc qdisc replace dev vec0 root netem delay ${spec.delayMilliseconds}ms`)
       return testbed
@@ -131,10 +131,10 @@ export class Testbed {
 
   /** Reverts the workload, and checks that the hosts are as they were when they were new. */
   async makeBlank(): Promise<void> {
-    await this.runOnAll(undoScript(this.work, this.#blank.get(this.hosts[0]?.name ?? '') ?? ''))
+    await this.runOnAll(undoScript(this.work, this.#blankFingerprints.get(this.hosts[0]?.name ?? '') ?? ''))
     for (const [host, actual] of await this.runOnAll(fingerprintScript(this.work)))
-      if (actual !== this.#blank.get(host))
-        throw new Error(`${host} was not fully reset:\n${actual}\n${this.#blank.get(host)}`)
+      if (actual !== this.#blankFingerprints.get(host))
+        throw new Error(`${host} was not fully reset:\n${actual}\n${this.#blankFingerprints.get(host)}`)
   }
 
   /** Closes connections that a contender has kept for its next run, so that every run starts without one. */

@@ -41,8 +41,8 @@ export async function simulateHosts(
     fork(fileURLToPath(new URL('./host-process.ts', import.meta.url)), { execArgv: ['--import', 'tsx'] }),
   )
   const parts = children.map(async (child, index) => {
-    const own = Math.ceil((count - index) / children.length)
-    child.send({ hostKey, userKey, count: own, answers } satisfies HostsSpec)
+    const hostCount = Math.ceil((count - index) / children.length)
+    child.send({ hostKey, userKey, count: hostCount, answers } satisfies HostsSpec)
     const [ports] = (await once(child, 'message')) as [number[]]
     return ports
   })

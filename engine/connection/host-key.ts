@@ -118,24 +118,24 @@ export class HostKeyCheck {
     const known = this.#trusted.map(entry => `${entry.type} ${fingerprint(entry.key)}`).join(', ')
     const sourcesWithKey = this.#sources.filter(({ trusted }) => trusted.length > 0)
     const searched = this.#sources.filter(({ isEmpty }, i) => i === 0 || !isEmpty)
-    const bad = searched.flatMap(({ file, malformed }, i) =>
+    const malformedLines = searched.flatMap(({ file, malformed }, i) =>
       malformed.map(line => (i === 0 ? String(line) : `${file}:${line}`)),
     )
-    const unread = bad.length > 0 ? `; unreadable lines: ${bad.join(', ')}` : ''
+    const malformedNote = malformedLines.length > 0 ? `; unreadable lines: ${malformedLines.join(', ')}` : ''
     const describeSources = (sources: readonly Source[]) =>
       `${sources.map(({ file }) => file).join(', ')} under ${this.#name}`
     const removeCommand = sourcesWithKey.map(({ file }) => `ssh-keygen -R '${this.#name}' -f ${file}`).join('; ')
     const texts = {
       unknown: {
         message: `The host key of ${this.#host} is not known`,
-        cause: `${presented}; there is no key in ${describeSources(searched)}${unread}`,
+        cause: `${presented}; there is no key in ${describeSources(searched)}${malformedNote}`,
         next: this.#sources.some(({ authorities }) => authorities.length > 0)
           ? `Host certificates are not supported. Fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
           : 'Compare the fingerprint on the host (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then run again with --accept-new-host-keys.',
       },
       changed: {
         message: `The host key of ${this.#host} has changed: another machine may be answering`,
-        cause: `${presented}; the known key is ${known} in ${describeSources(sourcesWithKey)}${unread}`,
+        cause: `${presented}; the known key is ${known} in ${describeSources(sourcesWithKey)}${malformedNote}`,
         next: `If the host was recreated, remove its old key with: ${removeCommand}`,
       },
       revoked: {

@@ -34,7 +34,7 @@ export const rootShellCommand = `sh -c ${quote(loop)}`
  */
 export class RootShell {
   readonly #session: RunningCommand
-  readonly #broken: (cause: string) => Error
+  readonly #createError: (cause: string) => Error
   readonly #mark = randomBytes(16).toString('hex')
   #current: { readonly stdout: DelimitedOutput; readonly stderr: DelimitedOutput } | undefined
   #ended = false
@@ -42,7 +42,7 @@ export class RootShell {
   /** `session` runs `rootShellCommand`; `broken` creates the error for a command that got no response. */
   constructor(session: RunningCommand, broken: (cause: string) => Error) {
     this.#session = session
-    this.#broken = broken
+    this.#createError = broken
     session.stdout.on('data', (chunk: Buffer) => this.#current?.stdout.push(chunk))
     session.stderr.on('data', (chunk: Buffer) => this.#current?.stderr.push(chunk))
     session.stdin.on('error', () => undefined) // reported through `ended`
@@ -85,7 +85,7 @@ export class RootShell {
     const { code, signal } = await this.#session.ended
     // 1: sudo refused; 127: sudo is not installed. Other statuses do not say what happened to the command.
     if (code === 1 || code === 127) return { code }
-    throw this.#broken(`its root shell exited (${signal ?? `status ${code}`}) without the command's result`)
+    throw this.#createError(`its root shell exited (${signal ?? `status ${code}`}) without the command's result`)
   }
 
   close(): void {
@@ -112,11 +112,11 @@ class DelimitedOutput {
   readonly end: Promise<string | undefined>
   readonly #mark: string
   #buffered = Buffer.alloc(0)
-  #found: string | undefined
+  #markerSuffix: string | undefined
 
   constructor(mark: string) {
     this.#mark = mark
-    this.end = new Promise(resolve => this.content.once('end', () => resolve(this.#found)))
+    this.end = new Promise(resolve => this.content.once('end', () => resolve(this.#markerSuffix)))
   }
 
   push(chunk: Buffer): void {
@@ -129,7 +129,7 @@ class DelimitedOutput {
     this.#buffered = bytes.subarray(contentEnd)
     const lineEnd = at < 0 ? -1 : this.#buffered.indexOf('\n')
     if (lineEnd < 0) return
-    this.#found = this.#buffered.toString('latin1', this.#mark.length, lineEnd).trim()
+    this.#markerSuffix = this.#buffered.toString('latin1', this.#mark.length, lineEnd).trim()
     this.content.end()
   }
 
@@ -142,20 +142,20 @@ class DelimitedOutput {
 /** The root shells of a connection: one per concurrent command, started when needed. */
 export class RootShells {
   readonly #open: (milliseconds: number) => Promise<RunningCommand>
-  readonly #broken: (cause: string) => Error
+  readonly #createError: (cause: string) => Error
   #shells: readonly RootShell[] = []
 
   /** `open` starts `rootShellCommand` as root. */
   constructor(open: (milliseconds: number) => Promise<RunningCommand>, broken: (cause: string) => Error) {
     this.#open = open
-    this.#broken = broken
+    this.#createError = broken
   }
 
   /** Runs a simple command in a free shell, or in a new one, which must start within `milliseconds`. */
   async start(simpleCommand: string, input: Uint8Array | undefined, milliseconds: number): Promise<RunningCommand> {
     const free = this.#shells.find(shell => shell.isFree)
     if (free) return free.start(simpleCommand, input)
-    const shell = new RootShell(await this.#open(milliseconds), this.#broken)
+    const shell = new RootShell(await this.#open(milliseconds), this.#createError)
     this.#shells = [...this.#shells.filter(({ hasEnded }) => !hasEnded), shell]
     return shell.start(simpleCommand, input)
   }

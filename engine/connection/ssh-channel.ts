@@ -101,7 +101,7 @@ export class SshLink {
   readonly host: string
   readonly #client: Client
   readonly #socket: Duplex
-  #lost: Error | undefined
+  #disconnectError: Error | undefined
   readonly #onLost = new Set<(error: Error) => void>()
 
   /** `client` is logged in through `socket`. */
@@ -115,13 +115,13 @@ export class SshLink {
 
   /** Returns the error that broke the connection, if any; otherwise a new `unreachable` error with this cause. */
   connectionError(cause: string): Error {
-    return this.#lost ?? unreachable(this.host, cause)
+    return this.#disconnectError ?? unreachable(this.host, cause)
   }
 
   #markLost(cause: string): void {
-    if (this.#lost) return
-    this.#lost = unreachable(this.host, /keepalive/i.test(cause) ? 'it has stopped answering' : cause)
-    for (const notify of this.#onLost) notify(this.#lost)
+    if (this.#disconnectError) return
+    this.#disconnectError = unreachable(this.host, /keepalive/i.test(cause) ? 'it has stopped answering' : cause)
+    for (const notify of this.#onLost) notify(this.#disconnectError)
     this.#onLost.clear()
     this.#client.destroy()
   }
@@ -130,10 +130,10 @@ export class SshLink {
   rejectOnDisconnect<T>(make: (resolve: (value: T) => void, reject: (error: Error) => void) => void): Promise<T> {
     let unsubscribe = (): unknown => undefined
     const settled = new Promise<T>((resolve, reject) => {
-      if (this.#lost) return reject(this.#lost)
+      if (this.#disconnectError) return reject(this.#disconnectError)
       this.#onLost.add(reject)
       unsubscribe = () => this.#onLost.delete(reject)
-      make(resolve, error => reject(this.#lost ?? error))
+      make(resolve, error => reject(this.#disconnectError ?? error))
     })
     return settled.finally(() => unsubscribe())
   }
@@ -156,10 +156,10 @@ export class SshLink {
 
   /** Sends the disconnect message and waits until it is sent, but not for the host's reaction. */
   async close(): Promise<void> {
-    if (this.#lost) return
+    if (this.#disconnectError) return
     const flushed = new Promise<unknown>(resolve => this.#socket.once('finish', resolve).once('close', resolve))
-    this.#lost = unreachable(this.host, 'its connection was closed')
-    for (const notify of this.#onLost) notify(this.#lost)
+    this.#disconnectError = unreachable(this.host, 'its connection was closed')
+    for (const notify of this.#onLost) notify(this.#disconnectError)
     this.#client.end()
     const timer = setTimeout(() => this.#socket.destroy(), 1000)
     await flushed

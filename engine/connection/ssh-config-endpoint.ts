@@ -72,9 +72,9 @@ function resolve(explicit: LoginOverrides, context: ResolveContext): SshEndpoint
         throw sshConfigError(place, `${hop.address} is its own jump host`)
       // Only the outermost jump host's own ProxyJump applies: the others are reached through the hosts before them.
       const { address: host, ...login } = hop
-      const through = { host, agent: explicit.agent, ...login, ...(i === 0 ? {} : { jump: [] }) }
+      const hopLogin = { host, agent: explicit.agent, ...login, ...(i === 0 ? {} : { jump: [] }) }
       const keys = [...context.keys, ...(explicit.identityFiles ?? [])]
-      return resolve(through, { config: context.config, user: userInfo().username, keys, downstreamHosts })
+      return resolve(hopLogin, { config: context.config, user: userInfo().username, keys, downstreamHosts })
     }),
     ...(settings.places.length > 0 ? { configLocations: settings.places } : {}),
   }

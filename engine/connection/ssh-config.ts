@@ -92,8 +92,8 @@ export class SshConfig {
     if (!state.askedForFinal) return state.values
     // In the second pass, `Host` matches the result of HostName.
     const found = currentHost(state).toLowerCase()
-    const [named] = state.values.get('hostname') ?? []
-    if (named) state.values.set('hostname', [{ ...named, words: [found.replaceAll('%', '%%')] }])
+    const [hostNameSetting] = state.values.get('hostname') ?? []
+    if (hostNameSetting) state.values.set('hostname', [{ ...hostNameSetting, words: [found.replaceAll('%', '%%')] }])
     const last: ParseState = { ...state, host: found, final: true }
     for (const source of this.#files) this.#evaluate(source, true, last, 0)
     return last.values
@@ -186,8 +186,8 @@ const firstOf = ({ values }: ParseState, keyword: Keyword): string | undefined =
 const currentUser = (state: ParseState): string => state.user ?? firstOf(state, 'user') ?? state.fallback
 
 function currentHost(state: ParseState): string {
-  const [named] = state.values.get('hostname') ?? []
-  return named ? expand(named.words[0] ?? '', { h: state.host }, named.place) : state.host
+  const [hostNameSetting] = state.values.get('hostname') ?? []
+  return hostNameSetting ? expand(hostNameSetting.words[0] ?? '', { h: state.host }, hostNameSetting.place) : state.host
 }
 
 function tokensOf(state: ParseState): Tokens {
@@ -261,16 +261,16 @@ function matchLine({ words, place }: ConfigLine, subject: MatchSubject): Matched
         throw sshConfigError(place, '`Match all` cannot be combined with other criteria')
       return negated ? false : matched
     }
-    let one: Matched
+    let criterionResult: Matched
     if (name === 'final' || name === 'canonical') {
-      one = subject.final
+      criterionResult = subject.final
       rest = rest.slice(1)
     } else {
       if (argument === undefined || argument === '') throw sshConfigError(place, `Match ${name} has no value`)
-      one = criterion(name, argument, subject)
+      criterionResult = criterion(name, argument, subject)
       rest = others
     }
-    matched = both(matched, one === 'maybe' ? one : one !== negated)
+    matched = both(matched, criterionResult === 'maybe' ? criterionResult : criterionResult !== negated)
   }
   return matched
 }

@@ -337,8 +337,8 @@ const dnsAdvice =
 /** Includes the lines of ssh_config that were used. */
 function placeOf(host: string, { user, address, port, configLocations = [] }: SshEndpoint): string {
   const lines = [...configLocations].sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
-  const by = lines.length === 0 ? '' : `, by ${lines.join(', ')}`
-  return `${host} (${user}@${address}:${port}${by})`
+  const configNote = lines.length === 0 ? '' : `, by ${lines.join(', ')}`
+  return `${host} (${user}@${address}:${port}${configNote})`
 }
 
 interface RefusalDetails {
@@ -359,10 +359,10 @@ async function loginRefused(host: string, endpoint: SshEndpoint, refused: Refusa
   if (unsupported.length > 0) {
     const { user, address, port } = endpoint
     const file = '~/.ssh/id_andamio'
-    const ordinary = `ssh-keygen -t ed25519 -f ${file} && ssh-copy-id -f -i ${file} -p ${port} ${user}@${address}`
+    const addKeyCommand = `ssh-keygen -t ed25519 -f ${file} && ssh-copy-id -f -i ${file} -p ${port} ${user}@${address}`
     failure.cause = `andamio cannot use ${unsupported.join(', or ')}; ${failure.cause}`
     if (!refused.locked)
-      failure.next = `If ssh can log in, add an ordinary key, and set it as \`key\` in the inventory:\n${ordinary}`
+      failure.next = `If ssh can log in, add an ordinary key, and set it as \`key\` in the inventory:\n${addKeyCommand}`
   }
   return new AbortError(new AndamioError(failure, exitCode.unreachable))
 }
@@ -404,8 +404,8 @@ function adviseOnKeys(host: string, user: string, keysTried: number | undefined,
   const file = 'IdentityFile in ~/.ssh/config'
   if (keysTried !== undefined)
     return `Set the correct key: as \`key\` in the inventory, or as ${file} with \`IdentitiesOnly yes\`.`
-  const name = isJumpHost(host)
+  const alternative = isJumpHost(host)
     ? `set the jump host's user as \`jump: [USER@HOST]\` in the inventory, and its key as ${file}`
     : 'set the correct key in the inventory'
-  return `Add the public key to ~${user}/.ssh/authorized_keys on ${host}, or ${name}.`
+  return `Add the public key to ~${user}/.ssh/authorized_keys on ${host}, or ${alternative}.`
 }

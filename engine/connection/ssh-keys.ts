@@ -57,32 +57,36 @@ export class KeyRing {
     const files = await Promise.all(identityFiles.map(path => this.#read(path)))
     const agent = await this.#agent(endpoint)
     const isIn = (some: readonly KeyFile[]) => (key: ParsedKey) => some.some(({ publicKey }) => isSame(publicKey, key))
-    const isNamed = isIn(files.filter(({ path }) => !borrowedFiles.includes(path)))
+    const isConfigured = isIn(files.filter(({ path }) => !borrowedFiles.includes(path)))
     const toAgentMethod = (key: ParsedKey): AgentAuthMethod => ({
       type: 'agent',
       username,
       agent: agent.withOnlyKey(key),
     })
-    const named = agent.keys.filter(isNamed)
-    const others = agent.keys.filter(key => !isNamed(key) && (!identitiesOnly || isIn(files)(key)))
-    const notInAgent = files.filter(({ publicKey }) => ![...named, ...others].some(key => isSame(publicKey, key)))
+    const configuredKeys = agent.keys.filter(isConfigured)
+    const others = agent.keys.filter(key => !isConfigured(key) && (!identitiesOnly || isIn(files)(key)))
+    const notInAgent = files.filter(
+      ({ publicKey }) => ![...configuredKeys, ...others].some(key => isSame(publicKey, key)),
+    )
     const accepted = new Set<string>()
     const fromFiles = notInAgent.flatMap(({ path, private: key, publicKey }): readonly AnyAuthMethod[] => {
       if (key) return [{ type: 'publickey', username, key }]
       return publicKey ? [{ type: 'agent', username, agent: agent.locked(publicKey, () => accepted.add(path)) }] : []
     })
     const locked = notInAgent.filter(({ isLocked }) => isLocked)
-    const hasUnlocked = named.length + others.length + notInAgent.filter(({ private: key }) => key).length > 0
+    const hasUnlocked = configuredKeys.length + others.length + notInAgent.filter(({ private: key }) => key).length > 0
     const ready =
       identityFilesFirst || identitiesOnly
-        ? [...named.map(toAgentMethod), ...fromFiles, ...others.map(toAgentMethod)]
-        : [...named.map(toAgentMethod), ...others.map(toAgentMethod), ...fromFiles]
+        ? [...configuredKeys.map(toAgentMethod), ...fromFiles, ...others.map(toAgentMethod)]
+        : [...configuredKeys.map(toAgentMethod), ...others.map(toAgentMethod), ...fromFiles]
     return {
       // Without an unlocked key, a first login would only waste one of the host's login attempts.
       ready: hasUnlocked ? ready : [],
       notes: [
         ...agent.notes,
-        ...(others.length > 0 ? [`${named.length > 0 ? 'other ' : ''}keys of the agent: ${others.length}`] : []),
+        ...(others.length > 0
+          ? [`${configuredKeys.length > 0 ? 'other ' : ''}keys of the agent: ${others.length}`]
+          : []),
         ...files.map(file => describeKeyFile(file, !notInAgent.includes(file))),
       ],
       lockedFiles: () =>

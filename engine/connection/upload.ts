@@ -53,7 +53,7 @@ export const markSecretScript = (path: string): string => sh`grep -qsxF -- ${pat
 
 const destinationOf = ({ path, destination = path }: UploadFile): string => destination
 
-const listSecrets = (files: readonly UploadFile[]): string =>
+const markSecretsScript = (files: readonly UploadFile[]): string =>
   files.flatMap(file => (file.isSecret ? markSecretScript(destinationOf(file)) : [])).join('\n')
 
 /** Shell text that runs before a file is written; if it exits, nothing is written. */
@@ -130,7 +130,7 @@ function asStream([file, ...others]: readonly [UploadEntry, ...UploadEntry[]], g
   if (others.length > 0 || !isFile(file)) throw new RangeError(`${others.length + 1} entries do not fit in one archive`)
   const content = bytesOf(file.content)
   const args = [file.path, file.mode, file.owner, String(content.length), destinationOf(file)]
-  const script = receive(`${guard.script}\n${listSecrets([file])}`)
+  const script = receive(`${guard.script}\n${markSecretsScript([file])}`)
   return { argv: ['sh', '-c', script, 'sh', ...args], stdin: stream(content) }
 }
 
@@ -223,14 +223,14 @@ const archiveLimits = { entries: 128, bytes: 1024 * 1024, pathBytes: 16 * 1024 }
 export function countFittingEntries(entries: readonly UploadEntry[]): number {
   const left = { bytes: archiveLimits.bytes, pathBytes: archiveLimits.pathBytes }
   let folder: string | undefined
-  const over = entries.slice(0, archiveLimits.entries).findIndex(entry => {
+  const firstExcessIndex = entries.slice(0, archiveLimits.entries).findIndex(entry => {
     left.pathBytes -= Buffer.byteLength(entry.path)
     if (!isFile(entry)) return folder !== undefined || left.pathBytes < 0
     folder ??= dirname(entry.path)
     left.bytes -= Buffer.byteLength(entry.content)
     return left.bytes < 0 || left.pathBytes < 0 || dirname(entry.path) !== folder
   })
-  return over < 0 ? Math.min(entries.length, archiveLimits.entries) : over
+  return firstExcessIndex < 0 ? Math.min(entries.length, archiveLimits.entries) : firstExcessIndex
 }
 
 /**
@@ -246,7 +246,7 @@ function unpack(entries: readonly UploadEntry[], guard: string): string {
   return sh`set -eu; trap 'exit 1' HUP INT TERM PIPE
 ${raw(files.length > 0 ? receiveArchive(files, directories.length > 0) : '')}
 ${raw(guard)}
-${raw(listSecrets(files))}
+${raw(markSecretsScript(files))}
 ${raw(directories.length > 0 ? makeDirectories(directories) : '')}
 ${raw(files.map(({ path }, number) => sh`mv -fT ${String(number)} ${path}`).join('\n'))}`
 }
@@ -306,12 +306,12 @@ const pathOf = ({ path }: UploadDirectory): string => path
 /** Runs one command for all paths with the same value. Owners are set first, because chown removes mode bits. */
 function commandPerValue<E>(
   entries: readonly E[],
-  of: (entry: E) => string,
+  getValue: (entry: E) => string,
   command: 'chown' | 'chown -h' | 'chmod',
   name: (entry: E, number: number) => string,
 ): string {
   const groups = new Map<string, string[]>()
   for (const [number, entry] of entries.entries())
-    groups.set(of(entry), [...(groups.get(of(entry)) ?? []), name(entry, number)])
+    groups.set(getValue(entry), [...(groups.get(getValue(entry)) ?? []), name(entry, number)])
   return [...groups].map(([value, names]) => sh`${raw(command)} -- ${value} ${names}`).join('\n')
 }

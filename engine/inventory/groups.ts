@@ -14,18 +14,18 @@ interface Membership {
 
 /**
  * Resolves the members of all groups, including child groups. A group exists if `groups:` declares it, if a play uses
- * it (`known`), or, if plays use none (`any`), if a host lists it.
+ * it (`known`), or, if plays use none (`allowsAnyGroup`), if a host lists it.
  */
 export function resolveMembership(
   document: InventoryDocument,
   declared: ParsedValues['groups'],
-  direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
+  hostEntries: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
   known: readonly string[] = [],
-  any = known.length === 0,
+  allowsAnyGroup = known.length === 0,
 ): Membership {
-  const listedByHosts = [...direct.values()].flatMap(host => host.groups)
-  const groupNames = new Set([...Object.keys(declared), ...known, ...(any ? listedByHosts : [])])
-  checkNames(document, declared, direct, groupNames)
+  const listedByHosts = [...hostEntries.values()].flatMap(host => host.groups)
+  const groupNames = new Set([...Object.keys(declared), ...known, ...(allowsAnyGroup ? listedByHosts : [])])
+  checkNames(document, declared, hostEntries, groupNames)
   const parents = parentsOf(declared)
   const cycle = findCycle(declared)
   if (cycle !== undefined) {
@@ -36,7 +36,7 @@ export function resolveMembership(
   const groupsOf = new Map<string, string[]>()
   const hostsOf = new Map<string, string[]>([['all', []]])
   for (const group of groupNames) hostsOf.set(group, [])
-  for (const [host, { groups }] of direct) {
+  for (const [host, { groups }] of hostEntries) {
     const found = new Set(['all'])
     const seen = new Set<string>()
     const visit = (group: string) => {
@@ -55,27 +55,28 @@ export function resolveMembership(
 function checkNames(
   document: InventoryDocument,
   declared: ParsedValues['groups'],
-  direct: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
+  hostEntries: ReadonlyMap<string, { readonly groups: readonly string[]; readonly writtenAs: string }>,
   groupNames: ReadonlySet<string>,
 ): void {
   for (const [group, { children }] of Object.entries(declared)) {
     if (!groupName.pattern.test(group))
       document.problem(['groups', group], `expected ${groupName.what}`, suggestValidName(group, groupName), 'key')
-    if (direct.has(group))
+    if (hostEntries.has(group))
       document.problem(['groups', group], 'is also the name of a host', 'rename one of them', 'key')
     children.forEach((child, i) => {
       if (!groupNames.has(child)) reportUnknownGroup(document, ['groups', group, 'children', i], child, groupNames)
     })
   }
   const seen = new Set<string>()
-  for (const { groups, writtenAs } of direct.values()) {
+  for (const { groups, writtenAs } of hostEntries.values()) {
     if (seen.has(writtenAs)) continue
     seen.add(writtenAs)
     groups.forEach((group, i) => {
       const path = ['hosts', writtenAs, 'groups', i]
       if (!groupName.pattern.test(group))
         document.problem(path, `expected ${groupName.what}`, suggestValidName(group, groupName))
-      else if (direct.has(group)) document.problem(path, `${group} is also the name of a host`, 'rename one of them')
+      else if (hostEntries.has(group))
+        document.problem(path, `${group} is also the name of a host`, 'rename one of them')
       else if (!groupNames.has(group)) reportUnknownGroup(document, path, group, groupNames)
     })
   }
@@ -190,9 +191,9 @@ function createMatcher(term: string): (name: string) => boolean {
     )
   const source = term.startsWith('~')
     ? term.slice(1)
-    : `${term.replace(/\[!?[^\]]+\]|[.+^${}()|[\]\\*?]/g, at => {
-        if (at.length > 1) return at.replace(/\\/g, '\\\\').replace('[!', '[^')
-        return { '*': '.*', '?': '.' }[at] ?? `\\${at}`
+    : `${term.replace(/\[!?[^\]]+\]|[.+^${}()|[\]\\*?]/g, token => {
+        if (token.length > 1) return token.replace(/\\/g, '\\\\').replace('[!', '[^')
+        return { '*': '.*', '?': '.' }[token] ?? `\\${token}`
       })}$`
   try {
     const pattern = new RegExp(`^(?:${source})`)

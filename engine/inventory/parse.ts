@@ -171,10 +171,10 @@ const createProblemReporter = (
     entry: HostEntry | undefined,
     { role, variable }: VariableRef,
   ) => {
-    const of = hosts.find(({ name }) => name === host)?.groups.toReversed() ?? []
+    const hostGroups = hosts.find(({ name }) => name === host)?.groups.toReversed() ?? []
     const places: (readonly [Path, unknown])[] = [
       [['hosts', entry?.writtenAs ?? ''], entry?.vars],
-      ...of.map(group => [['groups', group], groups[group]?.vars] as const),
+      ...hostGroups.map(group => [['groups', group], groups[group]?.vars] as const),
       [[], vars],
     ]
     const found = places.find(([, given]) => Object.hasOwn((given as ParsedValues['vars'])?.[role] ?? {}, variable))
@@ -209,7 +209,7 @@ function expandHosts(
       refuse(names, 'worker[1:3] is worker1, worker2 and worker3')
       continue
     }
-    const own = expandAddressRanges(document, writtenAs, host, names.length)
+    const addressesAt = expandAddressRanges(document, writtenAs, host, names.length)
     for (const [i, name] of names.entries()) {
       const earlier = entries.get(name)
       const typo = findTypoInKey(name)
@@ -217,7 +217,7 @@ function expandHosts(
       else if (!hostName.pattern.test(name)) refuse(`expected ${hostName.what}`, suggestValidName(name, hostName))
       else if (earlier)
         refuse(`host ${name} already exists`, `it is in ${earlier.writtenAs}, too: rename or remove one`)
-      else entries.set(name, { ...host, ...own(i), writtenAs })
+      else entries.set(name, { ...host, ...addressesAt(i), writtenAs })
       if (!hostName.pattern.test(name)) break
     }
   }

@@ -8,17 +8,22 @@ import { listOf, matching, oneOf, strictObject } from './provider-fields.ts'
 const oneOrMore = <T extends z.ZodType>(list: T) =>
   z.preprocess(names => (typeof names === 'string' ? [names] : names), list)
 
-const source = 'a file, a folder or an npm package, such as ./roles/web'
-const batches = 'the number of hosts in a batch, a whole number from 1, or a percentage, or a list such as [1, 25%]'
-const batchSize = z.union([z.int().min(1, { error: batches }), matching(batches, percentage)], { error: batches })
+const expectedRole = 'a file, a folder or an npm package, such as ./roles/web'
+const expectedSerial =
+  'the number of hosts in a batch, a whole number from 1, or a percentage, or a list such as [1, 25%]'
+const batchSize = z.union([z.int().min(1, { error: expectedSerial }), matching(expectedSerial, percentage)], {
+  error: expectedSerial,
+})
 const targets = listOf('groups or hosts', z.string({ error: 'a group or a host' })).min(1, {
   error: 'at least one group or host',
 })
-const entry = strictObject(`${source}, or { role, on, vars ... }`, {
-  role: z.string({ error: source }).min(1, { error: source }),
+const entry = strictObject(`${expectedRole}, or { role, on, vars ... }`, {
+  role: z.string({ error: expectedRole }).min(1, { error: expectedRole }),
   on: oneOrMore(targets).default(['all']),
   stage: oneOf(['before-cluster', 'after-cluster']).default('after-cluster'),
-  serial: z.union([batchSize, z.array(batchSize).min(1, { error: batches })], { error: batches }).optional(),
+  serial: z
+    .union([batchSize, z.array(batchSize).min(1, { error: expectedSerial })], { error: expectedSerial })
+    .optional(),
   after: oneOrMore(listOf('earlier roles, such as [db]', z.string({ error: 'the name of a role' }))).optional(),
   vars: z.record(z.string(), z.json(), { error: 'variables of this role, `name: value`' }).optional(),
 })

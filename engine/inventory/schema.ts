@@ -43,16 +43,20 @@ export function schemaFor(provider: ProviderName | undefined) {
     vars: vars.default({}),
     ...(host as z.ZodRawShape),
   }
-  const what = 'host settings, such as { groups: [workers] }'
+  const expectedHost = 'host settings, such as { groups: [workers] }'
   return strictObject('an inventory: lab, provider, hosts ...', {
     lab: name,
     provider: provider ? oneOf(providerNames) : z.unknown(),
     source: oneOf(['mirror', 'upstream']).default(provider === 'local' ? 'mirror' : 'upstream'),
     mirror: mirror.optional(),
     ...(settingsByProvider as object),
-    hosts: z.record(text, provider ? strictObject(what, member) : z.looseObject(member, { error: what }), {
-      error: 'hosts, each as `name: { groups: [...] }`',
-    }),
+    hosts: z.record(
+      text,
+      provider ? strictObject(expectedHost, member) : z.looseObject(member, { error: expectedHost }),
+      {
+        error: 'hosts, each as `name: { groups: [...] }`',
+      },
+    ),
     groups: z
       .record(
         text,

@@ -13,10 +13,10 @@ export function forgetLab({ hostsStay = false } = {}): Step {
   return defineStep({
     title: 'Forget the lab',
     async perform(run: Run): Promise<void> {
-      const remain = !hostsStay && hasHosts(run)
-      if (run.options.check || run.isPartial || remain) return
-      const kept = await listStateFiles(run)
-      await Promise.all(kept.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
+      const hasRemainingHosts = !hostsStay && hasHosts(run)
+      if (run.options.check || run.isPartial || hasRemainingHosts) return
+      const stateFiles = await listStateFiles(run)
+      await Promise.all(stateFiles.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
     },
   })
 }

@@ -156,9 +156,9 @@ export const hostsToRemove = (run: Run): readonly string[] =>
 
 /** Throws `lab-remains` if the provider still finds anything of the lab. */
 async function throwIfLeftovers(run: Run): Promise<void> {
-  const remains = await run.provider.findLeftovers?.()
-  if (remains === undefined) return
-  const { ours, others } = remains
+  const leftovers = await run.provider.findLeftovers?.()
+  if (leftovers === undefined) return
+  const { ours, others } = leftovers
   if (others.length > 0) run.emit({ type: 'notice', level: 'warning', text: describeForeign(run, others) })
   if (ours.length === 0) {
     run.emit({

@@ -43,7 +43,7 @@ export interface LabLease extends WritePermission {
  * write and renewed until the end. If renewals fail for a while, writes wait until the lease is confirmed again.
  */
 export class Lease implements LabLease {
-  readonly #parts: LeaseOptions
+  readonly #options: LeaseOptions
   readonly #clock: () => number
   #held: { readonly connection: Connection; readonly token: number; readonly confirmedAt: number } | undefined
   #inFlight: Promise<boolean> | undefined
@@ -54,9 +54,9 @@ export class Lease implements LabLease {
   /** When the lease was acquired, by `performance.now`. Earlier reads may show another run's partial changes. */
   acquiredAt = Number.NEGATIVE_INFINITY
 
-  constructor(parts: LeaseOptions) {
-    this.#parts = parts
-    this.#clock = parts.clock ?? uptime
+  constructor(options: LeaseOptions) {
+    this.#options = options
+    this.#clock = options.clock ?? uptime
   }
 
   async permit(): Promise<Permit | undefined> {
@@ -97,12 +97,12 @@ export class Lease implements LabLease {
     if (this.#held) return this.#withRetries(this.#held.connection, renewScript)
     if (this.#unreachable && this.#clock() - this.#unreachable.since < retrySeconds) return false
     try {
-      const connection = await this.#parts.connect()
+      const connection = await this.#options.connect()
       return connection ? await this.#withRetries(connection, acquireScript) : false
     } catch (error) {
       // Nothing was written under a lease yet, so this machine's own lock is enough.
       if (this.refused || !isConnectFailure(error)) throw error
-      if (!this.#unreachable) this.#parts.onUnreachable(causeOf(error))
+      if (!this.#unreachable) this.#options.onUnreachable(causeOf(error))
       this.#unreachable = { since: this.#clock() }
       return false
     }
@@ -118,15 +118,17 @@ export class Lease implements LabLease {
         if (isConnectFailure(error) && !this.#held && (tries > 1 || !isUnreachable(error))) throw error
         if (!isUnreachable(error) && !isTimeoutOrBusy(error)) throw error
         if (this.#clock() - began >= giveUpSeconds)
-          throw this.#refuse(error instanceof LeaseRefused ? error : leaseUnreachable(this.#parts.host, causeOf(error)))
-        await pause(1000, undefined, { signal: this.#parts.signal })
+          throw this.#refuse(
+            error instanceof LeaseRefused ? error : leaseUnreachable(this.#options.host, causeOf(error)),
+          )
+        await pause(1000, undefined, { signal: this.#options.signal })
       }
     }
   }
 
   /** The lease's age counts from the request, not the response, so it is never trusted for too long. */
   async #request(connection: Connection, script: typeof acquireScript): Promise<true> {
-    const { host } = this.#parts
+    const { host } = this.#options
     const requestedAt = this.#clock()
     const state = await this.#runScript(connection, script)
     if (state.is === 'theirs') throw this.#refuse(this.#held ? leaseLost(host, state) : leaseHeld(host, state))
@@ -147,11 +149,11 @@ export class Lease implements LabLease {
   }
 
   async #runScript(connection: Connection, script: (me: Holder) => string): Promise<LeaseState> {
-    const stdin = script(this.#parts.me)
+    const stdin = script(this.#options.me)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 20 })
     const state = parseLeaseState(stdout.toString('utf8'))
     if (state) return state
-    throw code === busyStatus ? leaseBusy(this.#parts.host) : leaseFailed(this.#parts.host, stderr)
+    throw code === busyStatus ? leaseBusy(this.#options.host) : leaseFailed(this.#options.host, stderr)
   }
 
   #refuse(error: LeaseRefused): LeaseRefused {

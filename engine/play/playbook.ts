@@ -112,7 +112,7 @@ class Execution {
   readonly #locks: boolean
   readonly #needsLab: boolean
   /** Steps that only ask the user; they are performed before the lab is locked. */
-  readonly #questions: readonly Step[]
+  readonly #promptSteps: readonly Step[]
   #temporaryFolder: string | undefined
   #lock: LabLock | undefined
   #run: Run | undefined
@@ -125,7 +125,7 @@ class Execution {
     this.#context = context
     this.#locks = playbook.exclusive && !context.options.check
     this.#needsLab = playbook.steps.some(step => !step.offline && !step.anyLab)
-    this.#questions = this.#locks ? playbook.steps.filter(step => step.asks) : []
+    this.#promptSteps = this.#locks ? playbook.steps.filter(step => step.asks) : []
     this.#interrupts = listenForInterrupts(this.#emit, () => this.#exitAtOnce(), context)
   }
 
@@ -135,7 +135,7 @@ class Execution {
 
   async announce(): Promise<void> {
     const { lab, options, warnings } = this.#context
-    const before = await measureStartup()
+    const startupPhases = await measureStartup()
     const plays = this.#playbook.steps.flatMap(step => step.plays ?? [])
     this.#emit({
       type: 'run.start',
@@ -145,7 +145,7 @@ class Execution {
       check: options.check,
       hosts: lab.hosts.map(({ name }) => name),
       ...(plays.length > 0 ? { plays } : {}),
-      ...(before.length > 0 ? { startup: before } : {}),
+      ...(startupPhases.length > 0 ? { startup: startupPhases } : {}),
     })
     initProxyReporting(text => this.#emit({ type: 'notice', level: 'warning', text, data: { check: 'proxy' } }))
     for (const text of warnings) this.#warn(text)
@@ -163,7 +163,7 @@ class Execution {
       providerOf: (lab, folder) => provider({ ...this.#providerContext(folder), lab }),
     })) ?? { key: lab.name, warnings: [] }
     // Check the lock before prompting.
-    if (located.confirm || this.#questions.length > 0) await throwIfLocked(stateFolder(located.key))
+    if (located.confirm || this.#promptSteps.length > 0) await throwIfLocked(stateFolder(located.key))
     if (located.confirm) await located.confirm()
     else for (const text of located.warnings) this.#warn(text)
     this.#temporaryFolder = await located.recover?.()
@@ -174,12 +174,12 @@ class Execution {
   async begin({ key, warnings, confirm }: LocatedLab): Promise<Run> {
     const { name, steps, exclusive } = this.#playbook
     const { facts, leaseOn, onAnswers } = this.#context
-    for (const step of this.#questions) await step.perform(new Run(await this.#runParts(key)))
+    for (const step of this.#promptSteps) await step.perform(new Run(await this.#runDependencies(key)))
     if (this.#locks) this.#lock = await lockLab(stateFolder(key), name)
     const heldBy = this.#lock ? undefined : await findLockHolder(stateFolder(key))
     if (heldBy) this.#emit(concurrentRunWarning(heldBy))
     this.#run = new Run({
-      ...(await this.#runParts(key)),
+      ...(await this.#runDependencies(key)),
       heldBy,
       facts: facts && [...facts, ...providedFacts(steps)],
       ...(this.#lock && leaseOn ? { lease: { hosts: leaseOn, stateFolderId: this.#lock.stateFolderId } } : {}),
@@ -199,7 +199,7 @@ class Execution {
     requireExcludedHostsRunning(run, steps)
     if (this.#locks) await located.claim?.(run.provider)
     if (this.#locks && build) void this.#endIfHostDies(run)
-    for (const step of steps.filter(step => !this.#questions.includes(step) && !step.offline)) {
+    for (const step of steps.filter(step => !this.#promptSteps.includes(step) && !step.offline)) {
       if (this.isInterrupted) throw new RunStopped(exitCode.interrupted)
       await step.perform(run)
     }
@@ -246,7 +246,7 @@ class Execution {
     return { lab: this.#context.lab, stateFolder, cacheFolder: cacheFolder(), emit: this.#emit, signal }
   }
 
-  async #runParts(key: string): Promise<RunDependencies> {
+  async #runDependencies(key: string): Promise<RunDependencies> {
     const { lab, options, known, connect } = this.#context
     const { signal } = this.#interrupts
     const folder = this.#temporaryFolder ?? stateFolder(key)

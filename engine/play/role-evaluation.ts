@@ -70,10 +70,10 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
       const list = declaredBy(role, part)
       // We cannot know whether a user's role reads files that a skipped local step would write.
       const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
-      const rest = isUnsure
+      const placeholders = isUnsure
         ? [placeholderFor(role.name, `it may use files that the local step ${run.skippedLocal} changes`)]
         : []
-      return [...list.map(resource => ({ resource, role: role.name })), ...rest]
+      return [...list.map(resource => ({ resource, role: role.name })), ...placeholders]
     })
   return { wanted: [...listed('sources'), ...listed('resources')], missed }
 }

@@ -108,7 +108,7 @@ export interface Role<V extends Vars = Readonly<Record<string, Var>>> {
 // biome-ignore lint/suspicious/noExplicitAny: a list holds roles with variables of any shape.
 export type AnyRole = Role<any>
 
-const parts = ['name', 'summary', 'vars', 'needs', 'sources', 'resources']
+const roleKeys = ['name', 'summary', 'vars', 'needs', 'sources', 'resources']
 
 /** A role as it is written: its list may be nested and have conditions. */
 export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'vars' | 'resources'> {
@@ -124,9 +124,10 @@ export const isDefinedRole = (value: unknown): value is AnyRole => defined.has(v
 
 /** Playbooks have no type checker: this allows a missing `vars`, and rejects a misspelt property. */
 export function defineRole<const V extends Vars = Record<never, never>>(role: RoleDefinition<V>): Role<V> {
-  for (const part of Object.keys(role).filter(part => !parts.includes(part))) {
-    const meant = closest(part, parts)
-    if (meant) throw new PlaybookError(`the role ${role.name} has an unknown key ${part}`, `Did you mean ${meant}?`)
+  for (const part of Object.keys(role).filter(part => !roleKeys.includes(part))) {
+    const suggestion = closest(part, roleKeys)
+    if (suggestion)
+      throw new PlaybookError(`the role ${role.name} has an unknown key ${part}`, `Did you mean ${suggestion}?`)
   }
   // A play flattens the list.
   const complete = (role.vars === undefined ? { ...(role as object), vars: {} } : role) as Role<V>
@@ -154,8 +155,8 @@ export function resolveVars<V extends Vars>(
 const rejectMisspelt: ProxyHandler<object> = {
   get(vars, name) {
     if (typeof name === 'symbol' || name in vars || name === 'then' || name === 'toJSON') return Reflect.get(vars, name)
-    const meant = closest(name, Object.keys(vars))
-    if (meant) throw new PlaybookError(`the role has no variable ${name}`, `Did you mean ${meant}?`)
+    const suggestion = closest(name, Object.keys(vars))
+    if (suggestion) throw new PlaybookError(`the role has no variable ${name}`, `Did you mean ${suggestion}?`)
     if (isStrict()) throw new PlaybookError(`the role has no variable ${name}`, 'Give it a default in vars.')
     return undefined
   },

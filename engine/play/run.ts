@@ -83,7 +83,7 @@ export class Run implements RunCore {
   readonly #changed = new Map<string, Set<string>>()
   readonly #facts = new Map<string, unknown>()
   readonly #factNames: readonly string[] | undefined
-  readonly #counters: (() => number)[] = []
+  readonly #roundTripCounters: (() => number)[] = []
   readonly #queues = new Map<string, Promise<unknown>>()
   readonly #warnings = new Set<string>()
   #isClosed = false
@@ -167,7 +167,7 @@ export class Run implements RunCore {
     if (found.is !== 'running') throw notRunning(host, found, adviseUp(this, 'Start it'))
     const began = performance.now()
     const connection = await this.#connect(host, found)
-    this.#counters.push(() => connection.roundTrips)
+    this.#roundTripCounters.push(() => connection.roundTrips)
     this.emit({
       type: 'host.ready',
       host,
@@ -206,7 +206,7 @@ export class Run implements RunCore {
     // Sessions are kept by their target, so the type is that of the target.
     if (open) return open as Promise<Answer<ApiSession<R, W>>>
     const opening = target.open(this.reach()).then(answer => {
-      if (answer.is === 'present') this.#counters.push(() => answer.state.roundTrips())
+      if (answer.is === 'present') this.#roundTripCounters.push(() => answer.state.roundTrips())
       else this.#apis.delete(target)
       return answer
     })
@@ -316,7 +316,7 @@ export class Run implements RunCore {
         hostsOf: group => this.#membersOf(group),
         firstSelected: group => this.#firstSelected(group),
         addressOf: name => {
-          if (!this.#hasHost(name)) throw this.#noHost(name)
+          if (!this.#hasHost(name)) throw this.#unknownHostError(name)
           return new Late(`address of ${name}`, () => this.#internalAddress(name))
         },
         publicAddressOf: name =>
@@ -359,7 +359,7 @@ export class Run implements RunCore {
 
   #hasHost = (host: string): boolean => this.found.has(host) || this.lab.hosts.some(({ name }) => name === host)
 
-  #noHost(host: string): PlaybookError {
+  #unknownHostError(host: string): PlaybookError {
     const names = this.lab.hosts.map(({ name }) => name)
     return new PlaybookError(`the lab has no host ${host}`, capitalize(didYouMean(host, names, 'there are')))
   }
@@ -373,7 +373,7 @@ export class Run implements RunCore {
     const [, host] = /^(?:facts|os|addresses) of (.+)$/.exec(name) ?? []
     if (host !== undefined && this.#hasHost(host)) return host
     if (this.#factNames === undefined) return undefined
-    if (host !== undefined) throw this.#noHost(host)
+    if (host !== undefined) throw this.#unknownHostError(host)
     const names = [...new Set([...this.#factNames, ...this.#facts.keys(), 'os of HOST', 'addresses of HOST'])]
     throw new PlaybookError(`no step provides the fact ${name}`, capitalize(didYouMean(name, names, 'there are')))
   }
@@ -393,7 +393,7 @@ export class Run implements RunCore {
 
   /** Round trips of all open connections. */
   roundTrips(): number {
-    return this.#counters.reduce((total, count) => total + count(), 0)
+    return this.#roundTripCounters.reduce((total, count) => total + count(), 0)
   }
 
   async close(): Promise<void> {

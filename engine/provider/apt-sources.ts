@@ -48,8 +48,8 @@ export function debianArchives(files: readonly { readonly name: string; readonly
 /** Source file (deb822) for a release in these archives, signed by the Debian keys in the image. */
 export function sourcesFor(archives: readonly DebianArchive[], release: DebianRelease): string {
   const stanzas = archives.map(({ uri, suites }) => {
-    const ours = new Set(suites.map(suite => release + (debianSuite.exec(suite)?.[1] ?? '')))
-    return `Types: deb\nURIs: ${uri}\nSuites: ${[...ours].join(' ')}\nComponents: main\nSigned-By: ${keyring}\n`
+    const releaseSuites = new Set(suites.map(suite => release + (debianSuite.exec(suite)?.[1] ?? '')))
+    return `Types: deb\nURIs: ${uri}\nSuites: ${[...releaseSuites].join(' ')}\nComponents: main\nSigned-By: ${keyring}\n`
   })
   return [...new Set(stanzas)].join('\n')
 }
@@ -67,13 +67,13 @@ interface Source {
  * Debian's keyring or, in older files without a keyring, by the URL path that Debian and its mirrors use.
  */
 function toDebianArchives({ types, uris, suites, components, signedBy }: Source): DebianArchive[] {
-  const ours = suites.filter(suite => debianSuite.test(suite))
-  if (!types.includes('deb') || ours.length === 0 || !components.includes('main')) return []
+  const debianSuites = suites.filter(suite => debianSuite.test(suite))
+  if (!types.includes('deb') || debianSuites.length === 0 || !components.includes('main')) return []
   const isDebian = (uri: string) =>
     signedBy === ''
       ? /\/debian(?:-security)?\/?$/.test(uri)
       : /(?:^|\/)debian-archive-[a-z-]+\.(?:gpg|asc|pgp)$/.test(signedBy)
-  return uris.filter(uri => /^https?:/.test(uri) && isDebian(uri)).map(uri => ({ uri, suites: ours }))
+  return uris.filter(uri => /^https?:/.test(uri) && isDebian(uri)).map(uri => ({ uri, suites: debianSuites }))
 }
 
 function parseDeb822(text: string): Source[] {

@@ -98,7 +98,7 @@ interface Totals {
 }
 
 function summary(found: readonly ResourceEnd[], { checked, failures, interrupted }: Totals, seconds: number): string {
-  const nothing = interrupted
+  const noDriftText = interrupted
     ? 'nothing so far differs'
     : failures.length > 0
       ? 'Nothing that was checked differs'
@@ -108,10 +108,10 @@ function summary(found: readonly ResourceEnd[], { checked, failures, interrupted
   const differ = different.length === 1 ? '1 resource differs' : `${counted(different.length, 'resource')} differ`
   const unknown = found.length - different.length
   const verdict =
-    (different.length === 0 ? nothing : `${differ} on ${hosts.join(', ')}`) +
+    (different.length === 0 ? noDriftText : `${differ} on ${hosts.join(', ')}`) +
     (unknown === 0 ? '' : `, ${counted(unknown, 'resource')} not known`)
-  const after = failures.every(({ goesOn }) => goesOn) ? '' : ', so not everything was checked'
-  const failed = failures.length === 0 ? '' : `; ${counted(failures.length, 'failure')}${after}`
+  const incompleteNote = failures.every(({ goesOn }) => goesOn) ? '' : ', so not everything was checked'
+  const failed = failures.length === 0 ? '' : `; ${counted(failures.length, 'failure')}${incompleteNote}`
   const interruption = interrupted ? 'Interrupted: not everything was checked; ' : ''
   return `${interruption}${verdict}: ${counted(checked, 'resource')} checked in ${duration(seconds)}${failed}.`
 }

@@ -76,13 +76,13 @@ export function hostLineOf(
 
 function resourceLine(event: ResourceEnd, style: Style): HostLine {
   const { outcome, changes, id, output = '' } = event
-  const start = lineBuilder(
+  const buildLine = lineBuilder(
     event,
     outcomeLabels[outcome],
     text => style.outcome(outcome, text),
     describeResource(event),
   )
-  if (isOk(outcome)) return start()
+  if (isOk(outcome)) return buildLine()
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
     event.why ? oneLine(event.why) : '',
@@ -93,7 +93,7 @@ function resourceLine(event: ResourceEnd, style: Style): HostLine {
     ),
     event.by ? `by ${oneLine(event.by)}` : '',
   ]
-  return start({ details, changes, id, seconds: event.seconds, output })
+  return buildLine({ details, changes, id, seconds: event.seconds, output })
 }
 
 /** `4.1 s`, `4.1 s to 22 s`: the range of durations in a group. Empty below a second. */
@@ -168,5 +168,5 @@ export class LineMerger<T extends Mergeable> {
 }
 
 /** Whether no other host could still have the same event; a target that is not a host of the play counts alone. */
-const isComplete = (group: readonly Mergeable[], everyone: readonly string[]): boolean =>
-  group.length >= everyone.length || group.some(({ host }) => !everyone.includes(host))
+const isComplete = (group: readonly Mergeable[], expectedHosts: readonly string[]): boolean =>
+  group.length >= expectedHosts.length || group.some(({ host }) => !expectedHosts.includes(host))

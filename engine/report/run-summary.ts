@@ -48,10 +48,7 @@ export function formatRunSummary(event: RunEnd, tally: Tally, display: Display):
 /** Returns the warnings that have scrolled out of view during plays, unless the user has interrupted the run. */
 const warningsToRepeat = ({ exit }: RunEnd, { notices, hasStartedPlay }: Tally): readonly UnsentNotice[] =>
   notices
-    .filter(
-      ({ level, closing: formatRunSummary }) =>
-        level === 'warning' && (formatRunSummary || (hasStartedPlay && exit !== 130)),
-    )
+    .filter(({ level, closing: isClosing }) => level === 'warning' && (isClosing || (hasStartedPlay && exit !== 130)))
     .filter(({ transient }) => !transient || exit !== 0)
 
 const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'

@@ -150,13 +150,13 @@ export function liveLines(tally: Tally, { style, columns, rows, now }: LiveOptio
     }
     const time = elapsed(activity, now)
     const { label, detail } = activity
-    const narrow = describeActivity(activity).length > widthBeside(time)
+    const isTooLong = describeActivity(activity).length > widthBeside(time)
     // The detail (what the wait still needs) matters most, so it gets a spare row.
-    if (detail !== undefined && narrow && spare-- > 0)
+    if (detail !== undefined && isTooLong && spare-- > 0)
       lines.push(line(host, label, time, false), line('', shortenDetail(detail, widthBeside('')), '', false))
     else
       lines.push(
-        line(host, narrow ? shortenWait(activity, widthBeside(time)) : describeActivity(activity), time, false),
+        line(host, isTooLong ? shortenWait(activity, widthBeside(time)) : describeActivity(activity), time, false),
       )
   }
   if (shown.length < hosts.length) lines.push(style.dim(`  and ${counted(hosts.length - shown.length, 'host')} more`))

@@ -119,7 +119,7 @@ export class Timeline {
 const SLOWEST = 10
 
 /** The startup time before the run, listed separately. */
-function startLines(
+function startupLines(
   startup: readonly TimedPhase[],
   display: Pick<LineOptions, 'style' | 'columns'>,
 ): readonly string[] {
@@ -137,16 +137,16 @@ function startLines(
 /** Returns the slowest steps, and the critical path. */
 export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
   const { style, columns } = display
-  const lanes = Math.max(4, ...timeline.lanes.map(lane => lane.length))
+  const laneWidth = Math.max(4, ...timeline.lanes.map(lane => lane.length))
   const line = ({ lane, what, start, end }: Span) => {
     const time = duration(end - start).padStart(12)
-    return `  ${time}  ${lane.padEnd(lanes)}  ${clip(what, Math.max(20, columns() - lanes - 20))}`
+    return `  ${time}  ${lane.padEnd(laneWidth)}  ${clip(what, Math.max(20, columns() - laneWidth - 20))}`
   }
   const slowest = [...timeline.spans]
     .filter(isNoticeable)
     .sort((a, b) => b.end - b.start - (a.end - a.start))
     .slice(0, SLOWEST)
-  const before = startLines(timeline.startup, display)
+  const before = startupLines(timeline.startup, display)
   if (slowest.length === 0)
     return [...before, '', heading('SLOWEST', display), style.dim('  Every step took less than 0.1 s.')]
   const path = timeline.criticalPath()

@@ -83,8 +83,8 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   const will = sinceLastChange(resource, context.will)
   const isPredictable = start.is !== 'unknown' && resource.unsure?.(start, will) === undefined
   const changes = isPredictable ? resource.diff(start, will) : resource.diff(now, noEarlierChanges)
-  const unseen = hasUndetectedChange(resource, now, changes, will) ? will : noEarlierChanges
-  const pending = resource.diff(now, unseen)
+  const undetectedChanges = hasUndetectedChange(resource, now, changes, will) ? will : noEarlierChanges
+  const pending = resource.diff(now, undetectedChanges)
   if (pending.length === 0) {
     // Already in its desired state. Differences from the start were applied by earlier resources.
     const warnings = resource.warnings?.(isPredictable ? start : now, changes)
@@ -95,7 +95,8 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   const refused = refusal(resource, now, pending, noEarlierChanges)
   if (refused) return refused
   await context.consent?.(pending)
-  const output = (await resource.apply((await context.writerFor(resource)) as never, now, unseen)) || undefined
+  const output =
+    (await resource.apply((await context.writerFor(resource)) as never, now, undetectedChanges)) || undefined
   const after = await context.probeAgain(resource)
   if (after.is === 'unknown') throw stateUnknown(resource, after.why)
   const remaining = resource.diff(after, noEarlierChanges)
@@ -200,7 +201,7 @@ class ListRun {
   #list: readonly AnyResource[] = []
   readonly #start = new Map<AnyResource, Answer<Json>>()
   readonly #latest = new Map<AnyResource, Answer<Json>>()
-  readonly #explain = new Map<AnyResource, AddTextDiffs>()
+  readonly #addTextDiffs = new Map<AnyResource, AddTextDiffs>()
   /** Resources last probed before the latest apply; they are probed again before they are applied. */
   readonly #stale = new Set<AnyResource>()
   /** Resources with an unknown outcome: they may have the same effects as changed ones. */
@@ -260,7 +261,7 @@ class ListRun {
   }
 
   #report(resource: AnyResource, verdict: ConvergeResult, seconds: number): void {
-    const changes = this.#explain.get(resource)?.(resource, verdict.changes) ?? verdict.changes
+    const changes = this.#addTextDiffs.get(resource)?.(resource, verdict.changes) ?? verdict.changes
     this.#listener.onEnd(resource, { ...verdict, changes }, seconds)
   }
 
@@ -287,7 +288,7 @@ class ListRun {
     for (const [resource, answer] of answers) {
       this.#start.set(resource, answer)
       this.#latest.set(resource, answer)
-      if (explain) this.#explain.set(resource, explain)
+      if (explain) this.#addTextDiffs.set(resource, explain)
       for (const ref of resource.watches ?? []) this.#watched.add(keyOf(ref))
     }
   }
@@ -481,8 +482,8 @@ async function verifyAll(list: readonly AnyResource[], target: ListTarget): Prom
     await target.consent?.(changes)
     await resource.apply((await target.writerFor(resource, [])) as never, answer)
   }
-  const still = [...differing.keys()].some(({ waits }) => waits) ? await findDiffs(list, target) : differing
-  for (const [resource, { changes }] of still) throw notConverged(resource, changes)
+  const stillDiffering = [...differing.keys()].some(({ waits }) => waits) ? await findDiffs(list, target) : differing
+  for (const [resource, { changes }] of stillDiffering) throw notConverged(resource, changes)
 }
 
 type Diff = { readonly answer: Present<Json> | Absent; readonly changes: readonly Change[] }

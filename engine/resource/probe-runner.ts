@@ -34,7 +34,7 @@ export async function probeResources<A extends Probeable>(
   const expected = sources.host && 'expected' in sources.host ? sources.host.expected : undefined
   const connection = sources.host && 'exec' in sources.host ? sources.host : undefined
   const toProbe = expected ? resources.filter(resource => !partsOf(resource).host) : resources
-  const [shell, apis] = await Promise.all([
+  const [hostAnswers, apiAnswers] = await Promise.all([
     connection
       ? probeHost(
           toProbe.flatMap(resource => partsOf(resource).host ?? []),
@@ -50,8 +50,8 @@ export async function probeResources<A extends Probeable>(
     resources.map(resource => {
       const { host, api } = partsOf(resource)
       if (host && expected) return [resource, expected(resource)]
-      const fromHost = (host && shell.get(host)) ?? unknown('it needs a host, but its play has none')
-      const fromApi = (api && apis.get(api)) ?? unknown('its API was not queried')
+      const fromHost = (host && hostAnswers.get(host)) ?? unknown('it needs a host, but its play has none')
+      const fromApi = (api && apiAnswers.get(api)) ?? unknown('its API was not queried')
       if (resource.probe.of === 'both') return [resource, resource.probe.combine(fromHost, fromApi)]
       return [resource, host ? fromHost : fromApi]
     }),

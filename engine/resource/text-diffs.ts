@@ -16,14 +16,17 @@ const isShown = (desired: unknown): boolean => desired !== undefined && !(desire
 /**
  * Reads the texts that will change, in one round trip, before anything changes. Without such texts, nothing is read.
  */
-export async function readTexts(start: ReadonlyMap<AnyResource, Answer<Json>>, read: Read): Promise<AddTextDiffs> {
-  const asked = [...start].flatMap(([resource, answer]) => toRead(resource, answer))
-  const found = asked.length > 0 ? await read(asked) : new Map<Probeable, Answer<Json>>()
+export async function readTexts(
+  initialStates: ReadonlyMap<AnyResource, Answer<Json>>,
+  read: Read,
+): Promise<AddTextDiffs> {
+  const textProbes = [...initialStates].flatMap(([resource, answer]) => toRead(resource, answer))
+  const found = textProbes.length > 0 ? await read(textProbes) : new Map<Probeable, Answer<Json>>()
   // Loaded on demand, because only a run with `--diff` needs it.
   const { unifiedDiff } = await import('./unified-diff.ts')
   const byName = new Map([...found].map(([{ id }, answer]) => [id, answer as Answer<TextState>]))
   return (resource, changes) => {
-    const parts = partsOf(resource, start.get(resource))
+    const parts = partsOf(resource, initialStates.get(resource))
     return changes.map(change => {
       const part = parts.find(({ attribute }) => attribute === change.attribute)
       const shown = part && difference(part, byName.get(part.name), unifiedDiff)

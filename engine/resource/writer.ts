@@ -142,7 +142,7 @@ export class HostWriterOverSsh implements HostWriter {
   async #guarded<R extends ExecResult>(attempt: (guard: string) => Promise<R>): Promise<R> {
     const { permission } = this.#parts
     const began = performance.now()
-    for (let late = 0; ; ) {
+    for (let lateAttempts = 0; ; ) {
       const permit = await permission?.permit()
       const result = await attempt(
         guard(permit && { token: permit.token, until: Math.floor(permit.until + this.#uptimeAhead) }),
@@ -158,7 +158,7 @@ export class HostWriterOverSsh implements HostWriter {
         continue
       }
       await permission?.verify()
-      if (refusal.is === 'fenced' || ++late > maxLateAttempts) throw this.#refused(refusal)
+      if (refusal.is === 'fenced' || ++lateAttempts > maxLateAttempts) throw this.#refused(refusal)
       // Measured when the answer arrived, so it is never too high: a command is refused too early rather than too late.
       this.#uptimeAhead = refusal.uptime - uptime()
     }

@@ -140,7 +140,7 @@ export interface GroupOptions {
 /** A group of accounts. */
 export function group({ name, gid, system = false }: GroupOptions): Resource<GroupState> {
   checkAccount(name)
-  const number = gid === undefined ? [] : ['--gid', gid]
+  const gidArgs = gid === undefined ? [] : ['--gid', gid]
   return {
     kind: 'group',
     id: name,
@@ -148,9 +148,7 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     refuse: (current, will) => findMissingPrerequisite(`group ${name}`, current.lacks, will),
     warnings: (current, changes) =>
       current.is === 'present' && changes.length > 0
-        ? [
-            `The files of the group ${name} keep the gid ${current.state.gid}. Change their group with permissions().`,
-          ]
+        ? [`The files of the group ${name} keep the gid ${current.state.gid}. Change their group with permissions().`]
         : [],
     diff: current => {
       if (current.is === 'absent') return compare({ gid: gid ?? 'chosen by the host' }, {})
@@ -159,8 +157,8 @@ export function group({ name, gid, system = false }: GroupOptions): Resource<Gro
     apply: async (on, current) => {
       const script =
         current.is === 'absent'
-          ? sh`groupadd ${number} ${system ? ['--system'] : []} -- ${name}`
-          : sh`groupmod ${number} -- ${name}`
+          ? sh`groupadd ${gidArgs} ${system ? ['--system'] : []} -- ${name}`
+          : sh`groupmod ${gidArgs} -- ${name}`
       await on.run(script, { what: `${current.is === 'absent' ? 'add' : 'change'} group ${name}` })
     },
   }
@@ -266,14 +264,16 @@ export function user(options: UserOptions): Resource<UserState> {
     refuse: (current, will) => findMissingPrerequisite(`user ${name}`, current.lacks, will),
     apply: async (on, current) => {
       const settings = flags({ '--uid': uid, '--gid': group, '--home': home, '--shell': shell, '--comment': comment })
-      const add = () => [
+      const creationArgs = () => [
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
         ...(group !== undefined ? [] : 'namesakeGid' in current ? ['--gid', name] : ['--user-group']),
         ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
       ]
       const script =
-        current.is === 'absent' ? sh`useradd ${settings} ${add()} -- ${name}` : modifyScript(options, current.state)
+        current.is === 'absent'
+          ? sh`useradd ${settings} ${creationArgs()} -- ${name}`
+          : modifyScript(options, current.state)
       if (changes(current).length > 0)
         await on.run(script, { what: `${current.is === 'absent' ? 'add' : 'change'} user ${name}` })
       const hash = newPassword(current)?.hash().reveal()
@@ -299,8 +299,8 @@ function modifyScript(options: UserOptions, found: UserState): string {
     '--shell': changed('shell'),
     '--comment': changed('comment'),
   })
-  const more = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
-  const usermod = sh`usermod ${settings} ${more} -- ${name}`
+  const groupArgs = groups.length > 0 ? ['--append', '--groups', groups.join(',')] : []
+  const usermod = sh`usermod ${settings} ${groupArgs} -- ${name}`
   return differs(home, found.home) && shouldCreateHome(options, found)
     ? `${newHomeScript(name, home, found.home)}\n${usermod}`
     : usermod

@@ -185,10 +185,10 @@ async function install(
   const attempt = () =>
     aptGet(on, ['install', '--no-install-recommends', '--no-remove', ...flags, '--', ...packageArgs], command)
   // An unrelated repository may be unreachable, so a failed update counts only if the installation fails.
-  let lists = (await areListsStale(on)) ? await fetchLists(on) : undefined
+  let updateResult = (await areListsStale(on)) ? await fetchLists(on) : undefined
   let result = await attempt()
-  if (result.code !== 0 && !lists && staleListErrors.test(result.output)) {
-    lists = await fetchLists(on)
+  if (result.code !== 0 && !updateResult && staleListErrors.test(result.output)) {
+    updateResult = await fetchLists(on)
     result = await attempt()
   }
   if (missing.some(({ deb }) => deb)) await on.run(sh`rm -r ${debFolder}`, { what: 'remove downloaded packages' })
@@ -196,7 +196,7 @@ async function install(
   const removed = removedBy(result)
   if (removed.length > 0)
     throw new AndamioError({ place: on.host, ...wouldRemove(missing.map(({ name }) => name).join(', '), removed) })
-  if (lists && staleListErrors.test(result.output)) throwIfAptFailed(on, lists, 'apt-get update')
+  if (updateResult && staleListErrors.test(result.output)) throwIfAptFailed(on, updateResult, 'apt-get update')
   throwIfAptFailed(on, result, command)
 }
 
@@ -208,8 +208,8 @@ async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): 
   if (desired === undefined) return name
   if (!deb) return `${name}=${desired}`
   const path = `${debFolder}/${name.replace(':', '_')}.deb`
-  const keep = sh`dpkg-deb --show "$file"; install -D -m 0644 "$file" ${path}`
-  const [foundName, foundVersion = ''] = (await fetchAndRun(on, deb, debFolder, keep)).split('\t')
+  const saveScript = sh`dpkg-deb --show "$file"; install -D -m 0644 "$file" ${path}`
+  const [foundName, foundVersion = ''] = (await fetchAndRun(on, deb, debFolder, saveScript)).split('\t')
   if (foundName === withoutArchitecture(name) && matchesVersion(foundVersion, desired)) return path
   throw new AndamioError({
     code: 'package-mismatch',

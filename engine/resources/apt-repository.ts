@@ -110,11 +110,11 @@ const checkRepository = (name: string) => checkName('repository name', name, /^[
 
 /** apt rejects lists that an expired key has signed, so the repository would be useless. */
 function findExpiredKey(name: string, keyring: string | undefined): Failure | undefined {
-  const end = keyring === undefined ? undefined : lastExpiry(keyring)
-  if (end === undefined || end.getTime() > Date.now()) return undefined
+  const expiry = keyring === undefined ? undefined : lastExpiry(keyring)
+  if (expiry === undefined || expiry.getTime() > Date.now()) return undefined
   return {
     code: 'apt-key-expired',
-    message: `The signing key of the apt repository ${name} expired on ${end.toISOString().slice(0, 10)}`,
+    message: `The signing key of the apt repository ${name} expired on ${expiry.toISOString().slice(0, 10)}`,
     next: 'Check whether its publisher has extended the key, and download the updated key.',
   }
 }

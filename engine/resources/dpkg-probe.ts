@@ -111,11 +111,11 @@ function queryScript(names: readonly string[]): string {
   return qualified.length === 0 ? plain : `${plain} && { ${query(sh`\${Package}:\${Architecture}`, qualified)}; }`
 }
 
-function readStates(output: string, names: readonly string[], counted = statuses): PackagesState {
+function readStates(output: string, names: readonly string[], statusByFlag = statuses): PackagesState {
   const found: Record<string, PackageState> = {}
   for (const line of output.split('\n')) {
     const [name = '', flags = '', version = ''] = line.split(/ +/)
-    const status = counted[flags.charAt(1)]
+    const status = statusByFlag[flags.charAt(1)]
     // If there is a package for two architectures, the installed one counts.
     if (!names.includes(name) || status === undefined || found[name]?.status === 'installed') continue
     found[name] = { version, held: flags.startsWith('h'), status }

@@ -95,9 +95,7 @@ export function defaultPermissionWarnings(
   const { path } = options
   if (current.is === 'absent')
     return 'folderGroup' in current && options.owner === undefined
-      ? [
-          `${path} gets the default group root, but its setgid directory has ${current.folderGroup}. Set its owner.`,
-        ]
+      ? [`${path} gets the default group root, but its setgid directory has ${current.folderGroup}. Set its owner.`]
       : []
   if (options.mode !== undefined || mode === undefined || current.state.type === 'symlink') return []
   const [before, after] = [Number.parseInt(current.state.mode, 8), Number.parseInt(mode, 8)]

@@ -102,14 +102,14 @@ function findSection(lines: readonly string[], { section, syntax }: IniEdit): re
   const names = lines.map(line => fold(header.exec(line)?.[1]))
   const starts = section === undefined ? [0] : names.flatMap((name, index) => (name === fold(section) ? index + 1 : []))
   if (starts.length > 1) {
-    const numbers = starts.map(
+    const lineNumbers = starts.map(
       start =>
         lines
           .slice(0, start - 1)
           .join('')
           .split('\n').length,
     )
-    throw new EditError(`the section [${section}] appears more than once, in lines ${numbers.join(' and ')}`)
+    throw new EditError(`the section [${section}] appears more than once, in lines ${lineNumbers.join(' and ')}`)
   }
   const [start] = starts
   if (start === undefined) return undefined
@@ -134,19 +134,19 @@ function replaceValues(body: readonly string[], values: readonly string[], edit:
   if (indexes.length > 1 && !Array.isArray(edit.value))
     throw new EditError(`${key} is set ${indexes.length} times in its section; pass a list to replace them all`)
   return body.flatMap((line, index) => {
-    const number = indexes.indexOf(index)
-    if (number < 0) return line
+    const occurrence = indexes.indexOf(index)
+    if (occurrence < 0) return line
     const next = body[index + 1] ?? ''
     if (syntax === 'ini' && isSetting(next) && indentOf(next).length > indentOf(line).length)
       throw new EditError(
         `the value of ${key} may continue on the next line, which is indented; use a line or replace edit`,
       )
-    const value = values[number]
+    const value = values[occurrence]
     if (value === undefined) return []
     const [, name = '', separator = '=', old = '', end = ''] = pattern.exec(line) ?? []
     const comment = syntax === 'ini' && commentOf(value) === '' ? commentOf(old) : ''
     const edited = name + separator + value + (value !== '' && /^;/.test(comment) ? ' ' : '') + comment + end
-    const more = number === indexes.length - 1 ? values.slice(indexes.length) : []
+    const more = occurrence === indexes.length - 1 ? values.slice(indexes.length) : []
     return more.length > 0 ? [withNewline(edited), ...renderLike([line], key, more)] : edited
   })
 }

@@ -214,8 +214,8 @@ function rejectSharedResources(list: readonly AnyResource[], where: string): rea
   return list
 }
 
-function hostNames(hosts: string | readonly string[], expected: string): readonly string[] {
+function hostNames(hosts: string | readonly string[], errorMessage: string): readonly string[] {
   const names = [hosts].flat()
-  if (names.some(name => typeof name !== 'string')) throw new TypeError(`${expected}, not ${JSON.stringify(hosts)}`)
+  if (names.some(name => typeof name !== 'string')) throw new TypeError(`${errorMessage}, not ${JSON.stringify(hosts)}`)
   return [...new Set(names)]
 }

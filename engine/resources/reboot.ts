@@ -124,18 +124,21 @@ function awaitNextBoot(on: HostWriter, previous: string, limitSeconds: number): 
       cause,
       next: 'Check its console. Once it is up, run the same command again: it is not rebooted a second time.',
     })
-  return pollUntil({ limitSeconds, everySeconds: 1, signal: on.signal, onWait, timeoutError }, async (left: number) => {
-    // A host that is going down may leave a command hanging. The last attempt still gets time for an answer.
-    const deadline = withTimeout(undefined, Math.ceil(Math.max(left, 1) * 1000))
-    try {
-      const polling = on.poll(`${identifyBoot}\necho "$boot $(systemctl is-system-running)"`)
-      const [boot, state = ''] = (await unlessAborted(deadline, polling, () => undefined)).split(' ')
-      if (boot === previous) return notYet('it has not shut down yet')
-      return ['running', 'degraded'].includes(state) ? undefined : notYet(`systemd is ${state || 'starting'}`)
-    } catch (error) {
-      if (error !== deadline.reason && (!(error instanceof AndamioError) || error.exit === exitCode.hostKeyRefused))
-        throw error
-      return notYet('it does not answer')
-    }
-  })
+  return pollUntil(
+    { limitSeconds, everySeconds: 1, signal: on.signal, onWait, timeoutError },
+    async (secondsLeft: number) => {
+      // A host that is going down may leave a command hanging. The last attempt still gets time for an answer.
+      const deadline = withTimeout(undefined, Math.ceil(Math.max(secondsLeft, 1) * 1000))
+      try {
+        const polling = on.poll(`${identifyBoot}\necho "$boot $(systemctl is-system-running)"`)
+        const [boot, state = ''] = (await unlessAborted(deadline, polling, () => undefined)).split(' ')
+        if (boot === previous) return notYet('it has not shut down yet')
+        return ['running', 'degraded'].includes(state) ? undefined : notYet(`systemd is ${state || 'starting'}`)
+      } catch (error) {
+        if (error !== deadline.reason && (!(error instanceof AndamioError) || error.exit === exitCode.hostKeyRefused))
+          throw error
+        return notYet('it does not answer')
+      }
+    },
+  )
 }

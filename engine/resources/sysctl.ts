@@ -97,12 +97,14 @@ export function sysctl(
     apply: async (on, current) => {
       const state = current.is === 'present' ? current.state : undefined
       const differing = compare(desired, state?.live ?? {}).map(({ attribute }) => attribute)
-      const set = differing.map(setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`)
+      const commands = differing.map(
+        setting => sh`printf '%s\n' ${desired[setting] ?? ''} > ${paths.get(setting) ?? ''}`,
+      )
       const overridden = Object.keys(state?.overridden ?? {})
       const repeated = overridden.map(setting => `${setting} = ${desired[setting]}\n`)
-      if (repeated.length > 0) set.push(sh`printf %s ${repeated.join('')} >>${overrideFile(name)}`)
-      if (set.length === 0) return putFile(on, file)
-      await on.run(set.join('\n'), {
+      if (repeated.length > 0) commands.push(sh`printf %s ${repeated.join('')} >>${overrideFile(name)}`)
+      if (commands.length === 0) return putFile(on, file)
+      await on.run(commands.join('\n'), {
         what: `set ${[...new Set([...differing, ...overridden])].join(' ')}`,
         ...withFile(file, state?.file ?? null),
       })

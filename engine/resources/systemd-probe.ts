@@ -35,13 +35,13 @@ interface UnitProbeOptions {
 
 /** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, never by stat. */
 export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): HostProbe<UnitState> {
-  const reads = file ? [...inputs, file] : inputs
+  const watchedPaths = file ? [...inputs, file] : inputs
   return {
     of: 'host',
     merge: 'systemd-unit',
     keys: [
       `unit ${unit}`,
-      ...reads.flatMap(path => [`input ${path}`, `marker ${unit}`]),
+      ...watchedPaths.flatMap(path => [`input ${path}`, `marker ${unit}`]),
       ...(file ? [`file ${file}`] : []),
       ...(where ? [`where ${where}`] : []),
     ],
@@ -59,7 +59,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): Host
         enabled:
           file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
-          ...findStaleInputs(output, unit, properties.InvocationID ?? '', reads, file),
+          ...findStaleInputs(output, unit, properties.InvocationID ?? '', watchedPaths, file),
           ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,

@@ -155,12 +155,12 @@ esac`
 }
 
 /** Exit status of systemctl for a unit that does not run and whose file is invalid. */
-const notLoaded = 5
+const notLoadedExitCode = 5
 
 /** Stops a unit, and removes its file and its marker. Fails if the unit is in use. */
 export const unitRemoval = (unit: string, path: string): string => sh`
 systemctl disable --no-reload -- ${unit}
-systemctl stop -- ${unit} || [ $? = ${notLoaded} ]
+systemctl stop -- ${unit} || [ $? = ${notLoadedExitCode} ]
 rm -f -- ${path} ${markerOf(unit)}
 systemctl daemon-reload
 systemctl reset-failed -- ${unit} 2>/dev/null || :`
@@ -169,15 +169,15 @@ function startCommands(
   { unit, inputs, file }: UnitSpec,
   { verb, isNew }: { readonly verb: string; readonly isNew: boolean },
 ): readonly string[] {
-  const reads = file ? [...inputs, file.path] : inputs
+  const watchedPaths = file ? [...inputs, file.path] : inputs
   return [
-    ...(reads.length > 0 ? [hashInputsScript(reads)] : []),
+    ...(watchedPaths.length > 0 ? [hashInputsScript(watchedPaths)] : []),
     // Earlier failures count against the restart limit; an explicit start resets them.
     ...(isNew ? [] : [sh`systemctl reset-failed -- ${unit} 2>/dev/null || :`]),
     sh`systemctl ${verb} -- ${unit} || {
   systemctl status --no-pager --full --lines=12 -- ${unit} >&2 || :; exit 1
 }`,
-    ...(reads.length > 0 ? [writeMarker(unit)] : []),
+    ...(watchedPaths.length > 0 ? [writeMarker(unit)] : []),
   ]
 }
 

@@ -3,7 +3,7 @@
  * from reaching a host. In strict mode the conversion itself throws. A playbook may print a masked secret, so there the
  * conversion is only noted, and text with its placeholder is refused when it is given to a resource.
  */
-const produced = new Map<string, string>()
+const producedPlaceholders = new Map<string, string>()
 let strict = false
 
 export const isStrict = (): boolean => strict
@@ -22,14 +22,15 @@ export function inStrictMode<T>(work: () => T): T {
 /** Returns `text`, which stands for `what` in a string. Throws in strict mode. */
 export function placeholder(text: string, what: string): string {
   if (strict) throw conversionError(text, what)
-  produced.set(text, what)
+  producedPlaceholders.set(text, what)
   return text
 }
 
 /** Throws if `text` contains a placeholder that this process has produced. */
 export function refusePlaceholders(text: string): void {
   // A long row of asterisks is decoration, not a masked secret.
-  for (const [mark, what] of produced) if (text.replace(/\*{7,}/g, '').includes(mark)) throw conversionError(mark, what)
+  for (const [mark, what] of producedPlaceholders)
+    if (text.replace(/\*{7,}/g, '').includes(mark)) throw conversionError(mark, what)
 }
 
 const conversionError = (text: string, what: string): TypeError =>

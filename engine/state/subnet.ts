@@ -21,11 +21,11 @@ export function freeSubnet(taken: readonly Cidr[]): Cidr | undefined {
 
 /** A range that home routers, container engines and Kubernetes do not use by default. */
 function candidates(): Cidr[] {
-  const many = (make: (third: number) => string) => Array.from({ length: 256 }, (_, third) => make(third))
+  const forEachThirdOctet = (make: (third: number) => string) => Array.from({ length: 256 }, (_, third) => make(third))
   return [
-    ...many(third => `10.55.${third}.0/${prefix}`),
-    ...many(third => `172.30.${third}.0/${prefix}`),
-    ...many(third => `192.168.${third}.0/${prefix}`).slice(200),
+    ...forEachThirdOctet(third => `10.55.${third}.0/${prefix}`),
+    ...forEachThirdOctet(third => `172.30.${third}.0/${prefix}`),
+    ...forEachThirdOctet(third => `192.168.${third}.0/${prefix}`).slice(200),
   ]
 }
 

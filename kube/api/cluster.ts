@@ -134,9 +134,9 @@ function createTransport(lab: Reach, { conf, host, address, port }: AdminAccess)
   const hosts = new Set([host, ...lab.hostsOf(controlPlaneGroup)])
   const tunnels = [...hosts].flatMap(name => lab.tunnelTo(name) ?? [])
   let turn = 0
-  async function connect(left = tunnels.length): Promise<Duplex> {
+  async function connect(attemptsLeft = tunnels.length): Promise<Duplex> {
     const tunnel = tunnels[turn++ % tunnels.length] as (typeof tunnels)[number]
-    return tunnel(conf.port).catch(error => (left > 1 ? connect(left - 1) : Promise.reject(error)))
+    return tunnel(conf.port).catch(error => (attemptsLeft > 1 ? connect(attemptsLeft - 1) : Promise.reject(error)))
   }
   const endpoint = { host: address, port, serverName, ca, cert, key, hasPeers: tunnels.length > 1 }
   return new Transport(endpoint, tunnels.length > 0 ? () => connect() : undefined)

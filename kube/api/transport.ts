@@ -179,10 +179,10 @@ export class Transport {
     return session
   }
 
-  /** Lets no further request use the session; unless `now` is false, requests in progress are aborted. */
-  #drop(session: ClientHttp2Session, now = true): void {
+  /** Lets no further request use the session; unless `abortsRequests` is false, requests in progress are aborted. */
+  #drop(session: ClientHttp2Session, abortsRequests = true): void {
     if (this.#session === session) this.#session = undefined
-    if (now) session.destroy()
+    if (abortsRequests) session.destroy()
     else session.close()
   }
 

@@ -54,13 +54,13 @@ export async function* packFolder(
     if (file !== undefined && why === delegated) skipped.push(`.${file.replaceAll('\\:', ':')}`)
     else if (file !== undefined) onChanged(file)
   }
-  function pack(members: readonly string[], before: string, harmless: string): AsyncGenerator<Buffer> {
+  function pack(members: readonly string[], setupScript: string, ignoredErrors: string): AsyncGenerator<Buffer> {
     // The folder's own entry is repeated at the end, for `withoutEndMarker`. Status 1 means that files have changed.
-    const script = sh`${raw(before)}
+    const script = sh`${raw(setupScript)}
 status=0
 { errors=$(${raw(tar)} --create --format posix --sparse --transform ${rename} ${members} --no-recursion . 2>&1 >&4) || status=$?; } 4>&1
 [ -z "$errors" ] || printf '%s\n' "$errors" >&2
-[ $status -le 1 ] || { [ $status = 2 ] && ! printf '%s\n' "$errors" | grep -qvE ${`${harmless}|Exiting with failure`}; }`
+[ $status -le 1 ] || { [ $status = 2 ] && ! printf '%s\n' "$errors" | grep -qvE ${`${ignoredErrors}|Exiting with failure`}; }`
     return withoutEndMarker(outputOf(on, script, { what: `tar of ${name}`, onStderrLine }))
   }
   yield* pack(['.'], enter, `${changing}|${delegated}`)

@@ -94,13 +94,13 @@ mv etcd/member ${etcdMember}
 sync -f ${etcdMember}`
 
 /** One command, which also completes if this run is killed: the host never looks blank to another run. */
-async function install(on: HostShell, what: string, keys: readonly string[], more: string): Promise<void> {
+async function install(on: HostShell, what: string, keys: readonly string[], extraScript: string): Promise<void> {
   const script = sh`${raw(clearNodeScript)}
 cd ${stagingDir}
 for file in ${keys}; do
   if [ -e ".$file" ]; then cp -p --parents ".$file" /; fi
 done
-${raw(more)}
+${raw(extraScript)}
 sync -f ${kubernetes}
 rm -rf ${stagingDir}`
   await on.run(script, { what, timeoutSeconds: 900 })

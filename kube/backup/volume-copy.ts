@@ -92,13 +92,13 @@ export async function copyVolume(
   // The second pass catches up with a long first one.
   await call('rm -rf "$work"; mkdir -m 0700 "$work"; refresh_copy; refresh_copy; list_copy')
   on.signal.throwIfAborted()
-  const record = `${paths.pauses}/${randomUUID()}`
+  const pauseFile = `${paths.pauses}/${randomUUID()}`
   const began = performance.now()
   let output: string
   try {
     const pauses = await Promise.allSettled(
       writers.map(({ node, cgroups }) =>
-        node.run(pauseScript(record, cgroups), { what: `pause the writers of ${folder}` }),
+        node.run(pauseScript(pauseFile, cgroups), { what: `pause the writers of ${folder}` }),
       ),
     )
     for (const pause of pauses) if (pause.status === 'rejected') throw pause.reason
@@ -106,7 +106,7 @@ export async function copyVolume(
   } finally {
     // A node that does not answer resumes its pods when its timer expires.
     await Promise.allSettled(
-      writers.map(({ node }) => node.run(resumeScript(record), { what: `resume the writers of ${folder}` })),
+      writers.map(({ node }) => node.run(resumeScript(pauseFile), { what: `resume the writers of ${folder}` })),
     )
   }
   const changed = output.split('\n').flatMap(path => (path ? [folder + path.slice(1)] : []))
@@ -127,19 +127,19 @@ export async function removeCopy(on: HostShell, { trims }: { readonly trims: boo
  * Freezes the pods' cgroups. First starts a timer that thaws them, in its own session and without the host's lock, so
  * the pods resume even if the run is killed or its connection breaks. A pod that has ended since is no error.
  */
-export const pauseScript = (record: string, cgroups: readonly string[], seconds = maxPauseSeconds): string => sh`
-mkdir -p ${dirname(record)}
-printf '%s\n' ${cgroups} >${record}
-setsid -f sh -c ${`sleep ${seconds}\n${resumeScript(record)}`} </dev/null >/dev/null 2>&1 9>&-
+export const pauseScript = (pauseFile: string, cgroups: readonly string[], seconds = maxPauseSeconds): string => sh`
+mkdir -p ${dirname(pauseFile)}
+printf '%s\n' ${cgroups} >${pauseFile}
+setsid -f sh -c ${`sleep ${seconds}\n${resumeScript(pauseFile)}`} </dev/null >/dev/null 2>&1 9>&-
 for pod in ${cgroups}; do echo 1 >"$pod/cgroup.freeze" || :; done 2>/dev/null
 for pod in ${cgroups}; do
-  while [ -e ${record} ] && grep -qs 'frozen 0' "$pod/cgroup.events"; do sleep 0.05; done
+  while [ -e ${pauseFile} ] && grep -qs 'frozen 0' "$pod/cgroup.events"; do sleep 0.05; done
 done
 # What they have written may still be in this node's cache.
 for mount in $(findmnt -rno TARGET -t nfs,nfs4); do timeout ${seconds} sync -f "$mount" || :; done`
 
-const resumeScript = (record: string): string => sh`
-if [ -e ${record} ]; then
-  while read -r pod; do echo 0 >"$pod/cgroup.freeze" || :; done <${record} 2>/dev/null
-  rm -f ${record}
+const resumeScript = (pauseFile: string): string => sh`
+if [ -e ${pauseFile} ]; then
+  while read -r pod; do echo 0 >"$pod/cgroup.freeze" || :; done <${pauseFile} 2>/dev/null
+  rm -f ${pauseFile}
 fi`

@@ -83,8 +83,10 @@ export async function writeDuringFault(
   fault: () => Promise<unknown>,
 ): Promise<Writes> {
   const acknowledged: string[] = []
-  const waitForWrites = (enough = acknowledged.length + 8) =>
-    until(run, 'writes to be acknowledged', 600, async () => (acknowledged.length < enough ? 'too few so far' : true))
+  const waitForWrites = (targetCount = acknowledged.length + 8) =>
+    until(run, 'writes to be acknowledged', 600, async () =>
+      acknowledged.length < targetCount ? 'too few so far' : true,
+    )
   const answered = (response: string): void => void acknowledged.push(idOf(response))
   const load = await underLoad(run, { method: 'POST', ...request, answered }, async () => {
     await waitForWrites()

@@ -105,8 +105,10 @@ async function findQuorumRisk(nodes: NodesWriter, host: string, etcdHost: string
   if (answer.is !== 'present') return answer.is === 'unknown' ? answer.why : 'etcd does not run'
   const members = answer.state
   if (members.length === 1) return undefined
-  const without = members.map(member => (member.name === host ? { ...member, isHealthy: false } : member))
-  return hasQuorum(without) || members.every(({ isHealthy }) => isHealthy) ? undefined : describeHealth(members)
+  const membersDuringRestart = members.map(member => (member.name === host ? { ...member, isHealthy: false } : member))
+  return hasQuorum(membersDuringRestart) || members.every(({ isHealthy }) => isHealthy)
+    ? undefined
+    : describeHealth(members)
 }
 
 const quorumAtRisk = (host: string, cause: string): AndamioError =>

@@ -175,7 +175,7 @@ export function planRepair(
     ...invalid.flatMap(({ usedBy }) => usedBy ?? []),
   ])
   // A stopped but unchanged component is restarted only if something else is repaired, which may unblock it.
-  const isRepaired = changed.size + fetch.length + strays.length > 0
+  const hasRepairs = changed.size + fetch.length + strays.length > 0
   return {
     changes: [
       ...[...pods, ...invalid].flatMap(({ changes }) => changes),
@@ -186,7 +186,7 @@ export function planRepair(
         .filter(name => !changed.has(name))
         .map(name => ({ attribute: `${name} running`, before: false, after: true })),
     ],
-    restart: components.filter(name => changed.has(name) || (isRepaired && stopped.includes(name))),
+    restart: components.filter(name => changed.has(name) || (hasRepairs && stopped.includes(name))),
     reissue: invalid.map(({ file }) => file),
     fetch,
     strays,

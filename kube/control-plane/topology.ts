@@ -48,12 +48,12 @@ export function withExternalEtcd(survey: Survey, { members, initHost, leavers, h
 
 /** For an inventory without external etcd: its control planes would initialize an empty cluster. */
 export function findMissingEtcd(hostStates: HostStates): Failure | undefined {
-  const user = listHostStates(hostStates).find(found => found.usesExternalEtcd && hasKeys(found))
-  if (!user) return undefined
+  const controlPlane = listHostStates(hostStates).find(found => found.usesExternalEtcd && hasKeys(found))
+  if (!controlPlane) return undefined
   return {
     code: 'etcd-left',
-    message: `${user.host} uses an external etcd, which the inventory no longer has`,
-    place: user.host,
+    message: `${controlPlane.host} uses an external etcd, which the inventory no longer has`,
+    place: controlPlane.host,
     next: `Put the etcd hosts back into the group etcd, which must contain no Kubernetes node. ${howToMove}`,
   }
 }

@@ -42,13 +42,13 @@ done`
 /** Keeps a manifest that is back already. Does not start etcd without data: it could create an empty cluster. */
 export function startScript(name: HostComponent['name'], paths: NodePaths = nodePaths()): string {
   if (isUnit(name)) return sh`systemctl start ${name}`
-  const [manifest, aside] = [`${paths.manifests}/${name}.yaml`, disabledManifestPath(name, paths)]
-  return sh`if [ -e ${manifest} ]; then rm -f ${aside}; exit 0; fi
-if [ ! -e ${aside} ]; then echo ${`${aside} is gone; up writes the manifest again`} >&2; exit 1; fi
+  const [manifest, disabledManifest] = [`${paths.manifests}/${name}.yaml`, disabledManifestPath(name, paths)]
+  return sh`if [ -e ${manifest} ]; then rm -f ${disabledManifest}; exit 0; fi
+if [ ! -e ${disabledManifest} ]; then echo ${`${disabledManifest} is gone; up writes the manifest again`} >&2; exit 1; fi
 if [ ${name} = etcd ] && [ ! -d ${paths.etcdMember} ]; then
   echo ${`${paths.etcdMember} is gone: without it, etcd may create an empty cluster`} >&2; exit 1
 fi
-mv ${aside} ${manifest}`
+mv ${disabledManifest} ${manifest}`
 }
 
 /** Runs a script on every component's host, and waits for all of them before it throws the first failure. */

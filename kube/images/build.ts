@@ -44,8 +44,10 @@ export async function withBuiltImage(
   if (cached) return use(cached)
   const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
   try {
-    const plain = await (context.saved ? loadImage(context.saved, folder) : buildImage(context, folder, environment))
-    const image = await compressLayers(plain, folder)
+    const uncompressed = await (context.saved
+      ? loadImage(context.saved, folder)
+      : buildImage(context, folder, environment))
+    const image = await compressLayers(uncompressed, folder)
     // A failure to cache the image, as on a full disk, must not fail the build.
     await environment.cache?.save(context, image).catch(() => undefined)
     await use(image)

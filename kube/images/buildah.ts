@@ -48,11 +48,11 @@ export async function adaptDockerfile(
 ): Promise<{ readonly text: string; readonly stages: Stages }> {
   const lines = source.text.replace(/^\ufeff/, '').split(/\r?\n/)
   const stages: (Instruction | undefined)[][] = []
-  const written: string[] = []
+  const outputLines: string[] = []
   let shell: readonly string[] = []
   let from = 0
   const add = (text: string, instruction?: Instruction) => {
-    written.push(text)
+    outputLines.push(text)
     stages.at(-1)?.push(instruction)
   }
   for (const instruction of readDockerfile(source.text, source.file)) {
@@ -74,7 +74,7 @@ export async function adaptDockerfile(
     )
     if (name === 'FROM' && variables.length > 0) add(`ARG ${variables.join(' ')}`)
   }
-  return { text: `${written.join('\n')}\n`, stages }
+  return { text: `${outputLines.join('\n')}\n`, stages }
 }
 
 /** What affects the result of an instruction, and is missing from the key of buildah's layer cache. */

@@ -27,7 +27,7 @@ interface Descriptor {
 export async function compressLayers(image: Image, folder: string): Promise<Image> {
   const manifest = JSON.parse(image.manifest.content.toString()) as { readonly layers: readonly Descriptor[] }
   const blobs = new Map(image.blobs.map(blob => [blob.digest, blob]))
-  const packed = new Map<string, Blob & { readonly file: string }>()
+  const compressedByDigest = new Map<string, Blob & { readonly file: string }>()
   const layers: Descriptor[] = []
   for (const layer of manifest.layers) {
     const mediaType = gzipMediaTypes[layer.mediaType]
@@ -37,16 +37,17 @@ export async function compressLayers(image: Image, folder: string): Promise<Imag
       continue
     }
     // The same layer may occur twice.
-    const done = packed.get(layer.digest) ?? (await gzip(blob.file, join(folder, `layer-${layers.length}.tar.gz`)))
-    packed.set(layer.digest, done)
-    layers.push({ ...layer, mediaType, digest: done.digest, size: done.bytes })
+    const compressed =
+      compressedByDigest.get(layer.digest) ?? (await gzip(blob.file, join(folder, `layer-${layers.length}.tar.gz`)))
+    compressedByDigest.set(layer.digest, compressed)
+    layers.push({ ...layer, mediaType, digest: compressed.digest, size: compressed.bytes })
   }
   if (layers.every((layer, index) => layer === manifest.layers[index])) return image
   const content = Buffer.from(JSON.stringify({ ...manifest, layers }))
   const digest = sha256(content)
   return {
     manifest: { ...image.manifest, content, digest },
-    blobs: [...blobs].map(([plain, blob]) => packed.get(plain) ?? blob),
+    blobs: [...blobs].map(([originalDigest, blob]) => compressedByDigest.get(originalDigest) ?? blob),
   }
 }
 

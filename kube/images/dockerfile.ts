@@ -88,8 +88,7 @@ function readHeredocs(instruction: Instruction, lines: readonly string[], file: 
   for (const [, dash, quote, name = ''] of instruction.text.matchAll(heredocStart)) {
     const rest = lines.slice(last).map(line => (dash ? line.replace(/^\t+/, '') : line))
     const end = rest.indexOf(name)
-    if (end < 0)
-      throw invalidDockerfile(file, instruction.line, `the heredoc <<${name} has no closing ${name} line`)
+    if (end < 0) throw invalidDockerfile(file, instruction.line, `the heredoc <<${name} has no closing ${name} line`)
     heredocs.push({ name, quoted: quote !== '', text: [...rest.slice(0, end), ''].join('\n') })
     last += end + 1
   }

@@ -21,26 +21,26 @@ interface ImageState {
  */
 export function image(
   context: ImageContext,
-  place = labImageRegistry,
+  imageRegistry = labImageRegistry,
   environment?: Late<BuildEnvironment>,
   buildInLab?: () => Promise<boolean> | undefined,
 ): Resource<ImageState, RegistryWriter> {
   const { name, tag } = context
   return {
     kind: 'image',
-    id: `${place.prefix}/${name}`,
+    id: `${imageRegistry.prefix}/${name}`,
     probe: {
       of: 'api',
-      target: place.target,
+      target: imageRegistry.target,
       read: async (reader: RegistryReader) => {
-        const found = await reader.digestOf(place.repositoryOf(name), tag)
+        const found = await reader.digestOf(imageRegistry.repositoryOf(name), tag)
         return found.is === 'present' ? present({ tag }) : found
       },
     },
     diff: current => (current.is === 'present' ? [] : [{ attribute: 'tag', before: null, after: tag }]),
     async apply(on) {
       if (!context.saved && (await buildInLab?.())) return
-      await withBuiltImage(context, built => push(on, context, built, place), environment?.value)
+      await withBuiltImage(context, built => push(on, context, built, imageRegistry), environment?.value)
     },
   }
 }
@@ -90,15 +90,15 @@ export const labImageRegistry: ImageRegistry = {
 /**
  * Defaults to the lab's own registry. Throws `registry-access` if an external registry has no account that may push.
  */
-export function selectImageRegistry(named: ExternalRegistry): ImageRegistry {
-  if (named.registry === '') return labImageRegistry
-  checkAccount(named)
-  const { registry, account, user } = named
-  const within = account === '' ? '' : `${account}/`
+export function selectImageRegistry(external: ExternalRegistry): ImageRegistry {
+  if (external.registry === '') return labImageRegistry
+  checkAccount(external)
+  const { registry, account, user } = external
+  const accountPrefix = account === '' ? '' : `${account}/`
   return {
-    prefix: `${registry}/${within}`.slice(0, -1),
-    repositoryOf: name => within + name,
-    target: externalRegistry(named),
+    prefix: `${registry}/${accountPrefix}`.slice(0, -1),
+    repositoryOf: name => accountPrefix + name,
+    target: externalRegistry(external),
     hint: `Check that ${user || account} may push to ${registry}, that the password is correct and has not expired, and whether the repository must be created first.`,
   }
 }

@@ -44,11 +44,11 @@ export async function packageSources(
     goSettings(),
     machineArchives(),
   ])
-  const at = (name: string) => join(sourcesFolder, name)
-  const ca = caBundle === '' ? undefined : at('ca.crt')
+  const pathInBuild = (name: string) => join(sourcesFolder, name)
+  const ca = caBundle === '' ? undefined : pathInBuild('ca.crt')
   const files = {
     ...(ca && { 'ca.crt': caBundle }),
-    'apt.conf': `${apt}${ca ? `Acquire::https::CAInfo "${ca}";\n` : ''}Dir::Etc::netrc "${at('apt-logins')}";\n`,
+    'apt.conf': `${apt}${ca ? `Acquire::https::CAInfo "${ca}";\n` : ''}Dir::Etc::netrc "${pathInBuild('apt-logins')}";\n`,
     'apt-logins': aptLogins.join('\n'),
     'pip.conf': `[global]\n${ca ? `cert = ${ca}\n` : ''}${pip}`,
     npmrc: `${npm}${ca ? `cafile=${ca}\n` : ''}`,
@@ -69,10 +69,10 @@ export async function packageSources(
     files,
     proxies,
     variables: {
-      APT_CONFIG: at('apt.conf'),
-      PIP_CONFIG_FILE: at('pip.conf'),
-      NPM_CONFIG_GLOBALCONFIG: at('npmrc'),
-      GOENV: at('go.env'),
+      APT_CONFIG: pathInBuild('apt.conf'),
+      PIP_CONFIG_FILE: pathInBuild('pip.conf'),
+      NPM_CONFIG_GLOBALCONFIG: pathInBuild('npmrc'),
+      GOENV: pathInBuild('go.env'),
       ...(ca && Object.fromEntries(caVariables.map(name => [name, ca]))),
     },
     secrets: secretsIn([...Object.values({ ...withLogins, ...proxies }), ...archives.map(({ uri }) => uri)].join('\n')),
@@ -112,8 +112,8 @@ const systemBundles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs
 /** All certificate authorities that this machine's programs trust, as one PEM text. */
 async function readCaBundle(environment: Environment): Promise<string> {
   const [system = ''] = await readExisting(systemBundles)
-  const named = ['SSL_CERT_FILE', 'PIP_CERT', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'NODE_EXTRA_CA_CERTS']
-  const others = await readExisting(named.flatMap(name => environment[name] || []))
+  const caVariables = ['SSL_CERT_FILE', 'PIP_CERT', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'NODE_EXTRA_CA_CERTS']
+  const others = await readExisting(caVariables.flatMap(name => environment[name] || []))
   return [...new Set([system, ...others])].join('\n').trimStart()
 }
 
@@ -142,10 +142,10 @@ const npmKeys =
   /^(?:registry|@[^:]+:registry|\/\/.+:(?:_authToken|_auth|_password|username|email)|(?:https?-)?proxy|noproxy|strict-ssl|fetch-[a-z-]+)$/
 
 async function npmSettings(environment: Environment, home: string): Promise<string> {
-  const { NPM_CONFIG_GLOBALCONFIG: system, NPM_CONFIG_USERCONFIG: own = join(home, '.npmrc') } = environment
+  const { NPM_CONFIG_GLOBALCONFIG: system, NPM_CONFIG_USERCONFIG: userConfig = join(home, '.npmrc') } = environment
   const texts = await readExisting([
     ...(system ? [system] : ['/etc/npmrc', '/usr/etc/npmrc', '/usr/local/etc/npmrc']),
-    own,
+    userConfig,
   ])
   const lines = texts.flatMap(text => text.split('\n')).map(line => /^\s*([^=\s]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [])
   const settings = new Map(lines.map(([, name = '', value = '']) => [name, value]))

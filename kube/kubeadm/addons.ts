@@ -84,8 +84,8 @@ export async function readAddon(reader: ClusterReader, name: AddonName): Promise
   const { objects, workload } = addons[name]
   const found = await Promise.all(objects.map(ref => reader.get<AnyObject>(ref)))
   const missing = objects.filter((_, index) => found[index] === undefined).map(showRef)
-  const own = found[objects.indexOf(workload)]
-  return { missing, off: isOff(own), ready: (await describeUnavailable(reader, own)) === undefined }
+  const liveWorkload = found[objects.indexOf(workload)]
+  return { missing, off: isOff(liveWorkload), ready: (await describeUnavailable(reader, liveWorkload)) === undefined }
 }
 
 interface Workload {
@@ -156,10 +156,11 @@ export function kubeadmAddon(
 ): Resource<AddonState, ClusterWriter> {
   const { phase, objects, workload, selector } = addons[name]
   async function manifests(on: ClusterWriter): Promise<readonly AnyObject[]> {
-    const own = (await on.get<ConfigMap>(initSettings))?.data?.ClusterConfiguration
+    const clusterConfig = (await on.get<ConfigMap>(initSettings))?.data?.ClusterConfiguration
     // The previous play has restored the ConfigMap if it was missing.
-    if (own === undefined) throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
-    const config = `${stringify(initConfiguration(apiAddress.now()))}---\n${own}`
+    if (clusterConfig === undefined)
+      throw new Error(`${showRef(initSettings)} does not contain the settings of the cluster`)
+    const config = `${stringify(initConfiguration(apiAddress.now()))}---\n${clusterConfig}`
     const printed = await on.readOnControlPlane(
       sh`{ printf %s ${config}; ${raw(proxyConfigScript(nodePaths(), settings.proxyMode))}
 } | kubeadm init phase addon ${phase} --print-manifest --config /dev/stdin`,
@@ -214,8 +215,10 @@ function withoutResourceVersion({ metadata: { resourceVersion: _, ...metadata },
 async function buildEnablePatch(on: ClusterReader, workload: ObjectRef): Promise<object> {
   if (workload.kind === 'Deployment') return { spec: { replicas: dnsReplicas } }
   const { spec } = ((await on.get(workload)) ?? {}) as Workload
-  const before = Object.keys(spec?.template?.spec?.nodeSelector ?? {}).map(label => [label, null])
-  return { spec: { template: { spec: { nodeSelector: { ...Object.fromEntries(before), ...linuxNodeSelector } } } } }
+  const removedLabels = Object.keys(spec?.template?.spec?.nodeSelector ?? {}).map(label => [label, null])
+  return {
+    spec: { template: { spec: { nodeSelector: { ...Object.fromEntries(removedLabels), ...linuxNodeSelector } } } },
+  }
 }
 
 /**
@@ -239,8 +242,8 @@ async function describeUnavailable(
 
 /** True if the workload has enough working pods, otherwise why its pods are not ready. */
 async function checkReady(on: ClusterReader, workload: ObjectRef, labelSelector: string): Promise<true | string> {
-  const lacking = await describeUnavailable(on, await on.get(workload))
-  if (lacking === undefined) return true
+  const unavailable = await describeUnavailable(on, await on.get(workload))
+  if (unavailable === undefined) return true
   const pods = await on.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace, labelSelector })
-  return (await diagnosePods(on, pods)).join('; ') || lacking
+  return (await diagnosePods(on, pods)).join('; ') || unavailable
 }

@@ -242,8 +242,8 @@ export async function runInit(
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const what = 'kubeadm init'
-    const again = attempt > 1 ? 'retrying, because the API server did not answer' : undefined
-    const { onStderrLine } = reportProgress(on, what, limitSeconds, again)
+    const retryNote = attempt > 1 ? 'retrying, because the API server did not answer' : undefined
+    const { onStderrLine } = reportProgress(on, what, limitSeconds, retryNote)
     try {
       await on.run(script(paths, settings), { what, timeoutSeconds: limitSeconds, onStderrLine })
       return

@@ -199,8 +199,8 @@ async function join(on: HostWriter, api: ClusterWriter, desired: KubeadmJoin): P
     } catch (error) {
       const hasFailed = error instanceof AndamioError && error.failure.code === 'command-failed'
       if (!hasFailed || attempt === maxAttempts) throw error
-      const now = await diagnoseControlPlane(api).catch(() => 'the API server does not answer')
-      if ((problem ?? now) === undefined) throw error
+      const currentProblem = await diagnoseControlPlane(api).catch(() => 'the API server does not answer')
+      if ((problem ?? currentProblem) === undefined) throw error
       const check = async () => (await diagnoseControlPlane(api)) ?? true
       await api.until('the control plane to be ready, to join again', readyLimitSeconds, check)
       await desired.controlPlane?.leave(on)
@@ -259,7 +259,7 @@ const foreignNode = (host: string): Failure => ({
   code: 'foreign-cluster',
   message: `${host} is a node of another cluster`,
   place: host,
-  cause: "The host trusts the CA of another cluster. Nothing on it was changed.",
+  cause: 'The host trusts the CA of another cluster. Nothing on it was changed.',
   next: `Choose another host; or, to remove it from that cluster by force, run again with --take-over ${host}.`,
 })
 

@@ -96,8 +96,8 @@ async function evictPods(api: ClusterWriter, node: Node): Promise<true | string>
       return alive ? `${pod} is terminating` : undefined
     }),
   )
-  const missing = reasons.filter(reason => reason !== undefined)
-  return missing.length === 0 || missing.join('; ')
+  const blockers = reasons.filter(reason => reason !== undefined)
+  return blockers.length === 0 || blockers.join('; ')
 }
 
 /** DaemonSets recreate their pods at once, and static pods belong to the node. */

@@ -8,8 +8,8 @@ export interface Progress {
 }
 
 /** Reports the current step of a running kubeadm command. */
-export function reportProgress(on: HostShell, what: string, limitSeconds: number, first?: string): Progress {
-  let [prefix, step]: (string | undefined)[] = [first]
+export function reportProgress(on: HostShell, what: string, limitSeconds: number, initialPrefix?: string): Progress {
+  let [prefix, step]: (string | undefined)[] = [initialPrefix]
   const report = (): void => on.waiting(what, limitSeconds, [prefix, step].filter(Boolean).join('; ') || undefined)
   report()
   return {

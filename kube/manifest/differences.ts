@@ -11,11 +11,11 @@ export function textOf(object: AnyObject): string {
   const walk = (value: Json, path: string): Json => {
     if (value === null || typeof value !== 'object') return shownValue(object, path, value)
     if (Array.isArray(value)) return value.map((item: Json) => walk(item, `${path}[]`))
-    const kept = Object.entries(value).map(
+    const fields = Object.entries(value).map(
       ([name, part]) => [name, path === '' ? name : `${path}.${name}`, part] as const,
     )
     return Object.fromEntries(
-      kept.flatMap(([name, at, part]) => (isServerField(at) ? [] : [[name, walk(part as Json, at)]])),
+      fields.flatMap(([name, at, part]) => (isServerField(at) ? [] : [[name, walk(part as Json, at)]])),
     )
   }
   return stringify(walk(withoutRevision(object), ''), { lineWidth: 0, sortMapEntries: true })

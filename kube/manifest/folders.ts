@@ -105,9 +105,9 @@ function renderDraft(text: string, data: TemplateData, file: string): unknown {
     return content instanceof Late ? content.now() : content
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    const plain =
+    const escapeAdvice =
       "For a literal `<%` write `<%= '<%' %>`, or list the folder under `apps:`, where files are not templates."
-    throw new AndamioError({ ...error.failure, next: `${error.failure.next} ${plain}` })
+    throw new AndamioError({ ...error.failure, next: `${error.failure.next} ${escapeAdvice}` })
   }
 }
 

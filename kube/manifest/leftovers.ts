@@ -78,7 +78,7 @@ export async function findLeftovers(
     reader.list(claimKind),
     reader.list(volumeKind),
   ])
-  const isInUse = findUses(
+  const isInUse = createInUseTest(
     catalog,
     ours.filter(object => !isPrunable(object)),
   )
@@ -151,7 +151,7 @@ async function readFullObjects(reader: ClusterReader, objects: readonly KubeObje
 }
 
 /** Returns a test for namespaces, CRDs and claims whose deletion would also delete kept objects or their data. */
-function findUses(catalog: Catalog, staying: readonly KubeObject[]): (object: AnyObject) => boolean {
+function createInUseTest(catalog: Catalog, staying: readonly KubeObject[]): (object: AnyObject) => boolean {
   const refs: readonly ObjectRef[] = [...staying.map(refOf), ...catalog.objects.map(({ ref }) => ref)]
   const kinds = new Set(refs.map(ref => `${groupOf(ref)}/${ref.kind}`))
   const namespaces = refs.flatMap(({ namespace }) => (namespace ? [namespaceRef(namespace)] : []))
@@ -176,9 +176,11 @@ function isDeletedWith(objects: readonly AnyObject[], claim: AnyObject): boolean
         return isClaimOf(object, refOf(claim))
       case 'PersistentVolume': {
         const reservedFor = stringsAt(object, 'spec.claimRef.namespace', 'spec.claimRef.name').join('/')
-        const isMadeBySet = claim.metadata.managedFields?.every(({ manager }) => /^kube-/.test(manager))
+        const isFromStatefulSet = claim.metadata.managedFields?.every(({ manager }) => /^kube-/.test(manager))
         return (
-          isMadeBySet && reservedFor === `${namespace}/${name}` && wasApplied(object, fieldSetPath('spec', 'claimRef'))
+          isFromStatefulSet &&
+          reservedFor === `${namespace}/${name}` &&
+          wasApplied(object, fieldSetPath('spec', 'claimRef'))
         )
       }
       default:

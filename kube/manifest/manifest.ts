@@ -307,8 +307,8 @@ async function findTerminatingClaim(
 ): Promise<Comparison['refusal']> {
   if (kindOf(live) !== 'PersistentVolumeClaim') return undefined
   const pods = await reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: live.metadata.namespace })
-  const held = await explainTerminatingClaim({ asked: { inventory: catalog.inventory } }, reader, live, pods)
-  return held && { code: 'claim-terminating', ...held }
+  const explanation = await explainTerminatingClaim({ asked: { inventory: catalog.inventory } }, reader, live, pods)
+  return explanation && { code: 'claim-terminating', ...explanation }
 }
 
 const asReplacement = (comparison: Comparison, before: string): Comparison => ({

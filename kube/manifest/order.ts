@@ -76,9 +76,9 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
     return isCustom(ref) && (crd ? extendsApi && crd.bundle === bundle : extendsApi || mayInstallCrds)
   }
   const main = ranked.filter(({ hook }) => !hook)
-  const after = hooks('post')
+  const postHookStages = hooks('post')
   // As with `helm install`, pods may wait for a hook's migration. An operator must run before a hook can use it.
-  const isAwaitedLast = after.length > 0 && !extendsApi && !mayInstallCrds
+  const isAwaitedLast = postHookStages.length > 0 && !extendsApi && !mayInstallCrds
   return [
     ...hooks('pre'),
     ...split(
@@ -87,7 +87,7 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
     ).map(stage => ({ ...stage, isAwaitedLast })),
     ...split(main.filter(needsWorkloads), () => `${bundle.name} (custom resources)`),
     ...split(isAwaitedLast ? findServers(objects) : [], () => `${bundle.name} (servers of its hooks)`),
-    ...after,
+    ...postHookStages,
   ]
 }
 

@@ -42,11 +42,11 @@ export function nodeReported(host: string): Resource<Staleness> {
     },
     async apply(on) {
       const api = await on.on(cluster)
-      const started = parseBootInfo(await on.run(bootScript, { what: 'read the boot id' }))
+      const currentBoot = parseBootInfo(await on.run(bootScript, { what: 'read the boot id' }))
       const check = async (): Promise<true | string> => {
         const reports = await readReports(api, host)
         if (!reports) return 'the cluster has no node of this name yet'
-        return findStaleReport(started, reports) || true
+        return findStaleReport(currentBoot, reports) || true
       }
       await api.until(`the kubelet of ${host} to report its status after the last boot`, limitSeconds, check)
     },

@@ -181,8 +181,8 @@ function valuesOf(packet: Packet, field: string): readonly (string | undefined)[
     'ct status': translated,
     'fib daddr type': [packet.hook === 'input' ? 'local' : 'unicast'],
   }
-  const isOther = /^(tcp|udp|ip6|icmp|icmpv6) /.test(field) && !field.startsWith(packet.protocol)
-  return fields[field] ?? (isOther ? [] : [undefined])
+  const isOtherProtocol = /^(tcp|udp|ip6|icmp|icmpv6) /.test(field) && !field.startsWith(packet.protocol)
+  return fields[field] ?? (isOtherProtocol ? [] : [undefined])
 }
 
 /** Compares a value with a pattern. Ranges of addresses and ports may overlap in part: then the result is unknown. */

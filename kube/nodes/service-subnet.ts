@@ -32,14 +32,14 @@ export function pinnedServiceSubnet({ lab }: Pick<RoleView, 'lab'>): Cidr | unde
 export function serviceSubnetOf({ lab }: Pick<RoleView, 'lab'>): Cidr {
   const known = lab.fact(serviceSubnetFact).value ?? pinnedServiceSubnet({ lab })
   if (known) return known
-  const inside = lab.hostsOf('all').find(host => {
+  const overlappingHost = lab.hostsOf('all').find(host => {
     const address = lab.addressOf(host).value ?? ''
     return isIPv4(address) && overlaps(address, defaultServiceSubnet)
   })
-  if (inside === undefined) return defaultServiceSubnet
+  if (overlappingHost === undefined) return defaultServiceSubnet
   throw usageError({
     code: 'network-overlap',
-    message: `The default Service range ${defaultServiceSubnet} contains ${inside}`,
+    message: `The default Service range ${defaultServiceSubnet} contains ${overlappingHost}`,
     cause: 'This playbook does not read the Service range from the cluster.',
     next: 'Set the range in vars: { service-network: { subnet } }, or begin the playbook with phases.surveyLab().',
   })

@@ -74,11 +74,11 @@ export class Authorization {
     const refused = this.#tokens.get(repository)
     this.#tokens.delete(repository)
     const known = this.#extraScopes.get(repository) ?? new Set()
-    const more = challengesIn(wwwAuthenticate)
+    const missingScopes = challengesIn(wwwAuthenticate)
       .flatMap(({ scope }) => scope?.split(' ').filter(Boolean) ?? [])
       .filter(scope => !known.has(scope) && !covers(repository, scope))
-    this.#extraScopes.set(repository, new Set([...known, ...more]))
-    return more.length > 0 || (refused?.uses ?? 0) > 1
+    this.#extraScopes.set(repository, new Set([...known, ...missingScopes]))
+    return missingScopes.length > 0 || (refused?.uses ?? 0) > 1
   }
 
   async #tokenFor(repository: string, { realm, service }: Extract<Challenge, { scheme: 'bearer' }>): Promise<Token> {

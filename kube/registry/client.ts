@@ -173,11 +173,11 @@ export class RegistryClient {
    */
   #locationIn({ headers: { location = '' } }: Response): string | URL {
     const url = new URL(location, 'https://registry')
-    const own =
+    const isSameRegistry =
       'socket' in this.#endpoint
         ? true
         : ['registry', this.#endpoint.name, this.#endpoint.address].includes(hostOf(url))
-    if (own) return url.pathname + url.search
+    if (isSameRegistry) return url.pathname + url.search
     if (url.protocol !== 'https:') throw new Error(`the registry redirects to ${url.origin}, which has no TLS`)
     return url
   }

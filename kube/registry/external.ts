@@ -57,13 +57,13 @@ export const readRegistryCredentials = ({ registry, account, user, passwordFile,
 })
 
 /** Uses the account's password for reading, too, because the repository may be private. */
-export function externalRegistry(place: ExternalRegistry): ApiTarget<RegistryReader, RegistryWriter> {
-  const { registry } = place
+export function externalRegistry(settings: ExternalRegistry): ApiTarget<RegistryReader, RegistryWriter> {
+  const { registry } = settings
   return {
     name: registry,
     async open(lab) {
       const { hostname: name, port } = new URL(registryUrl(registry))
-      const { login, ca } = readRegistryCredentials(place)
+      const { login, ca } = readRegistryCredentials(settings)
       const server = {
         address: name,
         name,

@@ -221,8 +221,8 @@ export function usedSystems(known: readonly AnySystem[], view: RoleView): readon
   return ordered.map(system => {
     const use = useOf(system)
     if (use) return { system, use }
-    const by = requiredBy.get(system.name)?.join(' and ')
-    throw invalid(`${by} requires the system ${system.name}, which is disabled in vars`, system.name)
+    const dependents = requiredBy.get(system.name)?.join(' and ')
+    throw invalid(`${dependents} requires the system ${system.name}, which is disabled in vars`, system.name)
   })
 }
 

@@ -64,10 +64,10 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name: host }
   const node = await api.get<Node>(ref)
   if (!node) return work()
-  const isOurs = !node.spec.unschedulable || node.metadata.annotations?.[cordonAnnotation] !== undefined
+  const ownsCordon = !node.spec.unschedulable || node.metadata.annotations?.[cordonAnnotation] !== undefined
   const cordon = async (value: true | null): Promise<void> => {
     const annotations = { [cordonAnnotation]: value && 'true' }
-    if (isOurs) await api.patch(refOf(node), { metadata: { annotations }, spec: { unschedulable: value } })
+    if (ownsCordon) await api.patch(refOf(node), { metadata: { annotations }, spec: { unschedulable: value } })
   }
   const before = await api.list<Pod>(pods)
   await cordon(true)
@@ -87,11 +87,11 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
 export function findDegradedWorkloads(host: string, before: readonly Pod[], now: readonly Pod[]): readonly string[] {
   const owners = before.flatMap(pod => (pod.spec.nodeName === host && controllerOf(pod)) || [])
   return [...new Map(owners.map(owner => [owner.uid, owner])).values()].flatMap(({ uid, kind, name }) => {
-    const own = (list: readonly Pod[]) =>
+    const ownedPods = (list: readonly Pod[]) =>
       list.filter(pod => controllerOf(pod)?.uid === uid && pod.status.phase !== 'Failed')
-    const countReady = (list: readonly Pod[]) => own(list).filter(pod => podState(pod).ready).length
+    const countReady = (list: readonly Pod[]) => ownedPods(list).filter(pod => podState(pod).ready).length
     const [readyBefore, readyNow] = [countReady(before), countReady(now)]
-    return readyNow < readyBefore && readyNow < own(now).length
+    return readyNow < readyBefore && readyNow < ownedPods(now).length
       ? [`${kind} ${name}: ${readyNow} of ${readyBefore} pods are ready`]
       : []
   })

@@ -14,11 +14,11 @@ const annotationOf = ({ metadata }: Pod, name: string) => metadata.annotations?.
  */
 export async function checkMirrorPods(api: ClusterReader, node: string): Promise<true | string> {
   try {
-    const [known, mirrors] = await Promise.all([
+    const [kubeletPods, mirrors] = await Promise.all([
       api.listKubeletPods(node),
       api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { fieldSelector: `spec.nodeName=${node}` }),
     ])
-    const statics = known.filter(pod => annotationOf(pod, 'source') === 'file')
+    const statics = kubeletPods.filter(pod => annotationOf(pod, 'source') === 'file')
     if (statics.length === 0) return 'the kubelet has not read its manifests yet'
     const isReady = (pod: Pod): boolean =>
       mirrors.some(mirror => annotationOf(mirror, 'mirror') === annotationOf(pod, 'hash') && podState(mirror).ready)

@@ -53,20 +53,20 @@ export async function readApps(
   { apps = {}, file, groups, kubernetesVersion, gatewayApi }: AppsOfLab,
   progress?: Progress,
 ): Promise<readonly App[]> {
-  const read = []
+  const parsedApps = []
   for (const [name, entry] of Object.entries(apps))
-    read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
+    parsedApps.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
   const objectsOf = (documents: readonly ParsedObject[]) => documents.map(({ object }) => object)
-  const objects = read.flatMap(({ documents }) => objectsOf(documents))
+  const objects = parsedApps.flatMap(({ documents }) => objectsOf(documents))
   const needsGatewayApi = gatewayApi !== 'never' && needsLabGateway(objects)
   const assumesGatewayApi = needsGatewayApi && gatewayApi !== 'always'
   const lab = {
     objects,
     needsGatewayApi,
-    boundClaims: bindVolumes(read.map(({ documents }) => objectsOf(documents))),
+    boundClaims: bindVolumes(parsedApps.map(({ documents }) => objectsOf(documents))),
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
-  return read.map(({ name, entry, documents: written, builds, findings }) => {
+  return parsedApps.map(({ name, entry, documents: written, builds, findings }) => {
     const documents = needsGatewayApi ? adaptGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
     const use = {

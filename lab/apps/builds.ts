@@ -115,9 +115,9 @@ const describeBuild = (key: string, { dockerfile, folder, target }: ImageBuild):
 /** Throws if `docker build` would fail before it runs anything. Returns warnings. */
 export function checkBuild(key: string, build: ImageBuild): readonly string[] {
   const { folder, dockerfile } = build
-  const otherwise = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead.`
+  const alternativeAdvice = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead.`
   const invalid = (message: string, place: string, first = 'Create it') =>
-    usageError({ code: 'image-folder', message, place, next: `${first}, or ${otherwise}` })
+    usageError({ code: 'image-folder', message, place, next: `${first}, or ${alternativeAdvice}` })
   if (!isFolder(folder)) throw invalid(`The build context of ${key} is not a folder`, showPath(folder))
   const { copies, text } = readBuild(build, 'linux/amd64')
   const at = (line: number) => `${showPath(dockerfile)}:${line}`
@@ -283,7 +283,7 @@ function checkPulled(
     const name = hasOtherTags ? image : repositoryOf(image)
     const key = JSON.stringify(name)
     const fix = `images: { ${proposal ? formatImage(name, proposal, base) : `${key}: FOLDER`} }`
-    const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
+    const evidence = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
     if (normalizeImageName(image) === undefined)
       mistakes.push({
         code: 'app-invalid',
@@ -291,9 +291,9 @@ function checkPulled(
         place,
         next: `Correct the name, or set its build context: ${fix}`,
       })
-    else if (sign)
+    else if (evidence)
       unbuilt.set(image, {
-        warning: `${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`,
+        warning: `${place}: nothing builds ${image}, although ${evidence}. Add ${fix}, or pull: [${key}]`,
         fix,
       })
     else continue

@@ -130,11 +130,11 @@ const buildOptions = {
 
 function readBuildCommand({ file, args }: Command, root: string): readonly DeclaredBuild[] {
   const { values, positionals } = parseArgs({ args: [...args], options: buildOptions, strict: false })
-  const place = locateFrom(root, positionals[0], values.file?.map(String)[0])
+  const buildPaths = locateFrom(root, positionals[0], values.file?.map(String)[0])
   // `docker build .` usually follows a `cd`.
-  if (dirname(place.dockerfile) === root) return []
+  if (dirname(buildPaths.dockerfile) === root) return []
   const options = readOptions(file, values.target?.[0], values['build-arg'])
-  return (values.tag ?? []).map(image => ({ image: String(image), ...place, ...options, isGuess: true as const }))
+  return (values.tag ?? []).map(image => ({ image: String(image), ...buildPaths, ...options, isGuess: true as const }))
 }
 
 const maxHintBytes = 2 ** 20

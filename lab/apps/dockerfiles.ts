@@ -92,7 +92,7 @@ export function scoreMatch(
   const image = wordsOf(basename(repository))
   const tagged = wordsOf(basename(container.image))
   const same = (one: readonly string[], other: readonly string[]) => one.join('') === other.join('')
-  const general = (word: string) => synonyms[word] ?? word
+  const canonicalWord = (word: string) => synonyms[word] ?? word
   const scores = [name, ...declared.flatMap(({ service }) => service ?? [])].map(wordsOf).map(words => {
     if (words.length === 0) return 0
     if (same(words, image)) return 50
@@ -101,7 +101,7 @@ export function scoreMatch(
     if (same(words, wordsOf(container.name ?? ''))) return 30
     if (words.every(word => tagged.includes(word))) return 20 + words.length
     if (same(image, words.slice(-image.length))) return 15
-    return words.every(word => tagged.map(general).includes(general(word))) ? 10 : 0
+    return words.every(word => tagged.map(canonicalWord).includes(canonicalWord(word))) ? 10 : 0
   })
   const byName = Math.max(...scores)
   // Where several builds share a repository, as ana/shop:web and ana/shop:api do, the names decide among them.
@@ -134,8 +134,8 @@ export function matchDockerfiles(
   // Pair the last unmatched image and Dockerfile if nothing else matched, or the image name has no registry.
   const images = containers.map(({ image }) => image).filter(image => !isWellKnown(image) && !matches.has(image))
   const files = dockerfiles.filter(({ name }) => !taken.some(({ file }) => file.name === name))
-  const isLast = new Set(images.map(nameOf)).size === 1 && new Set(files.map(({ name }) => name)).size === 1
-  if (isLast && (matches.size === 0 || images.every(image => !image.includes('/'))))
+  const isOnePairLeft = new Set(images.map(nameOf)).size === 1 && new Set(files.map(({ name }) => name)).size === 1
+  if (isOnePairLeft && (matches.size === 0 || images.every(image => !image.includes('/'))))
     for (const image of images) matches.set(image, files)
   return matches
 }
@@ -173,10 +173,10 @@ export function findContext(
   for (let folder = own; folder !== root; folder = dirname(folder)) folders.push(folder)
   folders.push(root, join(root, name))
   // Only a folder such as docker/ keeps Dockerfiles apart from their sources.
-  const isApart = /(^|\/)\.?docker(files)?(\/|$)/i.test(relative(root, own))
-  if (isApart) folders.push(join(root, 'app'), join(root, 'src'))
+  const isInDockerFolder = /(^|\/)\.?docker(files)?(\/|$)/i.test(relative(root, own))
+  if (isInDockerFolder) folders.push(join(root, 'app'), join(root, 'src'))
   const implied = Object.entries(filesOfCommands).flatMap(([file, command]) =>
-    isApart && command.test(text) ? file : [],
+    isInDockerFolder && command.test(text) ? file : [],
   )
   const costs = folders.map(
     folder =>

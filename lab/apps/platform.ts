@@ -136,15 +136,15 @@ function adaptClaim(claim: ClaimSpec, owner: AnyObject, lab: PlatformContext, { 
     return false
   }
   if (name === '' || claim.volumeName) return false
-  const own = name === undefined ? undefined : findClass(lab, 'StorageClass', name)
-  if (own && !foreignProvisioner.test(String(own.provisioner)))
-    return String(own.provisioner).startsWith('andamio.dev/')
+  const declaredClass = name === undefined ? undefined : findClass(lab, 'StorageClass', name)
+  if (declaredClass && !foreignProvisioner.test(String(declaredClass.provisioner)))
+    return String(declaredClass.provisioner).startsWith('andamio.dev/')
   if (name === undefined && hasDefaultClass(lab, 'StorageClass')) return false
   const isShared = listAt(claim, 'accessModes').some(mode => String(mode).endsWith('Many'))
   if ((isShared || name === 'nfs') && !lab.hasNfs)
     warnings.push(`${describe(owner)} needs shared storage: put a host into the group storage`)
   if (name === 'local' || name === 'nfs') return true
-  if (name !== undefined && !own && !commonClass.test(name)) return false
+  if (name !== undefined && !declaredClass && !commonClass.test(name)) return false
   claim.storageClassName = isShared ? 'nfs' : 'local'
   if (name !== undefined) notes.push(`the storage class ${name} becomes ${claim.storageClassName}`)
   return true

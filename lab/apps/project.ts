@@ -106,11 +106,11 @@ export function findDeployments(
   const bases = isNew && !hasEnvironments ? findNamedBase(overlays) : []
   // Folders are read recursively, so one that contains an alternative is listed file by file.
   const toManifestPaths = (chosen: readonly string[]): readonly string[] => {
-    const left = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
-    const isWhole = (folder: string) => !left.some(({ path }) => isInside(path, folder))
+    const unchosen = all.filter(({ type, path }) => type !== 'chart' && !chosen.includes(path))
+    const isFullyChosen = (folder: string) => !unchosen.some(({ path }) => isInside(path, folder))
     const [common = root, ...others] = new Set(chosen.map(dirname))
-    if (chosen.length > 1 && others.length === 0 && common !== root && isWhole(common)) return [common]
-    const whole = chosen.filter(isWhole)
+    if (chosen.length > 1 && others.length === 0 && common !== root && isFullyChosen(common)) return [common]
+    const whole = chosen.filter(isFullyChosen)
     return chosen
       .filter(folder => !whole.some(parent => parent !== folder && isInside(folder, parent)))
       .flatMap(folder => (whole.includes(folder) ? [folder] : ownFiles(folder).filter(isManifest)))

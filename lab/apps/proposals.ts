@@ -161,9 +161,9 @@ export function groupByKey<T>(
   containers: readonly Container[],
   decided: readonly string[] = [],
 ): ReadonlyMap<string, readonly T[]> {
-  const open = [...matches].filter(([image]) => keyFor(image, decided) === undefined)
+  const undecided = [...matches].filter(([image]) => keyFor(image, decided) === undefined)
   return new Map(
-    open.map(([image, candidates]) => {
+    undecided.map(([image, candidates]) => {
       // Some projects keep all their images in one repository: ana/shop:web, ana/shop:api.
       const tags = containers.map(other => other.image).filter(other => repositoryOf(other) === repositoryOf(image))
       const needsTag = tags.some(

@@ -73,13 +73,13 @@ export async function addSecretsAndConfigMaps(
       if (!data) continue
       if (kind === 'Secret') maskInLogs(data, JSON.stringify([documents, place, resolve('.')]))
       const hasSameName = ({ object }: ParsedObject) => kindOf(object) === kind && object.metadata.name === name
-      const users = documents.filter(({ object }) =>
+      const referrers = documents.filter(({ object }) =>
         listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name),
       )
-      const found = source.namespace
+      const namespaces = source.namespace
         ? [source.namespace]
-        : (users.length > 0 ? users : documents.filter(hasSameName)).map(namespaceOf)
-      for (const namespace of new Set(found.length > 0 ? found : [entry.namespace ?? 'default'])) {
+        : (referrers.length > 0 ? referrers : documents.filter(hasSameName)).map(namespaceOf)
+      for (const namespace of new Set(namespaces.length > 0 ? namespaces : [entry.namespace ?? 'default'])) {
         const index = all.findLastIndex(document => hasSameName(document) && namespaceOf(document) === namespace)
         const base = all[index] ?? {
           object: { ...blank, metadata: { name, namespace } },
@@ -121,8 +121,8 @@ function withData(
 function maskInLogs(data: ReadonlyMap<string, Buffer>, publicText: string): void {
   for (const [key, bytes] of data) {
     const value = bytes.toString().trim()
-    const shortest = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
-    if (value.length >= shortest && isUtf8(bytes) && !publicText.includes(value)) new Secret(value).reveal()
+    const minLength = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
+    if (value.length >= minLength && isUtf8(bytes) && !publicText.includes(value)) new Secret(value).reveal()
   }
 }
 

@@ -169,8 +169,8 @@ export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly st
       if (other.inventory !== undefined && other.inventory !== path)
         return `${stays} If you meant that one, give --inventory ${show(other.inventory)}`
       const settings = { ec2: 'name, provider, region and AWS account', docker: 'name, provider and Docker context' }
-      const same = Reflect.get(settings, other.provider) ?? 'name and provider'
-      return `${stays} To reach it, use the ${same} that built it. See: ${commandFor({}, 'list')}`
+      const identifyingSettings = Reflect.get(settings, other.provider) ?? 'name and provider'
+      return `${stays} To reach it, use the ${identifyingSettings} that built it. See: ${commandFor({}, 'list')}`
     })
 }
 

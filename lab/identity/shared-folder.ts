@@ -172,8 +172,8 @@ const publicKey = /ssh-ed25519 [\w+/=]+/
 function readSeedKey({ seed }: HostLayout): { readonly private: string; readonly public: string } | undefined {
   const text = readText(seed)
   const [secret] = text.match(/-----BEGIN OPENSSH PRIVATE KEY-----[^-]+-----END OPENSSH PRIVATE KEY-----\n?/) ?? []
-  const [shown] = text.match(publicKey) ?? []
-  return secret && shown ? { private: secret, public: shown } : undefined
+  const [publicKeyText] = text.match(publicKey) ?? []
+  return secret && publicKeyText ? { private: secret, public: publicKeyText } : undefined
 }
 
 const readText = (path: string): string => (existsSync(path) ? readFileSync(path, 'latin1') : '')

@@ -117,8 +117,8 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   if (all.length > 0)
     throwFileErrors(all, findings, [...[...unbuilt.values()].map(({ advice }) => advice), ...warnings])
   const declared = catalog?.objects ?? []
-  const ofApps = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
-  const images = listImageUses(ofApps, buildsOf(apps), lab)
+  const appObjects = declared.filter(({ bundle }) => selected.some(({ system }) => system.name === bundle.system))
+  const images = listImageUses(appObjects, buildsOf(apps), lab)
   const objects = declared.map(({ object }) => object)
   const { first, beforeApply } = reportFindings(findings, objects, images, unbuilt)
   const applying = steps.findIndex(step => appliesManifests([step]))
@@ -153,7 +153,7 @@ function checkSystems({ lab, known, app }: Files): {
 } {
   const view = inventoryView(lab, 'lab', { [systemsFact]: known })
   const used = systemsOf(view)
-  const ofImages = used.flatMap(({ system }) => {
+  const imageMistakes = used.flatMap(({ system }) => {
     try {
       if (app ? system.name === app : !systems.includes(system)) systemImages(used, platformOf(view), system.name)
       return []
@@ -162,7 +162,7 @@ function checkSystems({ lab, known, app }: Files): {
     }
   })
   const catalog = labObjects(view)
-  return { catalog, mistakes: [...catalog.mistakes, ...ofImages] }
+  return { catalog, mistakes: [...catalog.mistakes, ...imageMistakes] }
 }
 
 const listWarnings = (apps: readonly App[], notes: readonly Note[]): readonly UnsentNotice[] =>

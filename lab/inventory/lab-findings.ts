@@ -126,22 +126,26 @@ export function reportFindings(
 
   const first = step('Check the manifests against the inventory', async run => {
     isNew = !hasHosts(run)
-    const certain = findResourceShortage(run.lab, objects)
-    const shortage = isNew ? !certain && run.lab.apps && findResourceShortage(run.lab, objects, false) : certain
+    const certainShortage = findResourceShortage(run.lab, objects)
+    const shortage = isNew
+      ? !certainShortage && run.lab.apps && findResourceShortage(run.lab, objects, false)
+      : certainShortage
     if (shortage) run.emit(toNotice(run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? ''))
     const known = isNew
       ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
       : findings.filter(({ isResolved }) => !isResolved)
     report(run, known, isNew ? unbuilt : undefined)
-    if (isNew) assertNoMistakes([...listInvalid(findings), ...(certain ? [certain] : [])])
+    if (isNew) assertNoMistakes([...listInvalid(findings), ...(certainShortage ? [certainShortage] : [])])
     refuseFatal(run, known)
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {
-    const open = findings.filter(({ isResolved }) => isResolved)
+    const clusterDependent = findings.filter(({ isResolved }) => isResolved)
     if (isNew) return
     const known =
-      open.length + selectExternalImages(run, images).length > 0 ? await confirmWithCluster(run, open, images) : []
+      clusterDependent.length + selectExternalImages(run, images).length > 0
+        ? await confirmWithCluster(run, clusterDependent, images)
+        : []
     report(run, known, unbuilt)
     refuseFatal(run, known)
   })

@@ -60,6 +60,6 @@ export const namesOf = (uses: readonly AppImageUse[]): string =>
 
 /** `pulls postgres:16, node:20-alpine from docker.io`. */
 export const describeOrigins = (uses: readonly AppImageUse[]): readonly string[] =>
-  [...indexBy(uses, use => [use.isMirrored ? '' : registryOf(use.reference)])].map(([registry, some]) =>
-    registry ? `pulls ${namesOf(some)} from ${registry}` : `takes ${namesOf(some)} from the mirror`,
+  [...indexBy(uses, use => [use.isMirrored ? '' : registryOf(use.reference)])].map(([registry, registryUses]) =>
+    registry ? `pulls ${namesOf(registryUses)} from ${registry}` : `takes ${namesOf(registryUses)} from the mirror`,
   )

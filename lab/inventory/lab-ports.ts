@@ -77,13 +77,15 @@ export function systemsInInventory(lab: LabHosts, known: readonly AnySystem[] = 
 function ingressPorts(lab: LabHosts): readonly OpenPort[] {
   const [storage = ''] = lab.groups.get('storage') ?? []
   const has = ({ name }: { readonly name: string }) => inventoryVarsOf(lab, storage, name).installed === true
-  const balanced = [
+  const loadBalancerPorts = [
     open('storage', 'clients', 'tcp', 80, 'load balancer, HTTP'),
     open('storage', 'clients', 'tcp', 443, 'load balancer, HTTPS'),
     open(nodes.group, { group: 'storage' }, 'tcp', [30000, 32767], 'NodePorts, for the load balancer'),
   ]
-  const named = (['tcp', 'udp'] as const).map(protocol => open('storage', 'clients', protocol, 53, 'name server'))
-  return [...(has(loadBalancer) ? balanced : []), ...(has(nameServer) ? named : [])]
+  const nameServerPorts = (['tcp', 'udp'] as const).map(protocol =>
+    open('storage', 'clients', protocol, 53, 'name server'),
+  )
+  return [...(has(loadBalancer) ? loadBalancerPorts : []), ...(has(nameServer) ? nameServerPorts : [])]
 }
 
 /** mountd port of the storage host, which the inventory can set. */

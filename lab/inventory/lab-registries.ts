@@ -78,8 +78,8 @@ export async function findUnavailableImages(
     return [result.is === 'unreachable' || result.is === 'unknown' ? result.is : use.reference]
   })
   return [...causes.values()].flatMap(group => {
-    const some = group.map(({ use }) => use)
-    return group[0] ? describe(group[0].result, group[0].use, some, run.lab) : []
+    const groupUses = group.map(({ use }) => use)
+    return group[0] ? describe(group[0].result, group[0].use, groupUses, run.lab) : []
   })
 }
 
@@ -268,18 +268,18 @@ function describe(result: Availability, first: AppImageUse, uses: readonly AppIm
 /** What works without a registry: the mirror's base images in Dockerfiles, and archives in pods. */
 function listAlternatives(uses: readonly AppImageUse[], entry: string): readonly string[] {
   const [bases, podImages] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
-  const baseAdvice = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, some]) =>
+  const baseAdvice = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, groupUses]) =>
     nearest
       ? `write \`FROM ${nearest}\`, the closest mirrored image, at ` +
-        [...new Set(some.map(({ place }) => place))].join(', ')
-      : `the mirror has nothing like ${namesOf(some)}: start \`FROM debian:13\` and install what you need`,
+        [...new Set(groupUses.map(({ place }) => place))].join(', ')
+      : `the mirror has nothing like ${namesOf(groupUses)}: start \`FROM debian:13\` and install what you need`,
   )
-  const others = [...indexBy(podImages, use => [nearestImage(use.reference)])].map(([nearest, some]) => {
-    const key = repositoryOf(some[0]?.written ?? '')
+  const others = [...indexBy(podImages, use => [nearestImage(use.reference)])].map(([nearest, groupUses]) => {
+    const key = repositoryOf(groupUses[0]?.written ?? '')
     return nearest
-      ? `build ${namesOf(some)} \`FROM ${nearest}\`, the closest mirrored image, ${entry}: ` +
+      ? `build ${namesOf(groupUses)} \`FROM ${nearest}\`, the closest mirrored image, ${entry}: ` +
           `\`images: { ${key}: FOLDER }\``
-      : `take ${namesOf(some)} from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
+      : `take ${namesOf(groupUses)} from \`docker save\`, ${entry}: \`images: { ${key}: { archive: FILE } }\``
   })
   return [...baseAdvice, ...others]
 }

@@ -53,10 +53,10 @@ export function labValidator(
           `node packages are installed on the group cluster, which does not contain ${outside.join(', ')}`,
           `add under groups: cluster: { children: [${controlPlaneGroup}, workers] }`,
         )
-      const tooMany = [...nodes][maxNodes]
-      if (tooMany !== undefined)
+      const firstExcessNode = [...nodes][maxNodes]
+      if (firstExcessNode !== undefined)
         refuse(
-          tooMany,
+          firstExcessNode,
           `is over the limit: the lab has ${nodes.size} nodes, and the pod network (${podSubnet}) ` +
             `has room for ${maxNodes}`,
           'remove hosts from control-plane and workers that need not be nodes',
@@ -87,8 +87,8 @@ export function labValidator(
       )
     }
     requireIngress(lab, used, refuse)
-    const users = used.filter(({ use }) => use.needs?.storage || (use.storage && 'shared' in use.storage))
-    if (users.length > 0) validateStorage(lab, refuse, users)
+    const storageSystems = used.filter(({ use }) => use.needs?.storage || (use.storage && 'shared' in use.storage))
+    if (storageSystems.length > 0) validateStorage(lab, refuse, storageSystems)
   }
 }
 
@@ -165,10 +165,10 @@ function requireIngress(lab: LabHosts, used: readonly UsedSystem[], refuse: Repo
   }
 }
 
-function validateStorage(lab: LabHosts, refuse: ReportInventoryProblem, users: readonly UsedSystem[]): void {
+function validateStorage(lab: LabHosts, refuse: ReportInventoryProblem, storageSystems: readonly UsedSystem[]): void {
   const [storage] = lab.groups.get('storage') ?? []
   if (storage === undefined) {
-    const next = `give one host { groups: [storage] }: the data of ${users.map(({ system }) => system.name).join(' and ')} are stored there`
+    const next = `give one host { groups: [storage] }: the data of ${storageSystems.map(({ system }) => system.name).join(' and ')} are stored there`
     refuse(undefined, 'no host is in the group storage', next)
     return
   }

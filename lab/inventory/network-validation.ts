@@ -62,13 +62,14 @@ export function expectedServiceSubnet(lab: LabHosts): Cidr {
 }
 
 function refuseHostsIn(lab: LabHosts, refuse: ReportInventoryProblem, purpose: string, range: Cidr): void {
-  const taken = `the network of the ${purpose}, ${range}`
+  const rangeDescription = `the network of the ${purpose}, ${range}`
   for (const [field, network] of providerNetworks(lab))
-    if (overlaps(network, range)) refuse(undefined, `${network} overlaps with ${taken}`, 'such as 10.60.0.0/24', field)
+    if (overlaps(network, range))
+      refuse(undefined, `${network} overlaps with ${rangeDescription}`, 'such as 10.60.0.0/24', field)
   for (const { name, size } of lab.hosts)
     for (const field of ['address', 'internal'] as const) {
       const address = size[field]
       if (typeof address === 'string' && isIPv4(address) && overlaps(address, range))
-        refuse(name, `${address} is in ${taken}`, 'give the host an address outside it', field)
+        refuse(name, `${address} is in ${rangeDescription}`, 'give the host an address outside it', field)
     }
 }

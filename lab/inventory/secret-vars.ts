@@ -32,16 +32,16 @@ export async function decryptVars(lab: LabHosts, options: VarsOptions, played: r
       return Object.assign(new Secret(''), { reveal: throwOnUse(error) })
     }
   }
-  const ofRole = (vars: InventoryVars[string], role: string): InventoryVars[string] =>
+  const decryptRoleVars = (vars: InventoryVars[string], role: string): InventoryVars[string] =>
     secretRoles.includes(role) ? mapValues(vars, value => replaceSecrets(value, secret => read(secret, role))) : vars
   const roles = lab.roles?.map((entry, index) => ({
     ...entry,
-    vars: ofRole(entry.vars ?? {}, entryRoles[index] ?? ''),
+    vars: decryptRoleVars(entry.vars ?? {}, entryRoles[index] ?? ''),
   }))
   return {
     ...lab,
-    vars: mapValues(lab.vars, ofRole),
-    hosts: lab.hosts.map(host => ({ ...host, vars: mapValues(host.vars, ofRole) })),
+    vars: mapValues(lab.vars, decryptRoleVars),
+    hosts: lab.hosts.map(host => ({ ...host, vars: mapValues(host.vars, decryptRoleVars) })),
     ...(roles && { roles }),
   }
 }

@@ -106,16 +106,16 @@ export async function loadLab(
       ...(options.limit === undefined ? {} : { limit: options.limit }),
     })
   }
-  const first = await load(systems)
-  const declared = [...systems, ...(await loadSystems(first))]
-  const apps = await loadApps(first, { ...traits, steps: list }, declared, stderr)
+  const initialLab = await load(systems)
+  const declared = [...systems, ...(await loadSystems(initialLab))]
+  const apps = await loadApps(initialLab, { ...traits, steps: list }, declared, stderr)
   const known = [...declared, ...apps.map(({ system }) => system)]
   const app = about.editLoop ? options.values.app : undefined
-  const watched = round && app !== undefined ? findApp(app, apps, first.file) : undefined
-  if (watched) round?.watch(() => [first.file, ...watched.listFiles()])
-  const isPruned = watched && round?.isPruned(`${first.name} ${watched.objectNames}`)
+  const watched = round && app !== undefined ? findApp(app, apps, initialLab.file) : undefined
+  if (watched) round?.watch(() => [initialLab.file, ...watched.listFiles()])
+  const isPruned = watched && round?.isPruned(`${initialLab.name} ${watched.objectNames}`)
   // Again, with the variables of systems that the inventory adds.
-  const loaded = known.length > systems.length ? await load(known) : first
+  const loaded = known.length > systems.length ? await load(known) : initialLab
   const variables = varsOptions(known)
   refuseUnknownRoles(overrides, variables.roleVars)
   const only = selectRoles(options, roles, ownRoles.roles)
@@ -126,7 +126,7 @@ export async function loadLab(
   refuseUnknownTakeOver(options.takeOver, lab)
   const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
   async function readAsWritten(): Promise<readonly AnySystem[]> {
-    const written = await loadApps(first, { ...traits, steps: list }, declared, stderr, 'never')
+    const written = await loadApps(initialLab, { ...traits, steps: list }, declared, stderr, 'never')
     if (!about.readOnly) assertNoMistakes(written.flatMap(({ mistakes }) => mistakes))
     return [...declared, ...written.map(({ system }) => system)]
   }

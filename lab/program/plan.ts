@@ -92,8 +92,8 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
   const read = shape.safeParse(value)
   if (!read.success) {
     const [issue] = read.error.issues
-    const of = z.object({ asked }).safeParse(value)
-    throw unusable(`${issue?.path.join('.') || 'it'}: ${issue?.message}`, of.data?.asked)
+    const savedOptions = z.object({ asked }).safeParse(value)
+    throw unusable(`${issue?.path.join('.') || 'it'}: ${issue?.message}`, savedOptions.data?.asked)
   }
   if (read.data.playbook !== playbook) throw unusable(`it is a plan of ${read.data.playbook}`, read.data.asked)
   return read.data

@@ -26,13 +26,13 @@ class ConnectionPool {
     const idle = this.#idle.get(place)
     this.#idle.delete(place)
     const connection = idle ?? (await connect())
-    const earlier = connection.roundTrips
+    const initialRoundTrips = connection.roundTrips
     return {
       host: connection.host,
       exec: (command, options) => connection.exec(command, options),
       forward: (address, port) => connection.forward(address, port),
       get roundTrips() {
-        return connection.roundTrips - earlier
+        return connection.roundTrips - initialRoundTrips
       },
       close: async () => {
         const replaced = this.#idle.get(place)

@@ -121,8 +121,8 @@ export const encryptSecrets = (): Step =>
   ifSurveyFindsWork(
     ({ isNew, keys, managesSettings }, view, { lab }) => {
       const key = desiredEncryptionKey(view)
-      const isWhole = lab.selected.length === lab.hosts.length
-      return isWhole && managesSettings && !isNew && key !== undefined && !usesOnlyKey(key, keys)
+      const includesAllHosts = lab.selected.length === lab.hosts.length
+      return includesAllHosts && managesSettings && !isNew && key !== undefined && !usesOnlyKey(key, keys)
     },
     play('Encrypt the Secrets', { on: nodes, roles: [secretsEncryption] }),
   )

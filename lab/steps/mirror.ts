@@ -57,12 +57,12 @@ export function mirror(): Step {
 async function provideMirror(run: Run, title: string): Promise<void> {
   const steps = await withOptionalSteps(run, mirrorStepsFor(run))
   if (steps.length === 0) return
-  const kept = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
-  const others = steps.filter(step => !kept.includes(step))
+  const restorable = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
+  const others = steps.filter(step => !restorable.includes(step))
   const archive = await findArchiveToImport(run)
   if (archive) await announceImport(run, archive)
   else await announceBuild(run, others)
-  const resource = mirrorResource(run, steps, archive, kept)
+  const resource = mirrorResource(run, steps, archive, restorable)
   await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
   if (!run.options.check) await linkStepsIntoLab(cacheFolder(), run.stateFolder, steps)
 }
@@ -163,13 +163,16 @@ const minSecondsSaved = 180
 /** Reports how long building the missing parts takes here, and suggests a quicker source for a new lab. */
 export function describeBuildTime(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
-  const fewer = missing.filter(step => needed.includes(step))
+  const missingWithUpstream = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
   const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once. ${interruptHint}.`
-  const saved = expectedSeconds(missing, cpus) - expectedSeconds(fewer, cpus)
+  const saved = expectedSeconds(missing, cpus) - expectedSeconds(missingWithUpstream, cpus)
   if (!isNew || saved < minSecondsSaved) return estimate
-  const builds = fewer.length === 0 ? 'builds nothing' : `builds only ${fewer.map(({ name }) => name).join(' and ')}`
-  const rest = fewer.length === 0 ? '' : ` (${expectedTime(fewer, cpus)})`
+  const builds =
+    missingWithUpstream.length === 0
+      ? 'builds nothing'
+      : `builds only ${missingWithUpstream.map(({ name }) => name).join(' and ')}`
+  const rest = missingWithUpstream.length === 0 ? '' : ` (${expectedTime(missingWithUpstream, cpus)})`
   return `${estimate} Quicker: ${commandFor(lab, 'up', '--source', 'upstream')} ${builds}${rest} and takes packages and images from the internet.`
 }
 
@@ -235,12 +238,12 @@ function mirrorResource(
   run: Run,
   steps: readonly MirrorStep[],
   archive: MirrorArchive | undefined,
-  kept: readonly MirrorStep[],
+  restorable: readonly MirrorStep[],
 ): Resource<readonly string[], undefined> {
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
   // Which parts the archive lacks is known only after its download.
   const origin = archive ? 'imported or built' : 'built'
-  const originOf = (name: string) => (kept.some(step => step.name === name) ? 'restored' : origin)
+  const originOf = (name: string) => (restorable.some(step => step.name === name) ? 'restored' : origin)
   let isUnreachable = false
   const isNeeded = async () => !isUnreachable && (await findArchiveToImport(run)) !== undefined
   /** With a complete mirror, the images can be built without the archive, even offline. */
@@ -265,7 +268,7 @@ function mirrorResource(
         after: originOf(name),
       })),
     async apply() {
-      await restoreStepsToCache(cacheFolder(), run.stateFolder, kept)
+      await restoreStepsToCache(cacheFolder(), run.stateFolder, restorable)
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
         await importPublished(archive, destination, options).catch(continueWithoutArchive)

@@ -20,9 +20,9 @@ export function keepOwnGatewayApi(
     title: 'Look for a Gateway API that was installed by hand',
     async perform(run) {
       if (isKept) return
-      const asking = unlessAborted(AbortSignal.timeout(timeoutMs), isInstalledByHand(run), () => undefined)
+      const lookup = unlessAborted(AbortSignal.timeout(timeoutMs), isInstalledByHand(run), () => undefined)
       // Later steps report a cluster that does not answer, and refuse CRDs that are not ours.
-      if (!(await asking.catch(() => false))) return
+      if (!(await lookup.catch(() => false))) return
       isKept = true
       run.setFact(systemsFact, await readAsWritten())
       const text =
@@ -31,8 +31,8 @@ export function keepOwnGatewayApi(
       if (!isReadOnly) run.emit({ type: 'notice', level: 'info', text, closing: true })
     },
   })
-  const applying = steps.findIndex(({ roles }) => roles.some(({ name }) => name === manifests.name))
-  if (applying >= 0) return [check, ...steps.toSpliced(applying, 0, check)]
+  const manifestsIndex = steps.findIndex(({ roles }) => roles.some(({ name }) => name === manifests.name))
+  if (manifestsIndex >= 0) return [check, ...steps.toSpliced(manifestsIndex, 0, check)]
   return isReadOnly && steps.some(step => !step.offline && !step.anyLab) ? [check, ...steps] : steps
 }
 

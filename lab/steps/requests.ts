@@ -50,8 +50,8 @@ export async function testSystems(run: Run): Promise<readonly FailedRequest[]> {
     const results = await Promise.allSettled(nodes.map(node => request(run, node).catch(() => request(run, node))))
     const failed = results.find(result => result.status === 'rejected')
     if (!failed) return []
-    const through = nodes.filter((_, index) => results[index]?.status === 'rejected')
-    const message = `${name} serves no request through ${truncateList(through, 4).join(', ')}: ${failed.reason.message}`
+    const failedNodes = nodes.filter((_, index) => results[index]?.status === 'rejected')
+    const message = `${name} serves no request through ${truncateList(failedNodes, 4).join(', ')}: ${failed.reason.message}`
     return [{ part: name, message, next: commandOf(run, 'verify', name) }]
   })
   return (await Promise.all(failures)).flat()
@@ -59,9 +59,9 @@ export async function testSystems(run: Run): Promise<readonly FailedRequest[]> {
 
 /** Under `--limit`, tests only the network among the selected hosts: pods and webhooks may depend on the others. */
 async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly FailedRequest[]> {
-  const isKnown = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
+  const isNetworkVerified = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
   const [network, admission] = await Promise.all([
-    isKnown ? [] : testNetwork(run, reader),
+    isNetworkVerified ? [] : testNetwork(run, reader),
     run.isPartial ? [] : testAdmissionWebhooks(run, reader),
   ])
   // On a broken network, a system's request would only time out.

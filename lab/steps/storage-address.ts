@@ -110,13 +110,15 @@ function findMove(
   const { path } = run.view(host).varsOf(nfsServer)
   const stale = live.filter(volume => volume.spec.nfs && serverOf(volume) !== to && isWithin(nfsPathOf(volume), path))
   const pinned = findManifestsUsing(run, stale.map(serverOf))
-  const free = stale.filter(volume => !pinned.includes(showRef(refOf(volume))))
+  const movable = stale.filter(volume => !pinned.includes(showRef(refOf(volume))))
   // Only addresses written by andamio are known to be the storage host's. A user's volume may name any server.
   const from = serverOf(
-    free.find(volume => ownerLabelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
-      free.find(volume => usesLabExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume)))),
+    movable.find(volume => ownerLabelOf(volume) === ownerOf(run.lab.name, 'probe')) ??
+      movable.find(
+        volume => usesLabExport(run, volume) || (isLabelledByUs(volume) && former.includes(serverOf(volume))),
+      ),
   )
-  return from ? { host, from, to, volumes: free.filter(volume => serverOf(volume) === from) } : undefined
+  return from ? { host, from, to, volumes: movable.filter(volume => serverOf(volume) === from) } : undefined
 }
 
 /** Blocks the move if the storage host may have been replaced, in which case the old host still has the files. */

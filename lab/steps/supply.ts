@@ -80,19 +80,19 @@ async function provideUpstream(run: Run): Promise<void> {
   const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
   const installed = findInstalledSource(considered, origins, pinnedVersion(view))
   const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
-  let offer: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
+  let packageLists: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
   if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
   else {
     run.setFact(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])
-    offer = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
+    packageLists = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
   }
-  run.setFact(packageListsFact, offer)
+  run.setFact(packageListsFact, packageLists)
   const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
   for (const [host, platform] of platforms)
-    run.setFact(packagesFact(host), choosePackageVersions(offer, { platform, controlPlane }))
-  if (offer.unread.length > 0)
-    run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(offer)}.` })
+    run.setFact(packagesFact(host), choosePackageVersions(packageLists, { platform, controlPlane }))
+  if (packageLists.unread.length > 0)
+    run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(packageLists)}.` })
 }
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */

@@ -68,7 +68,7 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
     ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
   )
   if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
-  const workers = survey.members.length === 0 ? await readEvidence(run, workersOf(run)) : new Map()
+  const workers = survey.members.length === 0 ? await readHostStates(run, workersOf(run)) : new Map()
   throwIf(findAbandonedControlPlane(run, workers))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
   await publishServiceSubnet(run, observed, survey)
@@ -84,7 +84,7 @@ export function throwIf(failure: Failure | undefined): void {
   if (failure) throw new AndamioError(failure)
 }
 
-async function readEvidence(run: Run, hosts: readonly string[]): Promise<HostStates> {
+async function readHostStates(run: Run, hosts: readonly string[]): Promise<HostStates> {
   const read = async (host: string): Promise<Answer<ControlPlaneState>> => {
     const answer = await run.reach().readOn(host, hostStateScript(), 60)
     return answer.is === 'present' ? present(parseHostState(answer.state)) : answer
@@ -101,8 +101,8 @@ const membersOf = (findings: HostStates, { members }: Survey): readonly ControlP
 
 async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
   const [controlPlanes, etcdHosts] = await Promise.all([
-    readEvidence(run, hosts),
-    readEvidence(run, externalEtcdHostsOf(run.reach())),
+    readHostStates(run, hosts),
+    readHostStates(run, externalEtcdHostsOf(run.reach())),
   ])
   const addressOf = (host: string) => run.view(host).lab.addressOf(host).value
   const lab = { ...run.lab, backup: await run.gate.newestBackup() }
@@ -115,7 +115,7 @@ async function observe(run: Run, hosts: readonly string[]): Promise<Observed> {
 
 /** For commands that replace or remove an external etcd. Throws `foreign-cluster`. */
 export async function refuseForeignEtcd(run: Run): Promise<void> {
-  throwIf(findForeignMember(run.lab.name, await readEvidence(run, externalEtcdHostsOf(run.reach()))))
+  throwIf(findForeignMember(run.lab.name, await readHostStates(run, externalEtcdHostsOf(run.reach()))))
 }
 
 const quorumLimitSeconds = 240
@@ -182,6 +182,6 @@ export async function refuseLostControlPlane(run: Run): Promise<void> {
   // The survey finds out whether a retired host has the cluster.
   if (!isLost || isRestore(run) || retiredHosts(run).length > 0) return
   const stopped = hadCluster(run) ? workersOf(run).filter(host => run.found.get(host)?.is === 'stopped') : []
-  const running = await findOwnNodes(run, await readEvidence(run, workersOf(run)))
+  const running = await findOwnNodes(run, await readHostStates(run, workersOf(run)))
   await refuseSecondCluster(run, [...running, ...stopped])
 }

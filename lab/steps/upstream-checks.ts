@@ -148,10 +148,10 @@ function plannedOs(lab: LabHosts, host: InventoryHost): Platform['os'] | undefin
 
 export function checkKey(vendor: Vendor, source: Pick<Source, Vendor>, now: Date, keyUrl: string): string {
   const { url, key, fingerprint } = source[vendor]
-  const end = lastExpiry(checkedKey(vendor, key, fingerprint))
-  if (end === undefined) return `${fingerprint}, does not expire`
-  const date = end.toISOString().slice(0, 10)
-  const days = Math.ceil((end.getTime() - now.getTime()) / 86_400_000)
+  const expiry = lastExpiry(checkedKey(vendor, key, fingerprint))
+  if (expiry === undefined) return `${fingerprint}, does not expire`
+  const date = expiry.toISOString().slice(0, 10)
+  const days = Math.ceil((expiry.getTime() - now.getTime()) / 86_400_000)
   if (days <= 0)
     throw new AndamioError({
       code: 'apt-key-expired',
@@ -238,11 +238,11 @@ export async function checkImage(
 ): Promise<string> {
   const registry = registryOf(name)
   const server = settings.mirror ?? registry
-  const configure = `Set a mirror or a login for this registry in upstream.registries (docs/guides/network.md).`
-  const limited = `This machine's IP address is at or near the rate limit of ${server}`
+  const rateLimitAdvice = `Set a mirror or a login for this registry in upstream.registries (docs/guides/network.md).`
+  const rateLimitMessage = `This machine's IP address is at or near the rate limit of ${server}`
   const { architectures, pullsLeft } = await inspectImage(name, architecture, settings, signal).catch(error => {
     const status = error instanceof RegistryError ? error.status : undefined
-    expect(status !== 429, limited, configure)
+    expect(status !== 429, rateLimitMessage, rateLimitAdvice)
     expect(
       status !== 401 || !settings.login,
       `${server} refuses the login`,
@@ -273,7 +273,7 @@ export async function checkImage(
       cause: `it has ${architectures.join(', ')}`,
       next: 'Use another image, or hosts of an architecture that the image supports.',
     })
-  expect(pullsLeft === undefined || pullsLeft >= minPullsLeft, limited, configure)
+  expect(pullsLeft === undefined || pullsLeft >= minPullsLeft, rateLimitMessage, rateLimitAdvice)
   return pullsLeft === undefined ? architecture : `${architecture}, ${pullsLeft} pulls left`
 }
 

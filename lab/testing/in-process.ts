@@ -47,8 +47,8 @@ const known = new Map<string, PlaybookDefinition>()
 
 /** Imports a playbook's file and returns its arguments for `command`. playbook.mjs, which would run it, is mocked. */
 export async function importDefinition(playbook: string): Promise<PlaybookDefinition> {
-  const before = known.get(playbook)
-  if (before) return before
+  const cached = known.get(playbook)
+  if (cached) return cached
   const command = vi.fn<(name: string, definition: Omit<About, 'summary'> & { steps: Steps }) => void>()
   vi.doMock('../../playbooks/lib/playbook.mjs', async original => ({ ...(await original<object>()), command }))
   try {

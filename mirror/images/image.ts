@@ -82,8 +82,8 @@ const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value))
 export async function packLayer(work: StepWork, content: LayerContent): Promise<Layer> {
   const root = 'root' in content ? content.root : await stageFiles(work, content.files)
   const tar = join(work.scratch, `${hashOf([JSON.stringify(content)])}.tar`)
-  const plain = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner', '--format=gnu']
-  await work.run('tar', [...plain, '-C', root, '-cf', tar, '.'])
+  const reproducibleFlags = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner', '--format=gnu']
+  await work.run('tar', [...reproducibleFlags, '-C', root, '-cf', tar, '.'])
   return compressLayer(work, tar)
 }
 

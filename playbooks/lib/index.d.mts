@@ -166,7 +166,7 @@ interface Options {
   /** Those flags of `extra` that take a value. */
   readonly values: Readonly<Record<string, string>>;
 }
-/** Describes a playbook: its arguments are parsed by this, and its `--help` is made from it. */
+/** Describes a playbook: used to parse its arguments and to generate its `--help`. */
 interface OptionsFor {
   /** One sentence: what the playbook does. */
   readonly summary: string;
@@ -216,13 +216,14 @@ type Loss = {
   /** In the user's terms: `its disk`. Identifies the loss on its target, so it has no size or time. */readonly what: string; /** Follows after a comma: `with the volume of claim shop/db (412 MB)`. */
   readonly detail?: string;
   /**
-   * The flag that permits it. Without the flag, a terminal is asked and a script is refused. With `none`, a terminal is
-   * asked unless `--yes` is given, and a script is warned. With `given`, nobody is asked: the user's role demands it.
+   * The flag that permits the loss. Without the flag, an interactive run prompts and a non-interactive run fails. With
+   * `none`, an interactive run prompts unless `--yes` is given, and a non-interactive run warns. With `given`, there is
+   * no prompt, because the user's role requests the loss.
    */
   readonly consent: 'yes' | 'prune-data' | 'take-over' | 'none' | 'given';
   /**
    * For a loss that may not happen. `possible`: the run does not find out. `fallback`: only a plan lists it, and `apply`
-   * declares it again if it comes to that.
+   * declares it again if the fallback is needed.
    */
   readonly risk?: 'possible' | 'fallback'; /** Where the data is. Default: the target of the resource. */
   readonly host?: string;
@@ -296,7 +297,7 @@ interface InventoryHost {
 }
 /** A number of hosts, or a share of them such as `25%`. */
 type BatchSize = number | string;
-/** The size of each batch of a rollout. The last of a list repeats. */
+/** The size of each batch of a rollout. In a list, the last size repeats. */
 type Serial = BatchSize | readonly BatchSize[];
 interface RoleEntry {
   /** A file, a folder or an npm package, as written. */
@@ -307,7 +308,7 @@ interface RoleEntry {
   readonly serial?: Serial | undefined;
   /** Names of earlier roles that must have finished on all their hosts. */
   readonly after?: readonly string[] | undefined;
-  /** They replace the variables of hosts and groups. */
+  /** Variables of this entry, which override host and group variables. */
   readonly vars?: Readonly<Record<string, Json>> | undefined;
   /** Its line in the inventory. */
   readonly place: string;
@@ -326,7 +327,7 @@ interface LabHosts {
   readonly key?: string | undefined;
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string;
-  /** The command line's options for it; left out if there were none. */
+  /** `--inventory` and `--source` from the command line; undefined if neither was given. */
   readonly asked?: {
     readonly inventory: string | undefined;
     readonly source?: 'mirror' | 'upstream' | undefined;
@@ -338,7 +339,7 @@ interface LabHosts {
   readonly source: 'mirror' | 'upstream';
   /** Imported in place of building the mirror. */
   readonly mirror?: MirrorArchive;
-  /** Whether every loss of data is refused; undefined leaves that as it is stored with the lab. */
+  /** Whether every loss of data is refused; undefined keeps the lab's stored setting. */
   readonly protect?: boolean;
   /** `up` prepares the hosts, and leaves the cluster to the user. */
   readonly manualCluster?: true;
@@ -375,9 +376,9 @@ interface UploadDirectory {
 /** A file with its whole content. Its directory must exist. */
 interface UploadFile extends UploadDirectory {
   readonly content: string | Uint8Array;
-  /** The path that it will be renamed to after a check. Default: `path`. */
+  /** The path that the file is renamed to after validation. Default: `path`. */
   readonly destination?: string;
-  /** Adds it to the host's list of `secretFiles`. */
+  /** Adds the file to the host's list of `secretFiles`. */
   readonly isSecret?: true;
 }
 type UploadEntry = UploadFile | UploadDirectory;
@@ -408,14 +409,16 @@ interface HostFacts {
     readonly interface: string;
     readonly address: string;
   }[];
-  /** Of the current boot. */
+  /** State of cloud-init in the current boot. */
   readonly cloudInit: CloudInit;
   /**
    * The host's clock minus this machine's when the response arrived. It understates the real skew by up to one round
    * trip.
    */
   readonly clockAheadSeconds: number;
-  /** The same for the uptime. The difference of both values does not depend on the round trip. */
+  /**
+   * The host's uptime minus this machine's. Its difference from `clockAheadSeconds` does not depend on the round trip.
+   */
   readonly uptimeAheadSeconds: number;
 }
 /** Progress of cloud-init on this boot. */
@@ -424,7 +427,7 @@ type CloudInit = /** Not installed, disabled, or not scheduled for this boot. */
 } | {
   readonly is: 'running';
   readonly stage: string;
-} /** Warnings after which it continued. */ | {
+} /** `warnings` holds cloud-init's recoverable errors. */ | {
   readonly is: 'done';
   readonly warnings: readonly string[];
 } | {
@@ -432,9 +435,9 @@ type CloudInit = /** Not installed, disabled, or not scheduled for this boot. */
   readonly errors: readonly string[];
 };
 /**
- * Part of the facts. Uses files and shell builtins, because `cloud-init status` is a Python program and takes a second
- * on a small host. The result is read before the status, so that the status is final if there is a result. Only without
- * a result, systemd is asked whether the last stage is still to come.
+ * Part of the facts script. Uses files and shell builtins, because `cloud-init status` is a Python program and takes a
+ * second on a small host. The result is read before the status, so that the status is final if there is a result. If
+ * there is no result, the script asks systemd whether the last stage is pending.
  */
 /** Identifies a resource: within one target, kind and id are unique. */
 interface Ref {
@@ -475,7 +478,7 @@ type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe<S>;
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
 interface ApiTarget<R, W> {
   readonly name: string;
-  /** The group whose hosts it runs on. `--limit` decides by the first of them. */
+  /** The group whose hosts serve the API. `--limit` includes the target if it includes the group's first host. */
   readonly group?: string;
   /** Opens one session for the run, or returns that the target does not exist yet, or why that is unknown. */
   open(lab: Reach): Promise<Answer<ApiSession<R, W>>>;
@@ -528,11 +531,11 @@ declare class Secret {
 interface Outage {
   /** `nfs-server on nfs`, `Deployment default/web`. */
   readonly part: string;
-  /** The rest of a sentence about the part: `is stopped`. */
+  /** Completes a sentence that starts with `part`: `is stopped`. */
   readonly state: string;
   /** The hosts still work despite this outage. */
   readonly isHarmless?: true;
-  /** The part that contains it. If that has an outage too, this one is its consequence. */
+  /** The parent of `part`. If the parent is down too, this outage is only a consequence. */
   readonly within?: string;
   /** A command and its arguments, if converging the resource would not repair it. */
   readonly next?: readonly [command: string, ...args: string[]];
@@ -546,7 +549,7 @@ interface Health<S extends Json = Json> {
 /** Lets a diff ask whether something earlier in the list is about to change, so that check mode can predict changes. */
 interface WillChange {
   change(other: Ref): boolean;
-  /** Everything that changes before it on this target; undefined if nothing does. */
+  /** Everything that changes before this resource on this target; undefined if nothing does. */
   earlier?(): readonly Ref[];
 }
 /** What a resource depends on, and what depends on it. */
@@ -562,7 +565,7 @@ interface Dependencies<S> {
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(current: Present<S> | Absent): readonly AnyResource[];
 }
-/** How a role has declared it, and how two declarations are merged. */
+/** How a role has declared a resource, and how two declarations are merged. */
 interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
   readonly site?: {
@@ -582,13 +585,13 @@ interface Declaration {
   readonly wish?: Json;
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined;
-  /** Applying it undoes what other roles have declared, so it is also joined with those of other plays of `roles:`. */
+  /** Applied alone, it would undo other roles' declarations, so it is merged across all plays of `roles:`. */
   readonly joinsAcrossPlays?: true;
 }
 /** What a resource can predict about a change before it is applied. */
 interface Predictions<S> {
   /**
-   * Returns why the desired state cannot be reached, such as a processor of another kind, and what to do. Undefined if
+   * Returns why the desired state cannot be reached, such as a different CPU architecture, and what to do. Undefined if
    * an earlier resource may still make it possible. Check mode then fails as the real run does, instead of predicting
    * an impossible change. Called only if `diff` found something.
    */
@@ -602,9 +605,9 @@ interface Predictions<S> {
 interface Explanations<S> {
   /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
   warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[];
-  /** Pure. The next step if these changes are left after it or a later resource was applied. */
+  /** Pure. Advice for the user if these differences remain after this or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined;
-  /** Pure. Texts within it, current and desired, for `--diff`. */
+  /** Pure. The resource's current and desired texts, for `--diff`. */
   texts?(current: Present<S> | Absent): readonly TextPart[];
   /** For a resource whose failure stops the lab, such as a running unit: `status` probes this. */
   readonly health?: Health<any>;
@@ -621,8 +624,8 @@ interface Scheduling<S, W> {
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
   readonly batch?: string;
   /**
-   * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive ones in a list may then be
-   * written together with the first, which saves two round trips each. Undefined if `apply` does more.
+   * Pure. Returns the upload or directory if `apply` does nothing but write it. Consecutive such resources may then be
+   * written in one upload, which saves two round trips each. Undefined if `apply` does more.
    */
   puts?(current: Present<S> | Absent): UploadEntry | undefined;
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
@@ -630,20 +633,21 @@ interface Scheduling<S, W> {
 }
 /**
  * One thing on a target: a file, a package, a unit, a node of the cluster. It needs a probe, a diff and an `apply`; all
- * that it inherits besides its name is optional. `converge` alone decides whether `apply` runs.
+ * inherited members except `kind` and `id` are optional. `converge` alone decides whether `apply` runs.
  *
  * S is the state that a probe finds, plain JSON so that it can be recorded and compared. W is the writer for `apply`.
  */
 interface Resource<S extends Json = Json, W = HostWriter> extends Ref, Dependencies<S>, Declaration, Predictions<S>, Explanations<S>, Scheduling<S, W> {
   readonly kind: string;
-  /** Without late values: a plan contains the same id before and after the creation. */
+  /** Without late values: a plan contains the same id before and after the hosts are created. */
   readonly id: string;
   readonly probe: Probe<S>;
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[];
   /**
    * Brings the resource to its desired state. `current` is the state in which `diff` found differences, and `unseen`
-   * has watched changes that it does not show. A returned text is a command's output, which `--verbose` shows.
+   * reports changes of watched resources that `current` does not show. A returned text is a command's output, which
+   * `--verbose` shows.
    */
   apply(on: W, current: Present<S> | Absent, unseen?: WillChange): Promise<void> | Promise<string>;
 }
@@ -682,7 +686,7 @@ interface RoleView {
   /** Host name, or the target's name if the role is played on an API. */
   readonly host: string;
   readonly groups: readonly string[];
-  /** `facts.map(...)` gives a late value; `facts.now()` gives them at once, for one more round trip. */
+  /** `facts.map(...)` gives a late value; `facts.now()` returns the facts, at the cost of a round trip. */
   readonly facts: Late<RoleFacts>;
   /** Options of the run that are not in the inventory. */
   readonly asked: {
@@ -692,12 +696,12 @@ interface RoleView {
     readonly inventory?: string | undefined;
   };
   readonly lab: {
-    readonly name: string; /** Name of the lab's files on this machine; it differs from `name` beside another lab of that name. */
+    readonly name: string; /** Name of the lab's files on this machine; differs from `name` if another lab has the same name. */
     readonly key?: string | undefined;
     readonly source: 'mirror' | 'upstream';
     hostsOf(group: string): readonly string[]; /** The first host of a group that `--limit` has not left out, for something that only one host must do. */
     firstSelected(group: string): string | undefined; /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
-    addressOf(host: string): Late<string>; /** Address for clients outside the hosts' network. In a cloud it is another one, and changes at each start. */
+    addressOf(host: string): Late<string>; /** Address for clients outside the hosts' network. In a cloud: the public IP, which changes at each start. */
     publicAddressOf(host: string): Late<string>;
     /**
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
@@ -714,11 +718,11 @@ interface RoleView {
 }
 type Var = Json | AddressesOf;
 type Vars = Readonly<Record<string, any>>;
-/** The type that a default stands for: `false` for any boolean, `['git']` for any list of texts. */
+/** The type that a default stands for: `false` for any boolean, `['git']` for any list of strings. */
 type Widened<V> = V extends string ? string : WidenedPart<V>;
-/** Text within a map keeps its type, because a resource may need exactly that: `{ protocol: 'tcp' }`. */
+/** A string in a map keeps its literal type, which a resource may require: `{ protocol: 'tcp' }`. */
 type WidenedPart<V> = V extends boolean ? boolean : V extends number ? number : V extends readonly [string, ...(readonly string[])] ? readonly [string, ...string[]] : IsLiteral<V> extends true ? { [K in keyof V]: WidenedPart<V[K]> } : V;
-/** A list or a map as it is written, and not a declared type, which may be recursive. */
+/** Whether `V` is a tuple or object literal, rather than a declared type, which may be recursive. */
 type IsLiteral<V> = V extends readonly unknown[] ? number extends V['length'] ? false : true : V extends object & Json ? string extends keyof V ? false : true : false;
 /** The variables that a role receives: the shape of its defaults, with generated values resolved as late ones. */
 type Resolved<V> = { readonly [K in keyof V]: V[K] extends AddressesOf ? Late<readonly string[]> : Widened<V[K]> };
@@ -748,7 +752,7 @@ interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'vars' | 'resourc
   readonly vars?: V;
   resources(vars: Resolved<V>, view: RoleView): ResourceList;
 }
-/** Playbooks have no type checker: variables may be left out there, and a misspelt part would otherwise be ignored. */
+/** Playbooks have no type checker: this allows a missing `vars`, and rejects a misspelt property. */
 declare function defineRole<const V extends Vars = Record<never, never>>(role: RoleDefinition<V>): Role<V>;
 /** State of a run: hosts as they were found, open connections, changes and failures. */
 type Run = any;
@@ -783,11 +787,11 @@ interface Step {
   readonly tells?: readonly string[];
   /** Titles of its plays, including those that may find nothing to do. */
   readonly plays?: readonly string[];
-  /** It only asks the user and needs no host: the lab is locked after the answer. */
+  /** The step only prompts the user and needs no host: the lab is locked after the answer. */
   readonly asks?: true;
-  /** It needs no provider: performed before the provider reads the state of its hosts, which may fail. */
+  /** The step needs no provider, so it runs before the provider reads the state of its hosts, which may fail. */
   readonly offline?: true;
-  /** It concerns every lab in the same account or on the same machine, also another user's lab of this name. */
+  /** The step covers every lab in the account or on the machine, including another user's lab of this name. */
   readonly anyLab?: true;
   /** Starts to read what `perform` will need, for `readingAhead`. */
   readonly readAhead?: ((run: Run) => void) | undefined;
@@ -797,7 +801,7 @@ interface Step {
 interface About extends OptionsFor {
   /** Reads only: takes no lock, and always runs in check mode. */
   readonly readOnly?: boolean;
-  /** The playbook's own flag with which it also changes things, and then takes the lock. */
+  /** A flag that lets a read-only playbook change the lab; the run then takes the lock. */
   readonly actsWith?: string;
   /**
    * Output of a playbook that always runs in check mode. `drift` reports differences and what could not be checked;
@@ -806,9 +810,9 @@ interface About extends OptionsFor {
   readonly tells?: 'drift' | 'findings';
   /** Seconds to retry an unreachable host; 30 by default. One attempt times out after 10 s. */
   readonly patienceSeconds?: number;
-  /** Its own flags `--app` and `--watch` mean what they do for `up`. */
+  /** The playbook's `--app` and `--watch` flags work as in `up`. */
   readonly editLoop?: boolean;
-  /** Its own flag `--orphans` means what it does for `down`. */
+  /** The playbook's `--orphans` flag works as in `down`. */
   readonly removesOrphans?: boolean;
   /** Leaves the terminal to the program that it runs; only failures are printed. */
   readonly quiet?: boolean;
@@ -840,7 +844,7 @@ interface OwnRoles {
   readonly hasCluster: boolean;
   /** The inventory has `manualCluster: true`, which also changes the steps of `up`. */
   readonly isClusterManual?: boolean;
-  /** One for each entry; none if one of them could not be loaded. */
+  /** One role per entry; empty if any role could not be loaded. */
   readonly roles: readonly Assignment['role'][];
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
   plays(title: string, ...stages: readonly RoleEntry['stage'][]): readonly Step[];
@@ -858,7 +862,7 @@ interface ClusterPlays {
   readonly join: Step;
 }
 interface Phases {
-  /** Asks about costs and losses, checks the sources of packages, and builds the mirror if it is one of them. */
+  /** Asks the user to confirm costs and data loss, checks the package sources, and builds the mirror if needed. */
   preflight(): readonly Step[];
   /** Creates or starts the hosts. */
   createHosts(): readonly Step[];
@@ -869,7 +873,7 @@ interface Phases {
   surveyLab(): readonly Step[];
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step;
-  /** Updates the kubeconfig, removes old builds and the hosts that have left, and creates the systems' credentials. */
+  /** Updates the kubeconfig, removes old builds and hosts no longer in the inventory, and creates credentials. */
   retireHosts(): readonly Step[];
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[];
@@ -889,7 +893,7 @@ declare function stopHosts({
 }?: {
   readonly last?: string;
 }): Step;
-/** Removes the hosts, including those no longer in the inventory, then what they shared. */
+/** Removes the hosts, including those no longer in the inventory, then their shared resources. */
 declare function noHosts(): Step;
 /** zx's `$`. Its own declarations need types that a project may not have, so these name the usual members. */
 interface Shell {
@@ -912,19 +916,19 @@ interface ShellCommand extends Promise<{
   lines(): Promise<string[]>;
   json<T = unknown>(): Promise<T>;
 }
-/** It needs `creates`, `sources` or `done`, and runs unless all that it has are satisfied. */
+/** A local step needs `creates`, `sources` or `done`. It is skipped if all the given conditions are satisfied. */
 interface LocalOptions {
-  /** A path that it creates. */
+  /** A path that the step creates. */
   readonly creates?: string;
-  /** Files and folders that it reads. It runs again when their content, its `env` or its own text has changed. */
+  /** Files and folders that the step reads. It runs again when their content, its `env` or its code has changed. */
   readonly sources?: readonly string[];
-  /** Returns true if it need not run. It must change nothing, because check mode calls it too. */
+  /** Returns true if the step need not run. Must change nothing, because check mode calls it too. */
   readonly done?: ($: Shell) => boolean | Promise<boolean>;
-  /** For its commands and its paths. Default: the working directory. */
+  /** Directory for the step's commands and relative paths. Default: the working directory. */
   readonly cwd?: string;
   /** Further environment variables: the only way to pass a secret. */
   readonly env?: Readonly<Record<string, string | Secret>>;
-  /** For each command. Default 1800. */
+  /** Timeout of each command. Default 1800. */
   readonly timeoutSeconds?: number;
 }
 type Work = ($: Shell) => unknown;
@@ -949,13 +953,13 @@ interface PlayOptions {
 }
 /**
  * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
- * have finished. For an API, `--limit` decides by the host that it runs on.
+ * have finished. For an API, `--limit` applies to the host that serves the API.
  */
 declare function play(title: string, options: PlayOptions): Step;
 type StepOrList = Step | readonly Step[];
 /** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
 declare function parallel(...steps: readonly StepOrList[]): Step;
-/** Runs plays one after the other, as one of the steps of `parallel`. Stops also if another of those has failed. */
+/** Runs plays one after the other, as one of the steps of `parallel`. Also stops if another branch has failed. */
 declare const inOrder: (...steps: readonly StepOrList[]) => Step;
 /**
  * Prepends a step that prefetches the state for all these plays, so that a run without changes does not wait for one
@@ -985,7 +989,7 @@ type UserState = {
   readonly home: string;
   readonly shell: string; /** Names of the supplementary groups, sorted. */
   readonly groups: readonly string[];
-  readonly comment?: string; /** Whether it has the declared password, if there is one. */
+  readonly comment?: string; /** Whether the user has the declared password. Unset if none is declared. */
   readonly hasPassword?: boolean;
 };
 type GroupState = {
@@ -995,7 +999,7 @@ interface GroupOptions {
   readonly name: string;
   /** By default chosen by the host. */
   readonly gid?: number;
-  /** Use a number from the host's range for services. */
+  /** Use an ID from the host's range for system accounts. */
   readonly system?: boolean;
 }
 /** A group of accounts. */
@@ -1018,7 +1022,7 @@ interface UserOptions {
   readonly home?: string;
   /** Default `/usr/sbin/nologin` for a system user, else `/bin/sh`. */
   readonly shell?: string;
-  /** Supplementary groups, which must exist; the user also stays in others. */
+  /** Supplementary groups, which must exist; the user's other memberships are kept. */
   readonly groups?: readonly string[];
   /** The full name or a description. */
   readonly comment?: string;
@@ -1026,7 +1030,7 @@ interface UserOptions {
   readonly password?: Secret;
   /** Instead of `password`: a hash as in /etc/shadow, or `!` to allow no password. */
   readonly passwordHash?: Secret | string;
-  /** Use a number from the host's range for services, and create no home. */
+  /** Use an ID from the host's range for system accounts, and create no home. */
   readonly system?: boolean;
 }
 /**
@@ -1035,7 +1039,7 @@ interface UserOptions {
  */
 declare function user$1(options: UserOptions): Resource<UserState>;
 interface UserAbsentOptions {
-  /** Removes its home and its mail with it. */
+  /** Also removes the user's home directory and mail spool. */
   readonly removeHome?: boolean;
 }
 /** Removes a user who has no processes. By default its files stay, including its home. */
@@ -1048,7 +1052,7 @@ type PackageState = {
    * `installed`, or the state that a killed dpkg left: `unpacked`, `half-configured` ...; `in the way` if the
    * installation of a desired package would remove this one.
    */
-  readonly status: string; /** It was installed as a dependency, so autoremove may take it. */
+  readonly status: string; /** It was installed as a dependency, so autoremove may remove it. */
   readonly automatic?: true;
 };
 /** By name; without packages that are not installed or have only configuration left. */
@@ -1069,11 +1073,11 @@ interface AptPackage {
   /** Versions that stay if one is already installed: a prefix and `*`, as `1.36.*`. Default: `version` alone. */
   readonly keeps?: string;
   /**
-   * Names that it replaces (its fields Conflicts and Replaces). If the host has such packages, `--check` names those
-   * that would be removed, and refuses. Any other installation that would remove something fails at its start.
+   * Packages that this one replaces (its Conflicts and Replaces fields). If the host has such packages, `--check` names
+   * those that would be removed, and refuses. Any other installation that would remove something fails at its start.
    */
   readonly replaces?: readonly string[];
-  /** Installs this .deb file, with its dependencies from the repositories. Needs the `version` that it has. */
+  /** Installs this .deb file, with its dependencies from the repositories. `version` must match the file. */
   readonly deb?: Download;
 }
 interface AptPackagesOptions {
@@ -1090,7 +1094,7 @@ interface AptPackagesOptions {
 }
 /**
  * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. One that came as a dependency is marked as manually installed, so that autoremove leaves it.
+ * others. A package that was installed as a dependency is marked as manually installed, so that autoremove leaves it.
  * `aptUpgrade` keeps packages at their latest versions.
  */
 declare function aptPackages(packages: readonly (string | AptPackage)[], {
@@ -1127,7 +1131,7 @@ type PathState = {
   readonly secret?: true;
 };
 interface AptRepositoryOptions {
-  /** Name of its files: `kubernetes`. */
+  /** Base name of its sources, key and pin files: `kubernetes`. */
   readonly name: string;
   readonly uri: Eventual<string>;
   /** `bookworm`, or a path that ends in `/` for a flat repository. */
@@ -1167,10 +1171,13 @@ declare function aptRepositoryAbsent(name: string): Resource<RepositoryState>;
 interface AptUpgradeOptions {
   /** Keeps only these installed packages at their latest versions. Default: all. */
   readonly only?: readonly string[];
-  /** The package lists are fetched first if they are older; until then `--check` cannot know the upgrades. Default 24. */
+  /**
+   * The package lists are fetched first if they are older than this; until then `--check` cannot know the upgrades.
+   * Default 24.
+   */
   readonly maxAgeHours?: number;
 }
-/** By package; null where it is not installed. */
+/** Versions by package name; null means not installed. */
 type SimulationState = {
   readonly [name: string]: {
     readonly before: string | null;
@@ -1198,7 +1205,7 @@ interface ArchiveOptions extends Download {
   readonly exclude?: readonly string[];
   /** Owner of what is unpacked: `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number;
-  /** Tells apart several archives in one folder. */
+  /** Distinguishes several archives in one folder. */
   readonly name?: string;
 }
 type ArchiveState = {
@@ -1222,9 +1229,9 @@ interface AssertionOptions {
   /** Read-only fragment that prints the current state; exits 0 even if that is not the expected one. */
   readonly script: string;
   readonly expect: Eventual<string>;
-  /** Advice if it does not hold. */
+  /** Advice to show if the assertion fails. */
   readonly next: string;
-  /** Resources that may make it hold. If none of them changes, check mode fails as the real run would. */
+  /** Resources that may make the condition true. If none of them changes, check mode fails as the real run would. */
   readonly after?: readonly Ref[];
 }
 /** A condition that holds, or stops the host with a clear error. Never changes anything. */
@@ -1243,11 +1250,14 @@ interface AuthorizedKeysOptions {
   readonly exclusive?: boolean;
 }
 type AuthorizedKeysState = {
-  /** One character for each byte, because comments may have any encoding. */readonly text: string; /** The path that is written. */
+  /** The file's content, decoded as Latin-1 because comments may have any encoding. */readonly text: string; /** The path that is written. */
   readonly path: string; /** Null if root has fewer rights there than the user, as on NFS. */
   readonly file: PathState | null;
 };
-/** SSH keys that may log in as a user. A key is recognized by itself: its options and comment are updated in place. */
+/**
+ * SSH keys that may log in as a user. A key is identified by its fingerprint: its options and comment are updated in
+ * place.
+ */
 declare function authorizedKeys({
   user,
   keys,
@@ -1264,13 +1274,13 @@ interface Common {
   readonly id: string;
   /** POSIX sh, under `set -eu`. Secrets and late values go in `env` or `stdin`. */
   readonly run: string;
-  /** Account that runs it and `done`. Default `root`. */
+  /** Account that runs the command and `done`. Default `root`. */
   readonly user?: string;
   /** Working directory. Default: the home of `user`, if that is given. */
   readonly cwd?: string;
   /** Environment variables. Secrets appear in no command line or log, and `done` does not get them. */
   readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>;
-  /** Its input. */
+  /** The command's standard input. */
   readonly stdin?: Content;
   /** Default 120. */
   readonly timeoutSeconds?: number;
@@ -1281,12 +1291,12 @@ interface Common {
 type CommandOptions = Common & ({
   /** Path that the command creates; if it exists, the command does not run. */readonly creates: string;
 } | {
-  /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */readonly done: string; /** Why neither a path nor another resource can show this. */
+  /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */readonly done: string; /** Why neither a path nor another resource can show whether the command must run. */
   readonly reason: string;
 } | {
   /** It runs once, and again after one of these resources, or its own text, `env` or `stdin`, has changed. */readonly freshAfter: Refs;
 } | {
-  /** Read-only fragment that prints the present value and exits 0. Plans show it beside the wanted one. */readonly get: string; /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
+  /** Read-only fragment that prints the current value and exits 0. Plans show that value beside `want`. */readonly get: string; /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
   readonly want: Eventual<string | number | Secret>;
 });
 type Command = Resource<string | {
@@ -1310,16 +1320,16 @@ interface ComposeProjectOptions {
   readonly timeoutSeconds?: number;
 }
 type ComposeState = {
-  /** By name: `running`, or what is wrong with it. */readonly containers: {
+  /** State by container name: `running`, or a description of the problem. */readonly containers: {
     readonly [name: string]: string;
-  }; /** Whether the Compose file, and the resources of `freshAfter`, are as at the last `up`. */
+  }; /** Whether the Compose file, and the resources of `freshAfter`, are unchanged since the last `up`. */
   readonly hasFile: boolean;
   readonly hasInputs: boolean;
 };
 /**
  * The containers of a Compose file. Runs `docker compose up` if the file has changed, if a container is missing or
- * stopped, or if its tag names another image on the host. Registries are not asked for newer images: put a version or a
- * digest into the file.
+ * stopped, or if its image tag now points to a different image on the host. Registries are not asked for newer images:
+ * put a version or a digest into the file.
  */
 declare function composeProject(options: ComposeProjectOptions): Resource<ComposeState>;
 /** Removes the containers and networks of a Compose project. Its volumes and images stay. */
@@ -1359,7 +1369,7 @@ declare function attempt(resources: ResourceList, {
   rescue
 }?: AttemptOptions): AnyResource[];
 interface CronJobOptions {
-  /** Of its file in /etc/cron.d: letters, digits, `_` and `-`. */
+  /** The job's file name in /etc/cron.d: letters, digits, `_` and `-`. */
   readonly name: string;
   /** As in crontab(5), in the host's time zone: `30 2 * * mon-fri`, `@daily`, `@reboot`. */
   readonly schedule: string;
@@ -1385,7 +1395,7 @@ interface PreserveOption {
   readonly preserve?: boolean;
 }
 interface FollowOption {
-  /** If the path is a symbolic link, this applies to its target, which must exist. The link stays. */
+  /** If the path is a symbolic link, the resource manages its target, which must exist. The link stays. */
   readonly follow?: boolean;
 }
 interface DirectoryOptions extends PreserveOption, FollowOption {
@@ -1410,7 +1420,7 @@ interface DirectoryAbsentOptions {
   readonly recursive?: boolean;
 }
 type TreeState = PathState & {
-  /** Number of entries in it: at all levels for a recursive removal. */readonly entries?: number; /** The first names in it. */
+  /** Number of directory entries, including nested ones for a recursive removal. */readonly entries?: number; /** Names of the first 100 entries. */
   readonly children?: readonly string[];
   readonly mounts?: readonly string[];
 };
@@ -1427,7 +1437,7 @@ interface DownloadOptions extends Download, PreserveOption {
   readonly backup?: boolean;
 }
 /**
- * A file that the host downloads. It replaces the old one only if it has the checksum. Its directory must exist.
+ * A file that the host downloads. It replaces the old one only if the checksum matches. Its directory must exist.
  * `--check` cannot promise that the server will answer.
  */
 declare const download: (options: DownloadOptions) => Resource<PathState>;
@@ -1435,7 +1445,7 @@ interface CopyOptions extends PreserveOption {
   /** A file on the same host, or a link to one. */
   readonly from: string;
   readonly path: string;
-  /** Default: that of `from` whenever it is copied. */
+  /** Default: the mode of `from` at the time of each copy. */
   readonly mode?: string;
   /** `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number;
@@ -1522,7 +1532,7 @@ interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string;
   /** Applied in order: `{ line }`, `{ block }`, `{ section, key, value }`, `{ replace, with }` or `{ remove }`. */
   readonly edits: readonly Edit[];
-  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Other bytes stay in any case. */
+  /** Needed to write characters beyond ASCII to a file that is not UTF-8. Unedited bytes are always kept. */
   readonly encoding?: 'latin1';
   /** Starts with an empty file if there is none. By default a missing file is an error. */
   readonly create?: boolean;
@@ -1547,7 +1557,7 @@ interface FetchFileOptions {
   readonly from: string;
   /** A folder on this machine, created if it is missing. Give each host its own: `'fetched/' + host`. */
   readonly into: URL | string;
-  /** Its path within that folder, which it must not leave. Default: the name that it has on the host. */
+  /** Path of the copy, relative to `into` and inside it. Default: the file's name on the host. */
   readonly name?: string;
 }
 type FetchState = {
@@ -1597,7 +1607,7 @@ interface FirewallRule {
   readonly protocol?: 'tcp' | 'udp';
   /** IPv4 or IPv6 addresses or networks: `'10.0.0.0/8'`, `lab.addressOf('web')`. */
   readonly from?: Eventual<string | readonly string[]>;
-  /** The network interface on which it arrives. */
+  /** The network interface on which the traffic arrives. */
   readonly interface?: string;
 }
 /** A TCP connection to the host. */
@@ -1607,7 +1617,7 @@ type Inbound = {
   readonly interface: string;
 };
 interface FirewallOptions {
-  /** What may come in: `[{ port: 22 }, { port: 5432, from: '10.0.0.0/8' }]`. */
+  /** Allowed incoming traffic: `[{ port: 22 }, { port: 5432, from: '10.0.0.0/8' }]`. */
   readonly allow: readonly FirewallRule[];
   /** Exceptions to `allow`. */
   readonly deny?: readonly FirewallRule[];
@@ -1663,7 +1673,7 @@ interface GitCheckoutOptions {
 }
 type CheckoutState = {
   readonly commit: string | null;
-  readonly origin: string | null; /** Work that exists only on the host: modified files, commits, or files in a directory that is no checkout. */
+  readonly origin: string | null; /** Work that exists only on the host: modified files, commits, or files in a directory that is not a checkout. */
   readonly local: string | null;
 };
 /**
@@ -1685,7 +1695,7 @@ type HostsEntry = {
   readonly address: string;
   readonly names: readonly string[];
 } & Json;
-/** The complete /etc/hosts, now and after a boot: the host itself, then the entries in their order. */
+/** The complete /etc/hosts, now and after a boot: localhost, then the entries in their order. */
 declare function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource<PathState>;
 type ModulesState = {
   /** The given modules that are loaded or built into the kernel. */readonly loaded: readonly string[];
@@ -1697,7 +1707,7 @@ declare function kernelModules(modules: readonly string[], {
 }: {
   readonly name: string;
 }): Resource<ModulesState>;
-/** No longer loads the modules at boot. Loaded modules stay until then, because something may be using them. */
+/** No longer loads the modules at boot. Loaded modules stay until a reboot, because something may be using them. */
 declare const kernelModulesAbsent: (name: string) => Resource<ModulesState>;
 type Mounted = {
   readonly source: string;
@@ -1732,14 +1742,14 @@ declare function mount({
 /** Removes the mount, now and at boot. Fails if it is in use. */
 declare function mountAbsent(where: string): Resource<UnitState>;
 /** Treatment of clients that are not declared (any more). */
-type OtherClients = /** They lose access at once. */'removed' /** They keep access, because they are still working. */ | 'kept' /** An earlier list of this run kept their access; now they lose it. */ | 'kept until now';
+type OtherClients = /** They lose access at once. */'removed' /** They keep access, because they are still working. */ | 'kept' /** An earlier play of this run kept their access; now they lose it. */ | 'kept until now';
 interface NfsExportOptions {
   readonly path: string;
   /** Addresses or networks; no other client may mount it. */
   readonly to: Eventual<readonly string[]>;
   /** As in exports(5): `rw`, `sync`, `all_squash` ... */
   readonly options: readonly string[];
-  /** Default `removed`, also while it is unknown. */
+  /** Default `removed`, which also applies while a late value is unknown. */
   readonly others?: Eventual<OtherClients>;
 }
 type ExportState = {
@@ -1785,7 +1795,7 @@ interface ReadFromOptions<IsSecret extends boolean = boolean> {
   /** Default `root`. */
   readonly user?: string;
   /**
-   * Resources of the other host that may change the value. Default: all of its earlier plays. If one will change, check
+   * Resources of the other host that may change the value. Default: all in its earlier plays. If one will change, check
    * mode says unknown.
    */
   readonly after?: Refs;
@@ -1805,13 +1815,13 @@ interface AroundOptions {
   readonly on: string | readonly string[];
   /** Applied just before the first of the resources changes, and not at all if none does. */
   readonly before: ResourceList;
-  /** Undoes `before`. It must hold in every run in which the resources succeed, also if none has changed. */
+  /** Undoes `before`. Converged in every run in which the resources succeed, even if none has changed. */
   readonly afterwards: ResourceList;
 }
 /**
- * Resources whose changes another host surrounds, as a load balancer drains a server and enables it again. After a
+ * Acts on another host before and after these resources change, e.g. to drain a server at a load balancer. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
- * A role that has it on several hosts needs `serial`.
+ * A role that uses `around` on several hosts needs `serial`.
  */
 declare function around(resources: ResourceList, {
   on,
@@ -1980,7 +1990,7 @@ type Functions = typeof index_d_exports;
  * at its line instead of being ignored.
  */
 declare const resources: Functions;
-/** Read access to the cluster. It includes dry runs, because the API stores nothing of them. */
+/** Read access to the cluster. It includes dry runs, because they persist nothing. */
 type ClusterReader = any;
 /** Write access to the cluster, including reads. */
 type ClusterWriter = any;
@@ -2141,12 +2151,12 @@ declare function credentials(): Step;
 /** Removes the client credentials on this machine, including those of systems that the lab no longer has. */
 declare function noClients(): Step;
 /**
- * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the question. Throws
+ * Asks for the lab's name before anything is removed, unless there is no lab. `--yes` skips the prompt. Throws
  * `hosts-stay` if the provider cannot remove hosts.
  */
 declare function confirmName(consequence: string): Step;
 /**
- * Asks before creating or starting hosts that cost money, once nothing blocks it. Asks only on a terminal: the author
+ * Asks before creating or starting hosts that cost money, after the preflight. Asks only on a terminal: the author
  * of a script has already decided. Throws `not-confirmed`.
  */
 declare function askToSpend(): Step;
@@ -2154,7 +2164,7 @@ declare function askToSpend(): Step;
 declare function offerSetup(): Step;
 /**
  * Removes the lab's folder: keys, certificates and passwords of removed hosts. Skipped under `--limit`, and while the
- * provider still finds a host, unless `hostsStay` is set. The lock and the record are removed when the run ends.
+ * provider still finds a host, unless `hostsStay` is set. The lock and the identity file are removed when the run ends.
  */
 declare function forgetLab({
   hostsStay
@@ -2165,7 +2175,7 @@ declare function forgetLab({
 declare const prepareRegistry: () => Step;
 /** Runs after the pushes and before manifests are applied, so that it finds the same builds as check mode. */
 declare const removeOldBuilds: () => Step;
-/** For `up --app`, which installs nothing else: throws unless the cluster and what the app requires are there. */
+/** For `up --app`, which installs nothing else: throws unless the cluster and the app's required systems exist. */
 declare const needPlatform: () => Step;
 /** Throws unless all hosts are running. Unlike `needPlatform`, it needs no login to pass. */
 declare const needRunningHosts: () => Step;
@@ -2179,14 +2189,14 @@ declare const appAddresses: () => Step;
 /** Only a reminder: `up` is a valid repair, and the only one for a stopped host. */
 declare const remindOfDrill: () => Step;
 /**
- * Decides where and for which platform images are built. If this machine builds them, it makes sure that it can before
- * anything is created, and on a machine of local hosts it installs what is missing.
+ * Decides where and for which platform images are built. If this machine builds them, the step checks the build tools
+ * before anything is created. For the provider `local`, it installs a missing builder.
  */
 declare function imageBuilder(): Step;
 /**
  * Opens a shell on a host with the system's ssh, the lab's key and the host's known key, or runs `command` there, which
- * the remote shell parses as one line. The run exits with the status of the shell; with 69 if there was none, and if it
- * ended with 255 or by a signal, because ssh does not distinguish these.
+ * the remote shell parses as one line. The run exits with the shell's status. It exits with 69 if the login failed, or
+ * if the shell exited with 255 or was killed, because ssh does not distinguish these cases.
  */
 declare function login(host: string, command?: readonly string[], stdio?: StdioOptions): Step;
 /** Fetches the cluster's kubeconfig to `file`, or into the lab's folder, and prints how to use it. */
@@ -2216,14 +2226,14 @@ declare const needNoRestore: () => Step;
 declare function askToRetire(): Step;
 /**
  * Drains and deletes nodes that the inventory no longer lists, performs `after`, then removes their hosts. Asks first
- * if no earlier step has. Prints nothing if there are none.
+ * if no earlier step has. Prints nothing if there is nothing to remove.
  */
 declare function retire(after?: Step): Step;
 /** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
 declare function supply(): Step;
 /** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
 declare function noSupply(): Step;
-/** Asks, then removes what `up` has installed from hosts that existed before the lab. */
+/** Asks for confirmation, then removes what `up` has installed from hosts that existed before the lab. */
 declare function uninstall(): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
@@ -2238,7 +2248,7 @@ declare namespace internal_d_exports {
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
   readonly out?: string | undefined;
-  /** File of an age key. Default: one that the first backup creates. */
+  /** File of an age key. Default: the key that the first backup creates. */
   readonly key?: string | undefined;
   /** Whether the NFS export and the nodes' volumes are included. Default true. */
   readonly volumes?: boolean;
@@ -2255,12 +2265,12 @@ declare const estimate: () => Step;
 declare function cost(): Step;
 /** Lists expired labs. Throws `labs-expired` if there are any. */
 declare function expired(): Step;
-/** Prints the address of the dashboard, and a new token of its viewer. */
+/** Prints the address of the dashboard, and a new token for its viewer ServiceAccount. */
 declare function dashboard(minutes?: string): Step;
 interface Show {
   /** Waits for Enter before each scene but the first. */
   readonly pause: boolean;
-  /** Name of the only system to show; all of them without it. */
+  /** Name of the only system to show; default: all systems. */
   readonly system?: string | undefined;
 }
 /** Refuses if there is nothing to show, and asks for confirmation. */
@@ -2304,13 +2314,13 @@ declare function forward(args?: readonly string[]): Step;
 /** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
 declare function kubectl(args: readonly string[]): Step;
 interface LogOptions {
-  /** Start of the pods' names. */
+  /** Pod name prefix. */
   readonly pod: string;
   /** Number of earlier lines to show for running containers. */
   readonly tail: number;
   readonly follow: boolean;
 }
-/** Prints the logs of a system's pods on stdout, each line after the name of its pod and container. */
+/** Prints the logs of a system's pods on stdout, prefixing each line with its pod and container. */
 declare function logs(name: string, options: LogOptions): Step;
 /** Deletes all pods of a system. Controllers recreate theirs; a bare pod needs its manifest applied again. */
 declare const deletePods: (name: string) => Step;
@@ -2324,17 +2334,17 @@ declare function status(playsOfUp?: PlaysOfUp): Step;
 /** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */
 declare const needLaterVersion: () => Step;
 /**
- * If a node has another version than the inventory pins: refuses what cannot work, asks, and makes a backup. A resumed
- * upgrade keeps the backup from its start.
+ * If a node's version differs from the pinned version: rejects an impossible upgrade, asks for confirmation, and makes
+ * a backup. A resumed upgrade keeps the backup from its start.
  */
 declare const prepareUpgrade: () => Step;
 /** Runs before any host joins, because a new host already has the new version. */
 declare const upgradeControlPlanes: () => Step;
 declare const upgradeNodes: () => Step;
 interface Choice {
-  /** Also checks that delete, stop and restart things. */
+  /** Also run the disruptive checks, which delete, stop or restart parts of the lab. */
   readonly disturb: boolean;
-  /** Name of the only system to check; all of them and the lab itself without it. */
+  /** Name of the only system to check. Default: all systems and the lab itself. */
   readonly system?: string | undefined;
   /** Ids of the only checks to run. */
   readonly ids?: readonly string[] | undefined;
@@ -2397,7 +2407,7 @@ declare function refuseUnknownGroups(playbook: string, steps: readonly Step[], {
 type Named = {
   readonly name: string;
 };
-/** Roles named by `--only`; undefined without it. Throws `unknown-role` for a role that no play uses. */
+/** Roles named by `--only`; undefined without that flag. Throws `unknown-role` for a role that no play uses. */
 declare const onlyRoles: (only: string | undefined, played: readonly Named[]) => readonly string[] | undefined;
 /** Refuses `--take-over` of a host that the lab does not have: the intended host would be left unchanged. */
 declare function refuseUnknownTakeOver(takeOver: readonly string[], {
@@ -2414,7 +2424,7 @@ declare namespace vocabulary_d_exports {
 declare const phases: Phases;
 /**
  * Steps that a playbook performs, in order. Its own roles are made with `defineRole` and `resources`; roles in
- * TypeScript are imported inside this function, where TypeScript can be loaded, which takes a second longer.
+ * TypeScript are imported inside this function, where the TypeScript loader is available. Loading them adds a second.
  */
 type Steps = (words: typeof vocabulary_d_exports, options: Options) => readonly Step[] | Promise<readonly Step[]>;
 /** What `playbook` accepts: its lists may be nested, and `condition && step` may be false. */

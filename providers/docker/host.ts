@@ -55,10 +55,10 @@ export function dockerHost(spec: HostSpec): Resource<HostState, undefined> {
     diff(current) {
       const before = current.is === 'present' ? current.state.state : null
       if (before === 'running') return []
-      const made = Object.entries({ image, memory, cpus }).flatMap(([attribute, after]) =>
+      const creationChanges = Object.entries({ image, memory, cpus }).flatMap(([attribute, after]) =>
         after === undefined ? [] : [{ attribute, before: null, after }],
       )
-      return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? made : [])]
+      return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? creationChanges : [])]
     },
     async apply(_, current) {
       const state = current.is === 'present' ? current.state.state : undefined
@@ -174,13 +174,14 @@ export function findHost(
   if (hasUnknownState(container)) return { is: 'unknown', why: describeUnknownState(container) }
   if (container.state !== 'running') return { is: 'stopped', address, why: `its container is ${container.state}` }
   const login = { user: loginUser, identityFiles: [layout.loginKey] }
-  const own = layout.host(host)
-  if (access.by === 'address') return { is: 'running', address, endpoint: labEndpoint(host, own, address, login) }
+  const hostLayout = layout.host(host)
+  if (access.by === 'address')
+    return { is: 'running', address, endpoint: labEndpoint(host, hostLayout, address, login) }
   if (access.by === 'jump')
-    return { is: 'running', address, endpoint: labEndpoint(host, own, address, { ...login, jump: access.jump }) }
+    return { is: 'running', address, endpoint: labEndpoint(host, hostLayout, address, { ...login, jump: access.jump }) }
   const port = container.ports.get(22)
   if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the Docker host' }
-  const endpoint = { ...labEndpoint(host, own, access.address, login), port }
+  const endpoint = { ...labEndpoint(host, hostLayout, access.address, login), port }
   return { is: 'running', address, endpoint, published: container.ports }
 }
 
@@ -212,10 +213,10 @@ async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
     ...(access.by === 'port' ? [22, ...spec.ports].map(port => `${bind}::${port}`) : []),
     ...spec.publish.map(ports => `${bind}:${ports}`),
   ]
-  const own = labelArguments(lab, layout, host)
-  await client.execute(['volume', 'create', ...own, name])
+  const labelOptions = labelArguments(lab, layout, host)
+  await client.execute(['volume', 'create', ...labelOptions, name])
   await client.execute([
-    ...['create', '--name', name, '--hostname', host, ...own],
+    ...['create', '--name', name, '--hostname', host, ...labelOptions],
     // With a terminal, `docker logs` shows how systemd boots.
     ...['--privileged', '--cgroupns', 'private', '--tty'],
     ...['--network', nameOfNetwork(lab), '--ip', addresses[host] ?? ''],

@@ -39,10 +39,10 @@ export async function chooseAccess(
   client: DockerClient,
   platform: string = process.platform,
 ): Promise<ContainerAccess> {
-  const place = await client.daemonAddress()
-  const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(place) ?? []
+  const daemonAddress = await client.daemonAddress()
+  const [, scheme = '', rest = ''] = /^([a-z]+):\/\/(.*)$/.exec(daemonAddress) ?? []
   if (scheme === 'ssh') {
-    const { hostname, port, username } = new URL(place)
+    const { hostname, port, username } = new URL(daemonAddress)
     const hop = { address: hostname, ...(port ? { port: Number(port) } : {}), ...(username ? { user: username } : {}) }
     const target = { host: 'a host of the lab', jump: [hop] }
     return { by: 'jump', jump: endpointOf(target, new SshConfig(), userInfo().username).jump }

@@ -102,13 +102,13 @@ export async function dockerProvider(
       const owned = (await client.containers()).filter(one => one.owner === owner)
       return hosts.flatMap(({ name, memory, cpus }) => {
         const container = owned.find(({ host }) => host === name)
-        const differs = container && [
+        const updateFlags = container && [
           ...(memory && container.memory !== sizeToBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
           ...(cpus && container.cpus !== cpus ? [`--cpus ${cpus}`] : []),
         ]
-        if (!container || !differs?.length || !lab.selected.includes(name)) return []
+        if (!container || !updateFlags?.length || !lab.selected.includes(name)) return []
         return [
-          `${name} keeps its limits. To change them: ${client.tool.name} update ${differs.join(' ')} ${container.name}`,
+          `${name} keeps its limits. To change them: ${client.tool.name} update ${updateFlags.join(' ')} ${container.name}`,
         ]
       })
     },
@@ -260,7 +260,7 @@ function findEngineBlocker({ tool: { name } }: DockerClient, engine: Engine): Fa
       'it is rootless, so containers can neither load kernel modules nor mount NFS',
       name === 'podman'
         ? 'Run andamio as root (sudo), or on macOS and Windows: podman machine stop && podman machine set --rootful && podman machine start'
-        : "Use the system-wide Docker daemon: docker context use default",
+        : 'Use the system-wide Docker daemon: docker context use default',
     )
   if (engine.cgroup !== '2')
     return failure(

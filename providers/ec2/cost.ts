@@ -60,9 +60,7 @@ export function describeCost({ desired, worstCase, hours }: CostForecast): strin
       ? `, up to ${formatCost(worstCase.hourly, hours)} if only other types are available`
       : ''
   const rest =
-    worstCase.unpriced.length === 0
-      ? ''
-      : `, plus ${worstCase.unpriced.join(' and ')}, whose price is unknown`
+    worstCase.unpriced.length === 0 ? '' : `, plus ${worstCase.unpriced.join(' and ')}, whose price is unknown`
   return `about ${formatCost(desired.hourly, hours)}${other}${rest} (prices of ${pricesDate}, without traffic)`
 }
 
@@ -71,9 +69,9 @@ export function describeExpiry({ hours, stopping }: CostForecast): string {
   if (hours === undefined) return 'until it is removed.'
   const end = 'then its hosts shut themselves down, each on its own timer.'
   if (stopping.hosts.length === 0) return end
-  const [only, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
+  const [stopVerb, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
   const kept = `${disks} ${formatMonthly(stopping.hourly)} until it is removed`
-  return `${end} ${stopping.hosts.join(' and ')} only ${only}: ${kept}.`
+  return `${end} ${stopping.hosts.join(' and ')} only ${stopVerb}: ${kept}.`
 }
 
 const formatMonthly = (hourly: number): string => `${Math.round(hourly * hoursOfMonth)} USD a month`
@@ -109,18 +107,17 @@ const overBudget = (cause: string, place: string): AndamioError =>
  */
 export async function describeNewSpending(lab: Ec2Lab, specs: readonly HostSpec[]): Promise<string | undefined> {
   const existing = filterOwned(lab, await lab.account.instances.get()).filter(isAlive)
-  const seen = (spec: HostSpec) => existing.find(({ host }) => host === spec.name)
-  const toMake = specs.filter(spec => !seen(spec))
+  const instanceOf = (spec: HostSpec) => existing.find(({ host }) => host === spec.name)
+  const toMake = specs.filter(spec => !instanceOf(spec))
   const toStart = specs.filter(spec => {
-    const one = seen(spec)
+    const one = instanceOf(spec)
     return one !== undefined && isStopped(one)
   })
   if (toMake.length + toStart.length === 0) return undefined
-  const started = toStart.map(spec => ({ ...spec, type: seen(spec)?.type ?? spec.type, otherTypes: [] }))
+  const started = toStart.map(spec => ({ ...spec, type: instanceOf(spec)?.type ?? spec.type, otherTypes: [] }))
   const { desired, worstCase } = forecastCost(lab.account.region, [...toMake, ...started])
   const upTo = worstCase.hourly > desired.hourly ? `, up to ${worstCase.hourly.toFixed(2)}` : ''
-  const unpriced =
-    worstCase.unpriced.length === 0 ? '' : `, plus ${worstCase.unpriced.join(' and ')} of unknown price`
+  const unpriced = worstCase.unpriced.length === 0 ? '' : `, plus ${worstCase.unpriced.join(' and ')} of unknown price`
   const what = [
     ...(toMake.length === 0 ? [] : [`make ${formatInstances(toMake)}`]),
     ...(toStart.length === 0 ? [] : [`start ${formatInstances(toStart)}`]),

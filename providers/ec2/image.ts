@@ -75,11 +75,11 @@ export const imageOf = (lab: Ec2Lab, id: string): Promise<Image> => lab.once(id,
 async function findNewest(lab: Ec2Lab): Promise<Image> {
   const { account } = lab
   const architecture = labArchitecture(lab)
-  const newest = `ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${architecture}-server-*`
+  const namePattern = `ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${architecture}-server-*`
   const spec = {
     Owners: [canonicalAccountId(account.region)],
     Filters: [
-      { Name: 'name', Values: [newest] },
+      { Name: 'name', Values: [namePattern] },
       { Name: 'architecture', Values: [ec2Architectures[architecture]] },
       { Name: 'state', Values: ['available'] },
     ],
@@ -89,7 +89,7 @@ async function findNewest(lab: Ec2Lab): Promise<Image> {
   if (latest) return latest
   throw imageError(
     account.region,
-    `Canonical has no image called ${newest}`,
+    `Canonical has no image called ${namePattern}`,
     'Set `image` under `ec2` in the inventory to your own AMI. ' +
       'If the account has a list of allowed images (Allowed AMIs), images from other accounts are hidden.',
   )

@@ -43,14 +43,14 @@ export function instance(lab: Ec2Lab, spec: HostSpec): Resource<string, undefine
     probe: onOperator(() => probeInstance(lab, spec.name, ({ id }) => present(id))),
     diff(current) {
       if (current.is === 'present') return []
-      const place = lab.network.subnet
+      const subnet = lab.network.subnet
       const zones = lab.zonesByHost.get(spec.name)?.slice(0, 1) ?? spec.zones
       const after = spec.expiry && { late: `in ${spec.expiry.hours} hours` }
       return [
         { attribute: 'instance', before: null, after: dropIneligibleTypes(lab, spec).type },
         { attribute: 'disk', before: null, after: `${spec.disk} GiB` },
         ...(zones.length === 0 ? [] : [{ attribute: 'zone', before: null, after: zones.join(' or ') }]),
-        ...(place === undefined ? [] : [{ attribute: 'subnet', before: null, after: place }]),
+        ...(subnet === undefined ? [] : [{ attribute: 'subnet', before: null, after: subnet }]),
         ...(after ? [{ attribute: 'expires', before: null, after }] : []),
       ]
     },
@@ -150,44 +150,48 @@ export async function inventoryDifferences(
   up: string,
 ): Promise<readonly string[]> {
   const existing = filterOwned(lab, await lab.account.instances.get()).filter(isAlive)
-  const where = `--region ${lab.account.region}`
+  const regionFlag = `--region ${lab.account.region}`
   return specs.flatMap(spec => {
     const seen = existing.find(({ host }) => host === spec.name)
     return seen
       ? [
-          ...describeTypeDrift(spec, seen, where, up),
-          ...describeDiskDrift(spec, seen, where),
-          ...describeZoneDrift(spec, seen, where, up),
+          ...describeTypeDrift(spec, seen, regionFlag, up),
+          ...describeDiskDrift(spec, seen, regionFlag),
+          ...describeZoneDrift(spec, seen, regionFlag, up),
         ]
       : []
   })
 }
 
-function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: InstanceInfo, where: string, up: string) {
+function describeTypeDrift({ name, type, otherTypes }: HostSpec, seen: InstanceInfo, regionFlag: string, up: string) {
   if ([type, ...otherTypes].includes(seen.type)) return []
   return [
     `${name} stays ${seen.type}; the inventory says ${type}. To change it, with its disk kept: ` +
-      `aws ec2 stop-instances ${where} --instance-ids ${seen.id} - and when it has stopped: ` +
-      `aws ec2 modify-instance-attribute ${where} --instance-id ${seen.id} --instance-type Value=${type} && ${up}`,
+      `aws ec2 stop-instances ${regionFlag} --instance-ids ${seen.id} - and when it has stopped: ` +
+      `aws ec2 modify-instance-attribute ${regionFlag} --instance-id ${seen.id} --instance-type Value=${type} && ${up}`,
   ]
 }
 
 /** Compares with the tag set at launch. Hosts from earlier releases have none. */
-function describeDiskDrift({ name, disk }: HostSpec, { id, disk: createdSize, volume }: InstanceInfo, where: string) {
+function describeDiskDrift(
+  { name, disk }: HostSpec,
+  { id, disk: createdSize, volume }: InstanceInfo,
+  regionFlag: string,
+) {
   if (createdSize === undefined || createdSize === disk) return []
   const summary = `${name} keeps its original ${createdSize} GiB disk; the inventory says ${disk}.`
   if (disk < createdSize) return [`${summary} Disks cannot shrink: correct the inventory, or recreate the host.`]
   return [
-    `${summary} To enlarge it: aws ec2 modify-volume ${where} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +
-      `aws ec2 create-tags ${where} --resources ${id} --tags Key=${diskTag},Value=${disk} - and on the host, as root: ` +
+    `${summary} To enlarge it: aws ec2 modify-volume ${regionFlag} --volume-id ${volume ?? `VOLUME_OF_${id}`} --size ${disk} && ` +
+      `aws ec2 create-tags ${regionFlag} --resources ${id} --tags Key=${diskTag},Value=${disk} - and on the host, as root: ` +
       'growpart and resize2fs, or a reboot.',
   ]
 }
 
-function describeZoneDrift({ name, zones }: HostSpec, { id, zone }: InstanceInfo, where: string, up: string) {
+function describeZoneDrift({ name, zones }: HostSpec, { id, zone }: InstanceInfo, regionFlag: string, up: string) {
   if (zone === undefined || zones.length === 0 || zones.includes(zone)) return []
   return [
     `${name} stays in ${zone}; the inventory says ${zones.join(', ')}. Hosts cannot move: to recreate it there, ` +
-      `with all data on it lost: aws ec2 terminate-instances ${where} --instance-ids ${id} && ${up}`,
+      `with all data on it lost: aws ec2 terminate-instances ${regionFlag} --instance-ids ${id} && ${up}`,
   ]
 }

@@ -53,8 +53,8 @@ export const isFirstSubnet = ({ isSecondary }: NetworkPartInfo): boolean => !isS
 
 /** Id of the lab's subnet in a zone; without a zone, of its first subnet. */
 export async function ownSubnet(lab: Ec2Lab, zone: string | undefined): Promise<string> {
-  const is = (seen: NetworkPartInfo) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
-  const subnet = requireOwned(lab, await lab.account.network.subnets.get()).find(is)
+  const isWanted = (seen: NetworkPartInfo) => (zone === undefined ? isFirstSubnet(seen) : seen.zone === zone)
+  const subnet = requireOwned(lab, await lab.account.network.subnets.get()).find(isWanted)
   if (subnet) return subnet.id
   throw new Error(`the subnet of lab ${lab.name}${zone ? ` in ${zone}` : ''} does not exist yet`)
 }

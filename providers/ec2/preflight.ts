@@ -139,15 +139,15 @@ const findDeniedKind = ({ serviceMessage }: ServiceError): string =>
 function refuseSmallDisks(region: string, specs: readonly HostSpec[], image: Image): void {
   const { ImageId, RootDeviceName, BlockDeviceMappings = [] } = image
   const root = BlockDeviceMappings.find(({ DeviceName }) => DeviceName === RootDeviceName)
-  const least = root?.Ebs?.VolumeSize ?? 0
-  const small = specs.find(({ disk }) => disk < least)
+  const minGib = root?.Ebs?.VolumeSize ?? 0
+  const small = specs.find(({ disk }) => disk < minGib)
   if (small === undefined) return
   throw new AndamioError({
     code: 'ec2-refused',
     message: `The disk of ${small.name} is smaller than its image`,
     place: `EC2 in ${region}, ${ImageId}`,
-    cause: `the disk has ${small.disk} GiB, the image ${least}`,
-    next: `Set \`disk: ${least}G\` or more for each host in the inventory, or use another \`image\`.`,
+    cause: `the disk has ${small.disk} GiB, the image ${minGib}`,
+    next: `Set \`disk: ${minGib}G\` or more for each host in the inventory, or use another \`image\`.`,
   })
 }
 

@@ -147,7 +147,7 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
   let addedZones: readonly string[] = []
   let explained = false
   let announced = false
-  const known = createProbePredictor({
+  const predictor = createProbePredictor({
     record,
     image: currentImage,
     fresh: lab.createdHosts,
@@ -264,9 +264,9 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
     findLeftovers: () => listLeftovers(lab),
     billableLeftovers: () => billableLeftovers(lab, specs, commandFor(context.lab, 'down')),
     bill: () => readBill(account),
-    ...known,
+    ...predictor,
     pristine(host, kind, id) {
-      const result = known.pristine(host, kind, id)
+      const result = predictor.pristine(host, kind, id)
       if (result === undefined && !explained) context.emit({ type: 'notice', level: 'info', text: unknownImageNotice })
       explained ||= result === undefined
       return result

@@ -146,10 +146,12 @@ const diffSecuritySettings = ({ groups }: HostSpec, current: RunningState): read
 
 async function correctSecuritySettings(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
   const { account } = lab
-  const [instances, known] = await Promise.all([account.instances.get(), account.groups.get()])
+  const [instances, securityGroups] = await Promise.all([account.instances.get(), account.groups.get()])
   const seen = instances.find(one => one.id === id)
   if (!seen) return
-  const Groups = spec.groups.flatMap(group => requireOwned(lab, known).find(one => one.group === group)?.id ?? [])
+  const Groups = spec.groups.flatMap(
+    group => requireOwned(lab, securityGroups).find(one => one.group === group)?.id ?? [],
+  )
   const sameGroups = [...Groups].sort().join() === [...seen.groups].sort().join()
   const safe = seen.metadata.tokens === 'required' && seen.metadata.hops === 1
   if (!sameGroups)

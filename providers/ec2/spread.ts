@@ -28,24 +28,24 @@ async function planGroup(lab: Ec2Lab, group: string, missing: readonly HostSpec[
   const { usable, ready } = await listZones(lab, offers)
   if (usable.length === 0) return `${notSpread}: no zone is known. List them in \`zones\` under \`ec2\`.`
 
-  const taken = await findOccupiedZones(lab, members)
-  const countIn = (zone: string): number => [...taken.values()].filter(one => one === zone).length
+  const zoneByHost = await findOccupiedZones(lab, members)
+  const countIn = (zone: string): number => [...zoneByHost.values()].filter(one => one === zone).length
   const rankZones = (spec: HostSpec): readonly string[] =>
     filterByOffers(usable, spec, offers).toSorted(
       (one, other) => countIn(one) - countIn(other) || Number(ready.includes(other)) - Number(ready.includes(one)),
     )
   for (const spec of missing) {
     const [zone] = rankZones(spec)
-    if (zone !== undefined && !taken.has(spec.name)) taken.set(spec.name, zone)
+    if (zone !== undefined && !zoneByHost.has(spec.name)) zoneByHost.set(spec.name, zone)
   }
   for (const spec of missing) {
-    const zone = taken.get(spec.name)
+    const zone = zoneByHost.get(spec.name)
     // No subnet is made for a zone that is only a fallback.
     const others = rankZones(spec).filter(other => other !== zone && (ready.includes(other) || countIn(other) > 0))
     if (zone !== undefined) lab.zonesByHost.set(spec.name, [zone, ...others])
   }
 
-  const crowded = [...taken.values()].find(zone => countIn(zone) > members.length / 2)
+  const crowded = [...zoneByHost.values()].find(zone => countIn(zone) > members.length / 2)
   return crowded && `${countIn(crowded)} of the ${members.length} hosts of ${group} will be in one zone, ${crowded}.`
 }
 

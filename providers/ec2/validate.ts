@@ -146,19 +146,19 @@ function validateHost({ name, size }: InventoryHost, firstType: string, refuse: 
   const { type, otherTypes, disk: desired } = size as HostFieldsOf<'ec2'>
   const others = Array.isArray(otherTypes) ? otherTypes : []
   const named = [['type', type], ...others.map(other => ['otherTypes', other])] as const
-  for (const [field = '', one] of named) {
-    if (typeof one !== 'string') continue
-    if (!typeFormat.test(one))
+  for (const [field = '', instanceType] of named) {
+    if (typeof instanceType !== 'string') continue
+    if (!typeFormat.test(instanceType))
       refuse(
         name,
-        `expected an instance type such as t3.medium, got "${one}"`,
+        `expected an instance type such as t3.medium, got "${instanceType}"`,
         'AWS lists them: aws ec2 describe-instance-types',
         field,
       )
-    else if (architectureOf(one) !== architectureOf(firstType))
+    else if (architectureOf(instanceType) !== architectureOf(firstType))
       refuse(
         name,
-        `${one} is ${architectureOf(one)}, and ${firstType} of the first host is ${architectureOf(firstType)}`,
+        `${instanceType} is ${architectureOf(instanceType)}, and ${firstType} of the first host is ${architectureOf(firstType)}`,
         'all hosts need one CPU architecture: t3 and m6i are amd64, t4g is arm64',
         field,
       )

@@ -164,10 +164,7 @@ export async function refuseNetworkChange(lab: Ec2Lab): Promise<void> {
   const desired = network.own === undefined ? [await lab.vpc()] : vpcs.map(({ id }) => id)
   const existing = groups.find(({ vpc = '' }) => !desired.includes(vpc))?.vpc
   if (existing === undefined) return
-  throw mismatch(
-    lab,
-    `The lab is in the VPC ${existing}, and the inventory wants ${desired[0] ?? 'a VPC of its own'}`,
-  )
+  throw mismatch(lab, `The lab is in the VPC ${existing}, and the inventory wants ${desired[0] ?? 'a VPC of its own'}`)
 }
 
 const mismatch = ({ account }: Ec2Lab, message: string): AndamioError =>

@@ -98,13 +98,13 @@ it('reports which changes a running host gets at its next start, and which it ne
 
 it.runIf(needs('mkfs.ext4'))('reports that a host keeps the release on its disk', async () => {
   expect(await differs('2G', 1, undefined, 'trixie')).toEqual([
-    "w runs Debian 12; the inventory sets 13. To recreate the host, without its data: down, up",
+    'w runs Debian 12; the inventory sets 13. To recreate the host, without its data: down, up',
   ])
   await truncate(layout.disk, 0)
   await truncate(layout.disk, 16 * 2 ** 20)
   await promisify(execFile)('mkfs.ext4', ['-q', '-L', 'trixie', layout.disk])
   expect(await differs('2G', 1, undefined, 'trixie')).toEqual([])
-  expect(await differs('2G', 1)).toEqual([expect.stringContaining("w runs Debian 13; the inventory sets 12.")])
+  expect(await differs('2G', 1)).toEqual([expect.stringContaining('w runs Debian 13; the inventory sets 12.')])
 })
 
 it('reports nothing for a stopped host, which will start with the new size', async () => {

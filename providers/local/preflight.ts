@@ -192,9 +192,9 @@ async function describeRuntimeDrift(
   const [actualMemory, actualCpus] = [given('mem'), given('ncpus')]
   if (actualMemory === undefined || actualCpus === undefined) return []
   if (sizeToBytes(actualMemory) === sizeToBytes(memory) && Number(actualCpus) === cpus) return []
-  const has = `memory: ${actualMemory}, cpus: ${actualCpus}`
+  const actualSize = `memory: ${actualMemory}, cpus: ${actualCpus}`
   return [
-    `${name} was started with ${has}; the inventory's memory: ${memory}, cpus: ${cpus} apply from its next start. ` +
+    `${name} was started with ${actualSize}; the inventory's memory: ${memory}, cpus: ${cpus} apply from its next start. ` +
       `To apply them now: ${restart}`,
   ]
 }
@@ -203,17 +203,19 @@ async function describeDiskDrift(spec: SizeSpec, layout: HostLayout): Promise<re
   const { name, disk, release, restart, recreate } = spec
   const stats = await stat(layout.disk).catch(() => undefined)
   if (stats === undefined) return []
-  const has = await releaseOf(layout.disk)
+  const actualRelease = await releaseOf(layout.disk)
   const [size, growth] = [formatGiB(stats.size), disk === undefined ? 0 : sizeToBytes(disk) - stats.size]
-  const fixed = [
+  const needingRecreation = [
     ...(growth < 0 ? [`has a disk of ${size}, which cannot shrink; the inventory sets ${disk}`] : []),
-    ...(has === release ? [] : [`runs Debian ${debianReleases[has]}; the inventory sets ${debianReleases[release]}`]),
+    ...(actualRelease === release
+      ? []
+      : [`runs Debian ${debianReleases[actualRelease]}; the inventory sets ${debianReleases[release]}`]),
   ]
   return [
     ...(growth > 0 && (await isHostRunning(layout))
       ? [`${name} has a disk of ${size}, which grows to ${disk} at its next start and keeps its files: ${restart}`]
       : []),
-    ...fixed.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`),
+    ...needingRecreation.map(what => `${name} ${what}. To recreate the host, without its data: ${recreate}`),
   ]
 }
 

@@ -47,8 +47,8 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
     diff(current) {
       const before = current.is === 'present' ? current.state.state : null
       if (before === 'running') return []
-      const made = { release, cpus, memory, disk }
-      const sizes = Object.entries(made).map(([attribute, after]) => ({ attribute, before: null, after }))
+      const launchOptions = { release, cpus, memory, disk }
+      const sizes = Object.entries(launchOptions).map(([attribute, after]) => ({ attribute, before: null, after }))
       return [{ attribute: 'state', before, after: 'running' }, ...(before === null ? sizes : [])]
     },
     async apply(_, current) {

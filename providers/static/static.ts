@@ -129,8 +129,7 @@ export function validateStaticAddresses(lab: LabHosts, refuse: ReportInventoryPr
     const { name, size } = host
     const { address, port, jump } = loginOf(host, lab, config)
     if (size.address === undefined && address === name) {
-      const next =
-        'give its address, or a DNS name; or set HostName for this host in ~/.ssh/config'
+      const next = 'give its address, or a DNS name; or set HostName for this host in ~/.ssh/config'
       refuse(name, 'has no address', next)
     }
     const key = JSON.stringify([address, port, jump.map(hop => [hop.address, hop.port])])

@@ -49,10 +49,10 @@ export class VagrantClient {
   async logins(names: readonly string[]): Promise<ReadonlyMap<string, Login | Error>> {
     const unknown = names.filter(name => !this.#logins.has(name))
     if (unknown.length > 0) {
-      const together = await this.#fetchLogins(unknown)
-      const alone = together instanceof Error && unknown.length > 1 ? unknown : []
-      for (const name of unknown) this.#logins.set(name, pickLogin(name, together))
-      for (const name of alone) this.#logins.set(name, pickLogin(name, await this.#fetchLogins([name])))
+      const batchResult = await this.#fetchLogins(unknown)
+      const namesToRetry = batchResult instanceof Error && unknown.length > 1 ? unknown : []
+      for (const name of unknown) this.#logins.set(name, pickLogin(name, batchResult))
+      for (const name of namesToRetry) this.#logins.set(name, pickLogin(name, await this.#fetchLogins([name])))
     }
     return this.#logins
   }
@@ -156,9 +156,7 @@ export class VagrantClient {
 }
 
 const pickLogin = (name: string, logins: ReadonlyMap<string, Login> | Error): Login | Error =>
-  logins instanceof Error
-    ? logins
-    : (logins.get(name) ?? new Error('vagrant ssh-config has no entry for this machine'))
+  logins instanceof Error ? logins : (logins.get(name) ?? new Error('vagrant ssh-config has no entry for this machine'))
 
 /** One line of `vagrant --machine-readable`: `timestamp,target,type,data...`. */
 interface Line {

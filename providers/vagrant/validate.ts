@@ -39,12 +39,7 @@ export function validateVagrantInventory(
     const other = owner.get(machine.toLowerCase())
     owner.set(machine.toLowerCase(), name)
     if (other !== undefined)
-      refuse(
-        name,
-        `is also the machine of ${other}, ignoring case`,
-        'give each host its own machine',
-        'machine',
-      )
+      refuse(name, `is also the machine of ${other}, ignoring case`, 'give each host its own machine', 'machine')
     if (folder === undefined) {
       if (memory === undefined || cpus === undefined)
         refuse(
@@ -58,8 +53,7 @@ export function validateVagrantInventory(
       continue
     }
     for (const [field, value] of Object.entries({ memory, cpus, address }))
-      if (value !== undefined)
-        refuse(name, 'your own Vagrantfile sets this', 'remove this field or `folder`', field)
+      if (value !== undefined) refuse(name, 'your own Vagrantfile sets this', 'remove this field or `folder`', field)
   }
 }
 

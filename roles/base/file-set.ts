@@ -6,7 +6,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 
 const settingsFolder = '/etc/andamio'
-const original = '.andamio.orig'
+const backupSuffix = '.andamio.orig'
 
 /** Hashes by path; null for a listed file that is missing. */
 type Hashes = Readonly<Record<string, string | null>>
@@ -58,7 +58,7 @@ while read -r path; do if [ -f "$path" ]; then sha256sum -- "$path" || exit; els
       await on.run(
         sh`umask 022; mkdir -p ${[list, ...paths].map(dirname)}
 for path in ${paths.filter(path => !(path in found))}; do
-  if [ -e "$path" ]; then cp -a "$path" "$path"${original}; else rm -f "$path"${original}; fi
+  if [ -e "$path" ]; then cp -a "$path" "$path"${backupSuffix}; else rm -f "$path"${backupSuffix}; fi
 done`,
         { what },
       )
@@ -67,7 +67,7 @@ done`,
       await on.run(
         sh`for path in ${removed}; do
   rm -f "$path"
-  if [ -e "$path"${original} ]; then cp -a "$path"${original} "$path"; fi
+  if [ -e "$path"${backupSuffix} ]; then cp -a "$path"${backupSuffix} "$path"; fi
 done
 ${raw(reload)}`,
         { what, timeoutSeconds: 300 },
@@ -75,7 +75,7 @@ ${raw(reload)}`,
       if (files.length > 0) await putFile(on, listOf(paths))
       else await on.run(sh`rm ${list}; rmdir --ignore-fail-on-non-empty ${settingsFolder}`, { what })
       // Last, so that an interrupted removal can be repeated.
-      if (removed.length > 0) await on.run(sh`rm -f ${removed.map(path => path + original)}`, { what })
+      if (removed.length > 0) await on.run(sh`rm -f ${removed.map(path => path + backupSuffix)}`, { what })
     },
   }
 }

@@ -11,7 +11,7 @@ export const resolverFact = defineFact<string | null>("this machine's resolver")
 const path = '/etc/resolv.conf'
 const seedTime = seedDate.getTime() / 1000
 /** containerd's per-pod copies of resolv.conf. Pods with the host's name servers, such as CoreDNS, read these. */
-const copies = '/var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes'
+const sandboxesFolder = '/var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes'
 
 /** The outdated content; null if the file is current, or has been edited and so belongs to the user. */
 type Outdated = string | null
@@ -48,7 +48,7 @@ export function resolver(content: string): Resource<Outdated> {
     async apply(on) {
       // The host's file comes last, so that an interrupted run repeats every step. USR1 makes CoreDNS reload.
       const script = sh`old=$(grep ^nameserver ${path})
-for copy in ${copies}/*/resolv.conf; do
+for copy in ${sandboxesFolder}/*/resolv.conf; do
   if [ "$(grep -s ^nameserver "$copy")" = "$old" ]; then printf %s ${content} >"$copy"; fi
 done
 for pid in $(pidof coredns); do kill -USR1 "$pid" || :; done

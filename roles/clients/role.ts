@@ -74,10 +74,10 @@ export function clientAccess({ lab }: RoleView, system: string, { certificate: [
   const credentials = lab.fact(fact)
   const nodes = lab.fact(nodesFact)
   const content = new Late(`${fact}, ${nodesFact}`, () => {
-    const [own, addresses] = [credentials.value, nodes.value]
-    if (own?.clientToken === undefined || addresses === undefined) return undefined
-    const token = own.clientToken.reveal()
-    const access = { lab: lab.name, name, nodes: addresses, ca: own.ca, token, plainText: false }
+    const [systemCredentials, addresses] = [credentials.value, nodes.value]
+    if (systemCredentials?.clientToken === undefined || addresses === undefined) return undefined
+    const token = systemCredentials.clientToken.reveal()
+    const access = { lab: lab.name, name, nodes: addresses, ca: systemCredentials.ca, token, plainText: false }
     return new Secret(`${JSON.stringify(access, undefined, 2)}\n`)
   })
   return operatorFile(clientFile(labKey(lab), system), content)

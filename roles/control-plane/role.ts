@@ -46,8 +46,8 @@ function listResources(given: Vars, view: RoleView): ResourceList {
     ...(survey.etcd ? [] : [...(interim ? [interim] : []), etcd].map(etcdImage)),
     corednsImage(coredns),
   ])
-  const first = [pulled, kubeletResources(view)]
-  if (!initialMembersOf(survey).includes(host)) return first
+  const prerequisites = [pulled, kubeletResources(view)]
+  if (!initialMembersOf(survey).includes(host)) return prerequisites
 
   const isMember = members.includes(host)
   const settings = settingsOf(given, view)
@@ -61,15 +61,15 @@ function listResources(given: Vars, view: RoleView): ResourceList {
   })
   const pods = managesSettings ? [staticPods({ settings, is: isMember ? 'member' : 'first', holders })] : []
   const isLead = managesSettings && host === initialMembersOf(survey)[0]
-  const later = [
+  const afterInit = [
     nodeReported(host),
     labelsAndTaintsOf(view, init),
     ...(isLead ? [clusterSettings(settingsOf(given, view, oldestControlPlaneVersion(view)), view.varsOf(addons))] : []),
   ]
   const writable = host === members[0] && !survey.etcd ? [etcdWritable(members)] : []
   // The API of a member may be down until its static pods are repaired.
-  if (isMember) return [first, pods, writable, { ...init, alters: later }, later]
-  return [first, { ...init, alters: [...pods, ...later] }, pods, later]
+  if (isMember) return [prerequisites, pods, writable, { ...init, alters: afterInit }, afterInit]
+  return [prerequisites, { ...init, alters: [...pods, ...afterInit] }, pods, afterInit]
 }
 
 /** Treats the resources as absent after kubeadm reset, because their earlier probe results are stale. */
@@ -91,15 +91,15 @@ export const controlPlaneJoin = defineRole({
   summary: 'Joins further control planes to the cluster, one at a time.',
   vars: {},
   resources: (_, view) => {
-    const through = initialMembersOf(surveyOf(view))
-    if (through.includes(view.host)) return []
+    const initialMembers = initialMembersOf(surveyOf(view))
+    if (initialMembers.includes(view.host)) return []
     const settings = settingsOf(view.varsOf(controlPlane), view)
     const { kubernetes, encryption } = nodePaths()
     const join = joinControlPlane({
       ...joinOptionsOf(view),
-      memberHosts: through,
+      memberHosts: initialMembers,
       settings,
-      holder: surveyOf(view).holders[`${kubernetes}/pki/ca.key`] ?? through[0] ?? '',
+      holder: surveyOf(view).holders[`${kubernetes}/pki/ca.key`] ?? initialMembers[0] ?? '',
       sharedFiles: [
         ...sharedFiles.filter(path => settings.encryption || path !== encryption),
         ...(settings.etcdServers ? filesOf(etcdClient).map(file => `${kubernetes}/${file}`) : []),

@@ -49,15 +49,15 @@ export function settingsOf(
   view: RoleView,
   version = installedVersion(view, view.host, 'kubeadm'),
 ): DesiredSettings {
-  const several = isHighlyAvailable(view.lab)
+  const hasSeveralControlPlanes = isHighlyAvailable(view.lab)
   const key = encryptionKeyOf(given, view)
   return {
     ...nodeSettingsOf(view, version),
     etcdVersion: interimEtcdVersion(view, version),
     // kubeadm adds the host's name anyway, and several hosts must agree on the list.
-    certSANs: [...(several ? [] : [view.host]), 'localhost', '127.0.0.1', ...given.certSANs],
+    certSANs: [...(hasSeveralControlPlanes ? [] : [view.host]), 'localhost', '127.0.0.1', ...given.certSANs],
     ignorePreflightErrors: given.ignorePreflightErrors,
-    isHighlyAvailable: several,
+    isHighlyAvailable: hasSeveralControlPlanes,
     etcdServers:
       surveyOf(view).etcd && Late.all('addresses of etcd', view.lab.hostsOf(etcdGroup).map(view.lab.addressOf)),
     flags: {

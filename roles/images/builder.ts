@@ -106,10 +106,10 @@ async function writerOn(run: Run, host: string): Promise<HostWriter> {
 }
 
 async function destinationOf(run: Run, image: ImageContext, registry: ExternalRegistry): Promise<Destination> {
-  const place = selectImageRegistry(registry)
-  const { hint } = place
+  const imageRegistry = selectImageRegistry(registry)
+  const { hint } = imageRegistry
   if (registry.registry !== '')
-    return { reference: imageReference(image, place), hint, ...readRegistryCredentials(registry) }
+    return { reference: imageReference(image, imageRegistry), hint, ...readRegistryCredentials(registry) }
   const [host = ''] = run.lab.groups.get(labRegistry.group) ?? []
   const access = await registryAccess(run.stateFolder)
   if (!access) throw new Error("the lab's registry has no certificate yet")

@@ -34,11 +34,11 @@ export const images = defineRole({
     caFile: '',
   },
   resources: (vars, view) => {
-    const place = selectImageRegistry(vars)
+    const imageRegistry = selectImageRegistry(vars)
     const environment = view.lab.fact(buildEnvironmentFact)
     const buildInLab = view.lab.fact(builderFact)
     return allImages(view).map((context): ReturnType<typeof image> => {
-      const resource = image(context, place, environment, () => buildInLab.value?.(context, vars, view.host))
+      const resource = image(context, imageRegistry, environment, () => buildInLab.value?.(context, vars, view.host))
       return {
         ...resource,
         async apply(on, ...rest) {

@@ -90,12 +90,12 @@ function readCatalog(
   const requiredBy = (name: string): readonly string[] =>
     (byName.get(name)?.requires ?? []).flatMap(required => [required, ...requiredBy(required)])
 
-  const ofVariable = folders.map((name): Bundle => {
+  const folderBundles = folders.map((name): Bundle => {
     // `probe` is both an entry of `folders` and a system.
     const system = byName.get(name)?.name
     return { ...readFolder(name, { ...data, image: imagesOf(system).image }), system }
   })
-  const ofSystems = systems.flatMap(({ system, use: { manifests = [], documents, namespace } }) => {
+  const systemBundles = systems.flatMap(({ system, use: { manifests = [], documents, namespace } }) => {
     const { name } = system
     const { image, replace } = imagesOf(name)
     const bundles = manifests.map(folder =>
@@ -112,7 +112,7 @@ function readCatalog(
   const portsOfApps = systems.flatMap(({ use }) => use.documents ?? []).flatMap(({ object }) => nodePortsOf(object))
   return new Catalog(
     view.lab.name,
-    reassignProbeNodePorts([...ofVariable, ...ofSystems], portsOfApps),
+    reassignProbeNodePorts([...folderBundles, ...systemBundles], portsOfApps),
     view.asked.inventory,
   )
 }
@@ -167,10 +167,10 @@ export const storagePathOf = (view: RoleView, storage: string): string =>
 /** Values of a system for its templates. Credentials are base64, as in a Secret's `data`. */
 function dataOf({ name }: AnySystem, { data = {}, credentials }: Use, { lab }: RoleView): TemplateData {
   if (!credentials) return data
-  const made = lab.fact(credentialsFact(name))
+  const issuedCredentials = lab.fact(credentialsFact(name))
   const encoded = (text: string): string => Buffer.from(text).toString('base64')
   const part = (key: keyof Credentials) =>
-    made.map(all => {
+    issuedCredentials.map(all => {
       const value = all[key] ?? ''
       return typeof value === 'string' ? encoded(value) : new Secret(encoded(value.reveal()))
     })

@@ -63,7 +63,7 @@ export const controlPlanesUpgrade = defineRole({
 })
 
 /** The only worker is not drained, because no other node could run its pods. */
-export const isDrained = ({ lab }: Pick<RoleView, 'lab'>, host: string): boolean =>
+export const shouldDrain = ({ lab }: Pick<RoleView, 'lab'>, host: string): boolean =>
   lab.hostsOf('workers').some(other => other !== host)
 
 export const nodesUpgrade = defineRole({
@@ -76,7 +76,7 @@ export const nodesUpgrade = defineRole({
       .filter(host => view.lab.hostsOf('cluster').includes(host))
       .flatMap(host =>
         kubeletResources(viewOf(view, host), version).map(settings =>
-          nodeUpgrade({ host, version, settings }, isDrained(view, host)),
+          nodeUpgrade({ host, version, settings }, shouldDrain(view, host)),
         ),
       )
   },

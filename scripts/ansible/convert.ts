@@ -50,8 +50,8 @@ interface ConvertOptions {
 }
 
 export function convert(inventory: AnsibleInventory, { renamed, settings, folder }: ConvertOptions): Converted {
-  const own = [...inventory.groups.values()].filter(({ name }) => name !== 'all' && name !== 'ungrouped')
-  const groupOf = groupNames(own, renamed)
+  const userGroups = [...inventory.groups.values()].filter(({ name }) => name !== 'all' && name !== 'ungrouped')
+  const groupOf = groupNames(userGroups, renamed)
   const nameOf = hostNames([...inventory.hosts.values()], new Set(groupOf.values()))
   const omittedHosts: string[] = []
   const sshConfigs = new Set<string | undefined>()
@@ -68,7 +68,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     sshConfigs.add(read.sshConfig)
     for (const name of read.used) used.add(name)
     const imported = importVars([host.vars, host.folderVars], new Set(read.used))
-    const groups = own.filter(group => group.hosts.has(host.name)).map(({ name }) => groupOf.get(name) ?? name)
+    const groups = userGroups.filter(group => group.hosts.has(host.name)).map(({ name }) => groupOf.get(name) ?? name)
     return [
       {
         name: nameOf.get(host.name) ?? host.name,
@@ -93,7 +93,7 @@ export function convert(inventory: AnsibleInventory, { renamed, settings, folder
     ...(sshConfigs.size === 1 && sshConfig !== undefined ? { sshConfig } : {}),
     vars: globalVars.vars,
     hosts: hosts.map(host => ({ ...host, notes: host.notes.filter(note => !shared.has(note)) })),
-    groups: own.map(group => {
+    groups: userGroups.map(group => {
       const imported = importGroupVars(group)
       return {
         name: groupOf.get(group.name) ?? group.name,

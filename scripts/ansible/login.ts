@@ -87,19 +87,19 @@ export function loginFrom(vars: AnsibleVars, context: HostContext): ParsedLogin 
   if (destination.port !== undefined) login.port ??= destination.port
 
   const internal = first('internal')?.value
-  const isUsed = internal !== undefined && isIPv4(internal)
+  const hasInternalAddress = internal !== undefined && isIPv4(internal)
   const { user: loginUser, ...rest } = login
   for (const [name, { value }] of vars) if (isConnectionVariable(name)) noteUnconverted(name, value, notes)
   return {
     login: {
       address,
-      ...(isUsed && internal !== address ? { internal } : {}),
+      ...(hasInternalAddress && internal !== address ? { internal } : {}),
       ...(loginUser === undefined ? {} : { user: loginUser }),
       ...rest,
     },
     ...(read.sshConfig === undefined ? {} : { sshConfig: read.sshConfig }),
     notes: [...new Set(notes)],
-    used: isUsed ? variableNames.internal : [],
+    used: hasInternalAddress ? variableNames.internal : [],
     ...(ssh.test(connection) ? {} : { unsupportedReason: describeUnsupported(connection) }),
   }
 }

@@ -18,17 +18,17 @@ export function readYaml(text: string, file: string, into: AnsibleInventory): vo
   const groups = yaml.entries(yaml.root, 'groups, each as `name: { hosts: ... }`')
   const plugin = groups.find(({ name }) => name === 'plugin')
   if (plugin) {
-    const named = isScalar(plugin.value) ? ` ${String(plugin.value.value)}` : ''
+    const pluginName = isScalar(plugin.value) ? ` ${String(plugin.value.value)}` : ''
     throw ansibleError(
       plugin.place,
-      `this configures Ansible's plugin${named} and lists no hosts itself`,
+      `this configures Ansible's plugin${pluginName} and lists no hosts itself`,
       `Have Ansible read it: ansible-inventory -i ${file} --list --yaml --export --output hosts.yaml   Then import hosts.yaml.`,
     )
   }
   if (groups.length === 0 || isScalar(yaml.root)) throw ansibleError(`${file}:1:1`, 'the file has no groups')
-  const listed = groups.some(({ name }) => name === '_meta')
+  const isListOutput = groups.some(({ name }) => name === '_meta')
   for (const group of groups) {
-    if (listed) readListed(yaml, group, into)
+    if (isListOutput) readListed(yaml, group, into)
     else readGroup(yaml, group, into)
   }
 }

@@ -58,7 +58,7 @@ export async function withRepository<T>(
     metadata,
     spec: { url: urlOf(name), ref: { branch: 'main' }, interval },
   }
-  const applied = {
+  const kustomization = {
     apiVersion: 'kustomize.toolkit.fluxcd.io/v1',
     kind: 'Kustomization',
     metadata,
@@ -71,7 +71,7 @@ export async function withRepository<T>(
     },
   }
   const remove = async () => {
-    for (const object of [applied, source]) await deleteAndWait(run, refOf(object))
+    for (const object of [kustomization, source]) await deleteAndWait(run, refOf(object))
     await inGitPod(run, `rm -rf /srv/git/${name}.git ${folder}`)
   }
   // An interrupted check may have left the repository behind.
@@ -84,7 +84,7 @@ export async function withRepository<T>(
        new-repository ${name} ${folder}
        git clone --quiet /srv/git/${name}.git ${folder}/clone`,
     )
-    for (const object of [source, applied]) await writer.create(object)
+    for (const object of [source, kustomization]) await writer.create(object)
     return await work(script => inGitPod(run, `cd ${folder}/clone && ${script} && git push --quiet`))
   } finally {
     await remove()

@@ -51,10 +51,10 @@ const scaleUpAndDown = (run: Run): Promise<string> =>
     // A light load, because the lab may be busy. It is still several times the pods' CPU request.
     const load = sandbox.podTemplate('load', ['load', 'http://busy:8080/?work=10ms', '100ms'])
     await sandbox.create(pod, 'load', { spec: load.spec })
-    const grown = await untilReplicas(sandbox, maxReplicas)
+    const scaleUpSeconds = await untilReplicas(sandbox, maxReplicas)
     await sandbox.deletePod('load')
-    const shrunk = await untilReplicas(sandbox, 1)
-    return `1 -> ${maxReplicas} replicas ${grown.toFixed(0)} s after the load began, 1 again ${shrunk.toFixed(0)} s after it ended`
+    const scaleDownSeconds = await untilReplicas(sandbox, 1)
+    return `1 -> ${maxReplicas} replicas ${scaleUpSeconds.toFixed(0)} s after the load began, 1 again ${scaleDownSeconds.toFixed(0)} s after it ended`
   })
 
 async function deploy(sandbox: Sandbox): Promise<void> {

@@ -129,8 +129,8 @@ async function whileOrdering(run: Run, fault: () => Promise<unknown>, worker?: s
   const request = { ...endpoint, url: `${url}orders`, body: '{"item":"croissant"}', rate: 1, limitMs: 15_000 }
   const load = await writeDuringFault(run, { ...request, idOf: response => idOf(JSON.parse(response)) }, fault)
   const finished = await untilReady(run, load.acknowledged)
-  const again = finished.filter(({ tries = 0 }) => tries > 1).length
-  return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${again} were retried`
+  const retriedCount = finished.filter(({ tries = 0 }) => tries > 1).length
+  return `${describeLoad(load)}, all ${finished.length} accepted orders are ready, ${retriedCount} were retried`
 }
 
 export const demo = ({ run }: Lab): readonly Check[] => [

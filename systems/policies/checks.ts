@@ -6,7 +6,7 @@ import { inSandbox, type Sandbox } from '../sandbox.ts'
 const names = ['web', 'friend', 'stranger']
 const port = 8080
 /** Every connection between two of these pods. */
-const all = names.flatMap(from => names.filter(to => to !== from).map(to => `${from} -> ${to}`))
+const allConnections = names.flatMap(from => names.filter(to => to !== from).map(to => `${from} -> ${to}`))
 const allowed = 'friend -> web'
 
 /** Connections between three pods without a policy, with one that denies all of them, and with one for a single pair. */
@@ -16,7 +16,7 @@ export const isolation: Check = {
   look: oncePerRun(run =>
     inSandbox(run, 'policies', async sandbox => {
       for (const name of names) await serve(sandbox, name)
-      await untilConnectivity(sandbox, all)
+      await untilConnectivity(sandbox, allConnections)
       await sandbox.create(policy, 'default-deny', {
         spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'], egress: [{ ports: dns }] },
       })
@@ -37,7 +37,7 @@ export const isolation: Check = {
       await untilConnectivity(sandbox, [allowed])
       // The kubelet's probes must pass in spite of the policies.
       for (const name of names) await sandbox.untilReady(name)
-      return `all ${all.length} connections without a policy; none ${seconds.toFixed(0)} s after a default-deny policy; then only ${allowed}; names resolve throughout`
+      return `all ${allConnections.length} connections without a policy; none ${seconds.toFixed(0)} s after a default-deny policy; then only ${allowed}; names resolve throughout`
     }),
   ),
 }
@@ -52,9 +52,9 @@ async function serve(sandbox: Sandbox, name: string): Promise<void> {
 
 /** Waits until exactly these connections are possible: nodes take a moment to apply a policy. */
 const untilConnectivity = (sandbox: Sandbox, expected: readonly string[]): Promise<number> =>
-  sandbox.until(`${expected.length} of ${all.length} connections`, async () => {
+  sandbox.until(`${expected.length} of ${allConnections.length} connections`, async () => {
     const found = (await Promise.all(names.map(from => listReachable(sandbox, from)))).flat()
-    const wrong = all.filter(pair => found.includes(pair) !== expected.includes(pair))
+    const wrong = allConnections.filter(pair => found.includes(pair) !== expected.includes(pair))
     return wrong.length === 0 ? true : `${wrong.join(', ')} ${expected.length > 0 ? 'not as wanted' : 'possible'}`
   })
 

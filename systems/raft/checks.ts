@@ -24,7 +24,7 @@ const maxPauseSeconds = 10
 export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S2-B1',
-    title: "Server and client run from images built from the current source",
+    title: 'Server and client run from images built from the current source',
     async look(run) {
       const seen = Object.entries({ 'raft-0': 'raft/srvraft', cliente: 'raft/cltraft' }).map(async ([name, folder]) => {
         const expected = imageOf(run, folder)

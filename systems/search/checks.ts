@@ -70,7 +70,7 @@ export const checks = (lab: Lab): readonly Check[] => [
 ]
 
 export const disruptiveChecks = (lab: Lab): readonly Check[] => {
-  const lost = (id: string, title: string, nameOf: (run: Run) => Promise<string> | string): Check => ({
+  const nodeLossCheck = (id: string, title: string, nameOf: (run: Run) => Promise<string> | string): Check => ({
     id,
     title,
     async look(run) {
@@ -85,11 +85,11 @@ export const disruptiveChecks = (lab: Lab): readonly Check[] => {
     },
   })
   return [
-    lost('S3-29-leader', 'The leading master is deleted while people search', leaderOf),
+    nodeLossCheck('S3-29-leader', 'The leading master is deleted while people search', leaderOf),
     skipUnless(
       lab.vars.data > 1,
       'needs two data nodes',
-      lost('S3-29-data', 'A data node is deleted while people search', () => 'datos-0'),
+      nodeLossCheck('S3-29-data', 'A data node is deleted while people search', () => 'datos-0'),
     ),
   ]
 }
@@ -106,7 +106,7 @@ export const demo = (lab: Lab): readonly Check[] => {
     }),
     ...disruptiveChecks(lab)
       .slice(0, 1)
-      .map(lost => withCommands(lost, nodes)),
+      .map(nodeLossCheck => withCommands(nodeLossCheck, nodes)),
   ]
 }
 

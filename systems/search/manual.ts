@@ -25,15 +25,16 @@ export const readManual = (): readonly Section[] =>
 /** Splits a page at its headings, and drops sections without text. */
 export function sectionsOf(page: string, markdown: string): readonly Section[] {
   const sections: { page: string; title: string; text: string }[] = []
-  let part = ''
-  let inExample = false
+  let pageTitle = ''
+  let inCodeBlock = false
   for (const line of markdown.split('\n')) {
-    if (line.startsWith('```')) inExample = !inExample
-    const [, level, heading = ''] = (!inExample && /^(#+) (.+)/.exec(line)) || []
+    if (line.startsWith('```')) inCodeBlock = !inCodeBlock
+    const [, level, heading = ''] = (!inCodeBlock && /^(#+) (.+)/.exec(line)) || []
     const last = sections.at(-1)
-    if (level === '#') part = heading
-    if (level !== undefined) sections.push({ page, title: level === '#' ? part : `${part}: ${heading}`, text: '' })
-    else if (last) last.text += `${inExample ? line : plain(line)}\n`
+    if (level === '#') pageTitle = heading
+    if (level !== undefined)
+      sections.push({ page, title: level === '#' ? pageTitle : `${pageTitle}: ${heading}`, text: '' })
+    else if (last) last.text += `${inCodeBlock ? line : plain(line)}\n`
   }
   return sections.map(section => ({ ...section, text: section.text.trim() })).filter(({ text }) => text !== '')
 }

@@ -101,8 +101,8 @@ async function checkSchedule(run: Run): Promise<string> {
   const copy = site.ref('CronJob', 'verify-schedule')
   await writer.delete(copy)
   const jobTemplate = { spec: withCommand(spec.jobTemplate.spec, ['date']) }
-  const due = { ...spec, schedule: '* * * * *', jobTemplate }
-  await writer.create({ ...kindOf('CronJob'), metadata: { name: copy.name, namespace }, spec: due })
+  const everyMinuteSpec = { ...spec, schedule: '* * * * *', jobTemplate }
+  await writer.create({ ...kindOf('CronJob'), metadata: { name: copy.name, namespace }, spec: everyMinuteSpec })
   let summary = ''
   try {
     await until(run, 'the CronJob to start a Job', 180, async () => {

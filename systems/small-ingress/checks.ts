@@ -116,10 +116,10 @@ const sameResponses: Check = {
     const writer = await writerOf(run)
     const [pages, { url: _, ...endpoint }] = [await pagesOf(run), await ingressEndpoint(run, 'verify')]
     expect(pages.length > 0, 'the lab has no Ingress')
-    const own = { ...service, name: 'verify-small-ingress', namespace }
-    await writer.delete(own)
+    const serviceRef = { ...service, name: 'verify-small-ingress', namespace }
+    await writer.delete(serviceRef)
     try {
-      const port = await exposeNodePort(writer, { ...own, app: 'small-ingress', port: 8443 })
+      const port = await exposeNodePort(writer, { ...serviceRef, app: 'small-ingress', port: 8443 })
       const compare = async (page: URL): Promise<string | undefined> => {
         const [traefik, nginx] = [await pageAt(run, page, endpoint), await pageAt(run, page, endpoint, port)]
         return traefik === nginx ? undefined : `${page.href}: ${traefik} from Traefik, ${nginx} from nginx`
@@ -130,7 +130,7 @@ const sameResponses: Check = {
         return differing.join('; ') || true
       })
     } finally {
-      await writer.delete(own)
+      await writer.delete(serviceRef)
     }
     return `${pages.length} pages: ${pages.map(({ host, pathname }) => host + pathname).join(', ')}`
   },

@@ -1,7 +1,7 @@
 import type { SshEndpoint } from '../connection.ts'
 
 /** root on this machine, without any key; tests set what they need. */
-export const sshEndpoint = (own: Partial<SshEndpoint> = {}): SshEndpoint => ({
+export const sshEndpoint = (overrides: Partial<SshEndpoint> = {}): SshEndpoint => ({
   address: '127.0.0.1',
   port: 22,
   user: 'root',
@@ -9,5 +9,5 @@ export const sshEndpoint = (own: Partial<SshEndpoint> = {}): SshEndpoint => ({
   agent: false,
   knownHostsFile: '/none',
   jump: [],
-  ...own,
+  ...overrides,
 })

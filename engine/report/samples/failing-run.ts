@@ -26,7 +26,7 @@ const lost: Failure = {
 
 /** A first run in which one host fails in the middle and another stops answering. */
 export function failingRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
+  const builder = new RunBuilder(began)
   const [prepare, install] = ['Prepare every host', 'Install the store']
   const startup = [
     { what: 'npx', seconds: 0.41 },
@@ -35,15 +35,15 @@ export function failingRun(began?: number): readonly Event[] {
     { what: 'reading the inventory', seconds: 0.04 },
   ]
   const inventory = 'inventory/demo.yaml'
-  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory, check: false, hosts, startup })
-  script.emit({
+  builder.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory, check: false, hosts, startup })
+  builder.emit({
     type: 'notice',
     level: 'warning',
     text: 'store-server 2.3 is supported until 2026-01-31, 19 days from now',
   })
-  script.emit({ type: 'play.start', play: 'Create the hosts', hosts })
+  builder.emit({ type: 'play.start', play: 'Create the hosts', hosts })
   for (const done of [0, 400, 1204, 1932]) {
-    script.at(1 + done / 400).emit({
+    builder.at(1 + done / 400).emit({
       type: 'progress',
       task: 'kernel',
       done,
@@ -53,42 +53,42 @@ export function failingRun(began?: number): readonly Event[] {
       seconds: done / 400,
     })
   }
-  script.at(6).emit({ type: 'progress', task: 'kernel', detail: '7.2, 11 MB', seconds: 5, ended: 'ok' })
+  builder.at(6).emit({ type: 'progress', task: 'kernel', detail: '7.2, 11 MB', seconds: 5, ended: 'ok' })
   for (const [i, host] of hosts.entries()) {
-    emitResourceStart(script, 'Create the hosts', host, 'local', `machine ${host}`)
-    script.at(8 + i).emit({ type: 'wait', host, what: 'sshd to answer', limitSeconds: 120, seconds: 0 })
+    emitResourceStart(builder, 'Create the hosts', host, 'local', `machine ${host}`)
+    builder.at(8 + i).emit({ type: 'wait', host, what: 'sshd to answer', limitSeconds: 120, seconds: 0 })
   }
   for (const [i, host] of hosts.entries()) {
-    script.at(14 + i)
-    emitResourceEnd(script, 'Create the hosts', host, 'local', `machine ${host}`, 'changed', {
+    builder.at(14 + i)
+    emitResourceEnd(builder, 'Create the hosts', host, 'local', `machine ${host}`, 'changed', {
       seconds: 8,
       changes: [
         { attribute: 'memory', before: null, after: '2G' },
         { attribute: 'address', before: null, after: `10.20.0.1${i}` },
       ],
     })
-    script.emit({ type: 'host.ready', host, address: `10.20.0.1${i}`, seconds: 6 + i })
+    builder.emit({ type: 'host.ready', host, address: `10.20.0.1${i}`, seconds: 6 + i })
   }
-  script.emit({ type: 'play.end', play: 'Create the hosts', seconds: 17 })
+  builder.emit({ type: 'play.end', play: 'Create the hosts', seconds: 17 })
 
-  script.emit({ type: 'play.start', play: prepare, hosts })
+  builder.emit({ type: 'play.start', play: prepare, hosts })
   for (const { kind, id } of base) {
     for (const host of hosts) {
-      script.at(18)
-      emitResourceStart(script, prepare, host, 'base', `${kind} ${id}`)
+      builder.at(18)
+      emitResourceStart(builder, prepare, host, 'base', `${kind} ${id}`)
       const changes = kind === 'sysctl' ? [{ attribute: 'value', before: '0', after: '1' }] : []
-      emitResourceEnd(script, prepare, host, 'base', `${kind} ${id}`, changes.length > 0 ? 'changed' : 'ok', {
+      emitResourceEnd(builder, prepare, host, 'base', `${kind} ${id}`, changes.length > 0 ? 'changed' : 'ok', {
         changes,
         seconds: 0.1,
       })
     }
   }
-  script.at(19).emit({ type: 'play.end', play: prepare, seconds: 1.9 })
+  builder.at(19).emit({ type: 'play.end', play: prepare, seconds: 1.9 })
 
-  script.emit({ type: 'play.start', play: install, hosts: ['worker1', 'worker2', 'store'] })
+  builder.emit({ type: 'play.start', play: install, hosts: ['worker1', 'worker2', 'store'] })
   for (const host of ['worker1', 'worker2', 'store'])
-    emitResourceStart(script, install, host, 'store', 'apt-packages store-server')
-  script.at(20).emit({
+    emitResourceStart(builder, install, host, 'store', 'apt-packages store-server')
+  builder.at(20).emit({
     type: 'wait',
     host: 'worker1',
     what: 'the apt lock',
@@ -96,39 +96,39 @@ export function failingRun(began?: number): readonly Event[] {
     limitSeconds: 300,
     seconds: 0,
   })
-  script
+  builder
     .at(24)
     .emit({ type: 'wait', host: 'worker1', what: 'the apt lock', detail: 'dpkg (930)', limitSeconds: 300, seconds: 4 })
-  script.at(30)
-  emitResourceEnd(script, install, 'worker2', 'store', 'apt-packages store-server', 'failed', {
+  builder.at(30)
+  emitResourceEnd(builder, install, 'worker2', 'store', 'apt-packages store-server', 'failed', {
     seconds: 11,
     failure: refused,
   })
-  script.at(33)
-  emitResourceEnd(script, install, 'worker1', 'store', 'apt-packages store-server', 'changed', {
+  builder.at(33)
+  emitResourceEnd(builder, install, 'worker1', 'store', 'apt-packages store-server', 'changed', {
     seconds: 14,
     changes: [{ attribute: 'store-server', before: '2.3.6-1', after: '2.3.7-1' }],
   })
-  emitResourceStart(script, install, 'worker1', 'store', 'file /etc/store/config.toml')
-  script.at(33.4)
-  emitResourceEnd(script, install, 'worker1', 'store', 'file /etc/store/config.toml', 'changed', {
+  emitResourceStart(builder, install, 'worker1', 'store', 'file /etc/store/config.toml')
+  builder.at(33.4)
+  emitResourceEnd(builder, install, 'worker1', 'store', 'file /etc/store/config.toml', 'changed', {
     seconds: 0.4,
     changes: configChanges,
   })
-  emitResourceEnd(script, install, 'worker1', 'store', 'systemd-unit store', 'changed', {
+  emitResourceEnd(builder, install, 'worker1', 'store', 'systemd-unit store', 'changed', {
     by: 'apt-packages store-server',
     changes: [{ attribute: 'fresh', before: false, after: true }],
   })
-  script.at(54).emit({ type: 'host.unreachable', host: 'store', failure: lost })
-  script.emit({ type: 'play.end', play: install, seconds: 35 })
-  script.emit({
+  builder.at(54).emit({ type: 'host.unreachable', host: 'store', failure: lost })
+  builder.emit({ type: 'play.end', play: install, seconds: 35 })
+  builder.emit({
     type: 'run.end',
     exit: 70,
     seconds: 54,
     roundTrips: 41,
     memoryBytes: 92_000_000,
-    hosts: script.counts(),
+    hosts: builder.counts(),
     resume: 'npx zx playbooks/up.mjs --inventory demo',
   })
-  return script.events
+  return builder.events
 }

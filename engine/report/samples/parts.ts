@@ -20,7 +20,7 @@ export const configChanges: Change[] = [
   { attribute: 'mode', before: '0644', after: '0600' },
 ]
 export function emitResourceEnd(
-  script: RunBuilder,
+  builder: RunBuilder,
   play: string,
   host: string,
   role: string,
@@ -29,7 +29,7 @@ export function emitResourceEnd(
   more: Partial<Extract<Event, { type: 'resource.end' }>> = {},
 ): void {
   const [kind = '', ...id] = name.split(' ')
-  script.emit({
+  builder.emit({
     type: 'resource.end',
     play,
     host,
@@ -43,7 +43,7 @@ export function emitResourceEnd(
   })
 }
 
-export function emitResourceStart(script: RunBuilder, play: string, host: string, role: string, name: string): void {
+export function emitResourceStart(builder: RunBuilder, play: string, host: string, role: string, name: string): void {
   const [kind = '', ...id] = name.split(' ')
-  script.emit({ type: 'resource.start', play, host, role, kind, id: id.join(' ') })
+  builder.emit({ type: 'resource.start', play, host, role, kind, id: id.join(' ') })
 }

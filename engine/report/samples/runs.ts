@@ -5,17 +5,17 @@ import { RunBuilder } from './run-builder.ts'
 
 /** A dry run on a partly built lab. */
 export function checkRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
+  const builder = new RunBuilder(began)
   const play = 'Install the store'
-  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: true, hosts })
-  script.emit({ type: 'play.start', play, hosts })
+  builder.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: true, hosts })
+  builder.emit({ type: 'play.start', play, hosts })
   for (const host of ['front', 'worker1']) {
-    emitResourceEnd(script, play, host, 'store', 'apt-packages store-server', 'ok')
-    emitResourceEnd(script, play, host, 'store', 'file /etc/store/config.toml', 'would-change', {
+    emitResourceEnd(builder, play, host, 'store', 'apt-packages store-server', 'ok')
+    emitResourceEnd(builder, play, host, 'store', 'file /etc/store/config.toml', 'would-change', {
       changes: configChanges,
     })
     emitResourceEnd(
-      script,
+      builder,
       play,
       host,
       'store',
@@ -29,53 +29,60 @@ export function checkRun(began?: number): readonly Event[] {
         })),
       },
     )
-    emitResourceEnd(script, play, host, 'store', 'systemd-unit store', 'would-change', {
+    emitResourceEnd(builder, play, host, 'store', 'systemd-unit store', 'would-change', {
       by: 'file /etc/store/config.toml',
       changes: [],
     })
   }
-  emitResourceEnd(script, play, 'store', 'local', 'machine store', 'would-change', {
+  emitResourceEnd(builder, play, 'store', 'local', 'machine store', 'would-change', {
     changes: [
       { attribute: 'memory', before: null, after: '2G' },
       { attribute: 'address', before: null, after: { late: 'address of store' } },
     ],
   })
-  emitResourceEnd(script, play, 'store', 'store', 'exports /srv/store', 'unknown', { why: 'until store exists' })
-  script.at(0.6).emit({ type: 'play.end', play, seconds: 0.6 })
-  script.emit({
+  emitResourceEnd(builder, play, 'store', 'store', 'exports /srv/store', 'unknown', { why: 'until store exists' })
+  builder.at(0.6).emit({ type: 'play.end', play, seconds: 0.6 })
+  builder.emit({
     type: 'run.end',
     exit: 3,
     seconds: 0.8,
     roundTrips: 4,
     memoryBytes: 92_000_000,
-    hosts: script.counts(),
+    hosts: builder.counts(),
   })
-  return script.events
+  return builder.events
 }
 
 /** A second run without changes, and a verification with one failed check. */
 export function quietRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
-  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts })
-  for (const host of hosts) script.emit({ type: 'host.ready', host, address: '10.20.0.10', seconds: 0.2 })
-  script.emit({ type: 'play.start', play: 'Prepare every host', hosts })
+  const builder = new RunBuilder(began)
+  builder.emit({
+    type: 'run.start',
+    playbook: 'up',
+    lab: 'demo',
+    inventory: 'inventory/demo.yaml',
+    check: false,
+    hosts,
+  })
+  for (const host of hosts) builder.emit({ type: 'host.ready', host, address: '10.20.0.10', seconds: 0.2 })
+  builder.emit({ type: 'play.start', play: 'Prepare every host', hosts })
   for (const host of hosts)
-    for (const { kind, id } of base) emitResourceEnd(script, 'Prepare every host', host, 'base', `${kind} ${id}`, 'ok')
-  script.at(0.9).emit({ type: 'play.end', play: 'Prepare every host', seconds: 0.7 })
-  script.emit({
+    for (const { kind, id } of base) emitResourceEnd(builder, 'Prepare every host', host, 'base', `${kind} ${id}`, 'ok')
+  builder.at(0.9).emit({ type: 'play.end', play: 'Prepare every host', seconds: 0.7 })
+  builder.emit({
     type: 'run.end',
     exit: 0,
     seconds: 0.9,
     roundTrips: 8,
     memoryBytes: 92_000_000,
-    hosts: script.counts(),
+    hosts: builder.counts(),
   })
-  return script.events
+  return builder.events
 }
 
 export function verifyRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
-  script.emit({
+  const builder = new RunBuilder(began)
+  builder.emit({
     type: 'run.start',
     playbook: 'verify',
     lab: 'demo',
@@ -83,11 +90,11 @@ export function verifyRun(began?: number): readonly Event[] {
     check: false,
     hosts,
   })
-  script.emit({ type: 'play.start', play: 'Verify the lab', hosts: [] })
-  script.emit({ type: 'check.start', id: 'S1-A1', title: 'Every node is Ready' })
-  script.emit({ type: 'wait', host: 'cluster', what: 'nodes and pods', limitSeconds: 180, seconds: 0 })
-  script.emit({ type: 'check.end', id: 'S1-A1', title: 'Every node is Ready', passed: true, saw: '4 of 4' })
-  script.emit({
+  builder.emit({ type: 'play.start', play: 'Verify the lab', hosts: [] })
+  builder.emit({ type: 'check.start', id: 'S1-A1', title: 'Every node is Ready' })
+  builder.emit({ type: 'wait', host: 'cluster', what: 'nodes and pods', limitSeconds: 180, seconds: 0 })
+  builder.emit({ type: 'check.end', id: 'S1-A1', title: 'Every node is Ready', passed: true, saw: '4 of 4' })
+  builder.emit({
     type: 'check.end',
     id: 'S1-A8',
     title: 'What one node writes, the others read',
@@ -95,79 +102,94 @@ export function verifyRun(began?: number): readonly Event[] {
     saw: 'worker2 read 4,194,304 of 5,242,880 bytes',
     next: 'Check the mount on worker2: journalctl -u kubelet',
   })
-  script.at(31).emit({ type: 'play.end', play: 'Verify the lab', seconds: 30 })
-  script.emit({ type: 'run.end', exit: 70, seconds: 31, roundTrips: 12, memoryBytes: 92_000_000, hosts: {} })
-  return script.events
+  builder.at(31).emit({ type: 'play.end', play: 'Verify the lab', seconds: 30 })
+  builder.emit({ type: 'run.end', exit: 70, seconds: 31, roundTrips: 12, memoryBytes: 92_000_000, hosts: {} })
+  return builder.events
 }
 
 /** A run with a play that reports nothing, two parallel plays, and a play on the cluster. */
 export function sideBySideRun(began?: number, check = false): readonly Event[] {
-  const script = new RunBuilder(began)
+  const builder = new RunBuilder(began)
   const [share, prepare] = ['Share a folder', 'Prepare the workers']
   const outcome = check ? 'would-change' : 'changed'
   const changes = [{ attribute: 'mode', before: null, after: '0644' }]
   const plays = ['Remove what has left', 'Prepare the workers', 'Share a folder', 'Apply manifests']
-  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check, hosts, plays })
-  script.emit({ type: 'play.start', play: 'Remove what has left', hosts: ['front'] })
-  script.emit({ type: 'play.end', play: 'Remove what has left', seconds: 0 })
+  builder.emit({
+    type: 'run.start',
+    playbook: 'up',
+    lab: 'demo',
+    inventory: 'inventory/demo.yaml',
+    check,
+    hosts,
+    plays,
+  })
+  builder.emit({ type: 'play.start', play: 'Remove what has left', hosts: ['front'] })
+  builder.emit({ type: 'play.end', play: 'Remove what has left', seconds: 0 })
   const workers = ['worker1', 'worker2']
-  script.emit({ type: 'play.start', play: prepare, hosts: workers })
-  script.emit({ type: 'play.start', play: share, hosts: ['store'] })
+  builder.emit({ type: 'play.start', play: prepare, hosts: workers })
+  builder.emit({ type: 'play.start', play: share, hosts: ['store'] })
   for (const [at, id] of ['a', 'b'].entries()) {
     for (const [i, host] of workers.entries()) {
       const seconds = 0.6 + i
-      script.at(2 * at + seconds)
-      emitResourceStart(script, prepare, host, 'base', `file /etc/${id}/${host}`)
-      emitResourceEnd(script, prepare, host, 'base', `file /etc/${id}/${host}`, outcome, { changes, seconds })
+      builder.at(2 * at + seconds)
+      emitResourceStart(builder, prepare, host, 'base', `file /etc/${id}/${host}`)
+      emitResourceEnd(builder, prepare, host, 'base', `file /etc/${id}/${host}`, outcome, { changes, seconds })
     }
-    emitResourceEnd(script, share, 'store', 'share', `directory /srv/${id}`, outcome, { changes })
+    emitResourceEnd(builder, share, 'store', 'share', `directory /srv/${id}`, outcome, { changes })
   }
-  script.at(4).emit({ type: 'play.end', play: share, seconds: 3.9 })
-  emitResourceEnd(script, prepare, 'worker1', 'base', 'file /etc/late', outcome, { changes })
-  script.at(11)
-  emitResourceEnd(script, prepare, 'worker2', 'base', 'file /etc/late', outcome, { changes })
-  script.at(12).emit({ type: 'play.end', play: prepare, seconds: 12 })
-  script.emit({ type: 'play.start', play: 'Apply manifests', hosts: ['cluster'] })
-  emitResourceStart(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo')
-  emitResourceEnd(script, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo', outcome, { changes })
-  script.at(12.5).emit({ type: 'play.end', play: 'Apply manifests', seconds: 0.5 })
-  const { cluster, ...counts } = script.counts()
+  builder.at(4).emit({ type: 'play.end', play: share, seconds: 3.9 })
+  emitResourceEnd(builder, prepare, 'worker1', 'base', 'file /etc/late', outcome, { changes })
+  builder.at(11)
+  emitResourceEnd(builder, prepare, 'worker2', 'base', 'file /etc/late', outcome, { changes })
+  builder.at(12).emit({ type: 'play.end', play: prepare, seconds: 12 })
+  builder.emit({ type: 'play.start', play: 'Apply manifests', hosts: ['cluster'] })
+  emitResourceStart(builder, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo')
+  emitResourceEnd(builder, 'Apply manifests', 'cluster', 'manifests', 'manifest Namespace demo', outcome, { changes })
+  builder.at(12.5).emit({ type: 'play.end', play: 'Apply manifests', seconds: 0.5 })
+  const { cluster, ...counts } = builder.counts()
   const end = { exit: check ? 2 : 0, seconds: 12.5, roundTrips: 9, memoryBytes: 92_000_000, hosts: counts }
-  script.emit({ type: 'run.end', ...end, ...(cluster && { others: { cluster } }) })
-  return script.events
+  builder.emit({ type: 'run.end', ...end, ...(cluster && { others: { cluster } }) })
+  return builder.events
 }
 
 /** A run of `status`, which has no plays. */
 export function readOnlyRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
+  const builder = new RunBuilder(began)
   const start = { playbook: 'status', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts }
-  script.emit({ type: 'run.start', ...start })
-  script.emit({ type: 'notice', level: 'info', text: 'front  running 10.20.0.10', data: { host: 'front' } })
-  script.emit({ type: 'run.end', exit: 0, seconds: 0.2, roundTrips: 1, memoryBytes: 92_000_000, hosts: {} })
-  return script.events
+  builder.emit({ type: 'run.start', ...start })
+  builder.emit({ type: 'notice', level: 'info', text: 'front  running 10.20.0.10', data: { host: 'front' } })
+  builder.emit({ type: 'run.end', exit: 0, seconds: 0.2, roundTrips: 1, memoryBytes: 92_000_000, hosts: {} })
+  return builder.events
 }
 
 /** Ended by a second interrupt, in the middle of a play. */
 export function abandonedRun(began?: number): readonly Event[] {
-  const script = new RunBuilder(began)
+  const builder = new RunBuilder(began)
   const play = 'Install the store'
-  script.emit({ type: 'run.start', playbook: 'up', lab: 'demo', inventory: 'inventory/demo.yaml', check: false, hosts })
-  script.emit({ type: 'play.start', play, hosts: ['store'] })
-  emitResourceStart(script, play, 'store', 'store', 'directory /srv')
-  emitResourceEnd(script.at(2), play, 'store', 'store', 'directory /srv', 'changed', { seconds: 2 })
-  emitResourceStart(script, play, 'store', 'store', 'apt-packages store-server')
-  script
+  builder.emit({
+    type: 'run.start',
+    playbook: 'up',
+    lab: 'demo',
+    inventory: 'inventory/demo.yaml',
+    check: false,
+    hosts,
+  })
+  builder.emit({ type: 'play.start', play, hosts: ['store'] })
+  emitResourceStart(builder, play, 'store', 'store', 'directory /srv')
+  emitResourceEnd(builder.at(2), play, 'store', 'store', 'directory /srv', 'changed', { seconds: 2 })
+  emitResourceStart(builder, play, 'store', 'store', 'apt-packages store-server')
+  builder
     .at(60)
     .emit({ type: 'notice', level: 'warning', text: 'Still under way on store: apt-get install store-server' })
-  script.emit({
+  builder.emit({
     type: 'run.end',
     exit: 130,
     seconds: 60,
     roundTrips: 4,
     memoryBytes: 92_000_000,
-    hosts: script.counts(),
+    hosts: builder.counts(),
   })
-  return script.events
+  return builder.events
 }
 
 export const runs = {

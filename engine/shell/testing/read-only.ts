@@ -27,8 +27,8 @@ function problemOf(source: string): string | undefined {
 function problemOfCommand(command: SimpleCommand, functions: ReadonlySet<string>): string | undefined {
   const written = command.redirects.find(redirect => !isHarmless(redirect.operator, redirect.target))
   if (written) return `it writes with ${written.operator}${written.target.source}`
-  const loaded = command.assignments.find(({ name }) => unsafeVariables.test(name))
-  if (loaded) return `it sets ${loaded.name}, which changes what commands mean`
+  const unsafeAssignment = command.assignments.find(({ name }) => unsafeVariables.test(name))
+  if (unsafeAssignment) return `it sets ${unsafeAssignment.name}, which changes what commands mean`
   return problemOfWords(command.words, functions)
 }
 
@@ -42,14 +42,14 @@ function problemOfWords(words: readonly Word[], functions: ReadonlySet<string>):
   if (name === undefined) return `the command ${head.source} is known only when it runs`
   if (functions.has(name)) return undefined
   if (args.length === 1 && args[0]?.text === '--version') return undefined
-  const runner = wrapperCommands.get(name)
-  if (runner) {
-    const inner = runner(args)
+  const unwrap = wrapperCommands.get(name)
+  if (unwrap) {
+    const inner = unwrap(args)
     if (inner === undefined)
       return `the command that ${[name, ...args.map(arg => arg.source)].join(' ')} runs cannot be determined`
     return 'script' in inner ? problemOf(inner.script) : problemOfWords(inner.words, functions)
   }
-  const verb = readOnlyCommands.get(name)
-  if (!verb) return `${name} is not known to be read-only`
-  return verb(args) ? undefined : `${[name, ...args.map(arg => arg.source)].join(' ')} may change something`
+  const isReadOnly = readOnlyCommands.get(name)
+  if (!isReadOnly) return `${name} is not known to be read-only`
+  return isReadOnly(args) ? undefined : `${[name, ...args.map(arg => arg.source)].join(' ')} may change something`
 }

@@ -55,10 +55,7 @@ export function findAccess(
   if (found !== undefined) return accessOf(found, options)
   if (options.plainText) return { authority: undefined, token: undefined }
   if (labs.length === 0) throw new Problem(`there are no credentials for any lab in ${folder}`, credentialsHint)
-  throw usageProblem(
-    `${host} is not a node of any known lab`,
-    `Select the lab: --lab ${labs.join(' or --lab ')}.`,
-  )
+  throw usageProblem(`${host} is not a node of any known lab`, `Select the lab: --lab ${labs.join(' or --lab ')}.`)
 }
 
 /** Omits the CA for plain text, if the lab or the caller asks for it. */

@@ -12,11 +12,11 @@ interface LocalMatch {
 
 /** Local files that a word of a command refers to: one path, or all matches of a pattern, sorted. */
 export function findLocal({ text, pattern }: Word, folder: string): readonly LocalMatch[] {
-  const [path, paths] = text.startsWith('~/')
+  const [path, expandedPattern] = text.startsWith('~/')
     ? [join(homedir(), text.slice(2)), join(homedir(), pattern.slice(2))]
     : [text, pattern]
   if (!isPattern(pattern) || statLocal(folder, path) !== undefined) return [{ path, byPattern: false }]
-  return walk(paths, folder).map(found => ({ path: found, byPattern: true }))
+  return walk(expandedPattern, folder).map(found => ({ path: found, byPattern: true }))
 }
 
 export const statLocal = (folder: string, path: string) => {

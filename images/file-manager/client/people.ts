@@ -140,11 +140,11 @@ function* listing(files: readonly ListedFile[], table: boolean, where: 'here' | 
     yield `${(sizes[index] ?? '').padStart(widest)}  ${formatDate(file.modified)}  ${shown(file)}`
   const bytes = files.reduce((sum, { size }) => sum + (size ?? 0), 0)
   const place = where === 'here' ? 'here' : 'on the server'
-  const plain = files.filter(({ size }) => size !== undefined).length
-  const folders = plain < files.length ? ` and ${pluralize(files.length - plain, 'folder')}` : ''
+  const fileCount = files.filter(({ size }) => size !== undefined).length
+  const folders = fileCount < files.length ? ` and ${pluralize(files.length - fileCount, 'folder')}` : ''
   yield files.length === 0
     ? `No files ${place}.`
-    : `${pluralize(plain, 'file')}${folders} ${place}, ${formatSize(bytes)}`
+    : `${pluralize(fileCount, 'file')}${folders} ${place}, ${formatSize(bytes)}`
 }
 
 const progressIntervalMs = 1_000
@@ -250,18 +250,18 @@ export class Rate {
 export function progressLine(tally: TransferStats, rate: number | undefined, columns: number): string {
   const transferred = tally.moved + tally.resumed
   const expected = Math.max(tally.expected, transferred)
-  const part = expected === 0 ? 0 : transferred / expected
+  const fraction = expected === 0 ? 0 : transferred / expected
   const statistics = [
     tally.expected === 0 ? formatSize(transferred) : `${formatSize(transferred)} of ${formatSize(expected)}`,
     ...(rate === undefined ? [] : [rate > 0 ? `${formatSize(rate)}/s` : 'waiting']),
     ...(rate && tally.expected > 0 ? [`${formatDuration((expected - transferred) / rate)} left`] : []),
   ].join('  ')
   const what = subject(tally)
-  const percent = tally.expected === 0 ? '' : `${String(Math.floor(part * 100)).padStart(3)}%  `
+  const percent = tally.expected === 0 ? '' : `${String(Math.floor(fraction * 100)).padStart(3)}%  `
   const room = columns - percent.length - statistics.length - 2
   const label = truncateMiddle(what, Math.max(8, Math.min(widthOf(what), room - minBarWidth - 4)))
   const bar = Math.min(maxBarWidth, room - widthOf(label) - 4)
-  const drawn = tally.expected > 0 && bar >= minBarWidth ? `[${drawBar(part, bar)}]  ` : ''
+  const drawn = tally.expected > 0 && bar >= minBarWidth ? `[${drawBar(fraction, bar)}]  ` : ''
   return truncateMiddle(`${label}  ${drawn}${percent}${statistics}`, columns)
 }
 
@@ -270,7 +270,7 @@ function subject({ files, done, same, failed, name }: TransferStats): string {
   return files === 1 ? current : `${done + same + failed} of ${files} files  ${current}`
 }
 
-function drawBar(part: number, width: number): string {
-  const full = Math.min(width, Math.floor(part * width))
+function drawBar(fraction: number, width: number): string {
+  const full = Math.min(width, Math.floor(fraction * width))
   return '#'.repeat(full) + (full < width ? '>' : '') + '.'.repeat(Math.max(0, width - full - 1))
 }

@@ -184,7 +184,7 @@ export class Prompt {
 export async function runScript(input: NodeJS.ReadableStream, context: Context, signal: AbortSignal): Promise<number> {
   const reader = createInterface({ input, terminal: false })
   signal.addEventListener('abort', () => reader.close())
-  let first: number = exits.done
+  let firstFailure: number = exits.done
   let number = 0
   for await (const line of reader) {
     if (signal.aborted) break
@@ -201,10 +201,10 @@ export async function runScript(input: NodeJS.ReadableStream, context: Context, 
       withLocation(context, place).report.emit({ type: 'problem', problem })
       exit = problem.exit
     }
-    if (first === exits.done) first = exit
+    if (firstFailure === exits.done) firstFailure = exit
   }
   reader.close()
-  return signal.aborted ? exits.interrupted : first
+  return signal.aborted ? exits.interrupted : firstFailure
 }
 
 /** Adds the line number to problems. */
@@ -235,12 +235,17 @@ async function complete(line: string, names: Names): Promise<Completions> {
   const { words, open } = split(line)
   const before = open === undefined || open.quote !== '' ? words : words.slice(0, -1)
   const { quote = '', raw = '', text = '' } = open ?? {}
-  const typedAs = quote !== '' && raw.startsWith(quote) ? quote : ''
+  const openingQuote = quote !== '' && raw.startsWith(quote) ? quote : ''
   // With quotes in the middle of a word, its completion could not be quoted correctly.
-  if ((typedAs === '' && raw !== quoted(text)) || (typedAs !== '' && raw.slice(1) !== quoted(text, typedAs)))
+  if (
+    (openingQuote === '' && raw !== quoted(text)) ||
+    (openingQuote !== '' && raw.slice(1) !== quoted(text, openingQuote))
+  )
     return [[], raw]
   const found = await candidates(before[0]?.text, text, names)
-  const whole = found.map(name => typedAs + quoted(name, typedAs) + (name.endsWith('/') ? '' : `${typedAs} `))
+  const whole = found.map(
+    name => openingQuote + quoted(name, openingQuote) + (name.endsWith('/') ? '' : `${openingQuote} `),
+  )
   return [whole, raw]
 }
 

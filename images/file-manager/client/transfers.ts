@@ -56,17 +56,19 @@ export async function transferAll<T extends Transfer>(
     unknown: pLimit(concurrency.unknown),
   }
   const packLimit = pLimit(packConcurrency[direction])
-  let first: Problem | undefined
+  let firstProblem: Problem | undefined
   const met = (problem: Problem | undefined): void => {
-    if (problem !== undefined) first ??= problem
+    if (problem !== undefined) firstProblem ??= problem
   }
   const queueSingle = (transfer: Transfer): Promise<void> =>
     limits[kindOf(transfer)](async () => {
-      if (signal.aborted || isFatal(first)) tally.untried++
+      if (signal.aborted || isFatal(firstProblem)) tally.untried++
       else met(await transferOne(transfer, tally, options))
     })
   const queuePack = async (pack: readonly T[]): Promise<void> => {
-    const left = await packLimit(() => transferPack(pack, tally, options, { met, stopped: () => isFatal(first) }))
+    const left = await packLimit(() =>
+      transferPack(pack, tally, options, { met, stopped: () => isFatal(firstProblem) }),
+    )
     await Promise.all(left.map(queueSingle))
   }
   const all: Promise<void>[] = []
@@ -81,7 +83,7 @@ export async function transferAll<T extends Transfer>(
   await Promise.all(all)
   unwatch()
   report.emit({ type: 'transfers.end', tally })
-  return signal.aborted ? exits.interrupted : (first?.exit ?? exits.done)
+  return signal.aborted ? exits.interrupted : (firstProblem?.exit ?? exits.done)
 }
 
 /** Errors that the other files would have, too. */

@@ -54,11 +54,11 @@ async function send(
 ): Promise<TransferResult> {
   const { file, size } = source
   const hash = createHash('sha256')
-  const prefixed = await readStart(file.fd, offset, piece => {
+  const prefixBytes = await readStart(file.fd, offset, piece => {
     if (progress.signal.aborted) throw new FileManagerError('cancelled', 'the upload was cancelled')
     hash.update(piece)
   })
-  if (prefixed < offset) throw truncatedError()
+  if (prefixBytes < offset) throw truncatedError()
   const prefix = offset > 0 ? { prefix: hash.copy().digest('hex') } : {}
   const request = { type: 'upload', ...uploadIdentity(source), attempt: newAttempt(), offset, ...prefix } as const
   const read = async (into: Buffer, at: number): Promise<void> => {
@@ -150,10 +150,10 @@ const isEntry = (one: PackEntry | PackResult): one is PackEntry => typeof one ==
 
 /** Number of files that fit into a frame. */
 function countFitting(entries: readonly PackEntry[]): number {
-  let text = 0
+  let jsonBytes = 0
   const over = entries.findIndex(entry => {
-    text += Buffer.byteLength(JSON.stringify(entry)) + 1
-    return text > maxRequestBytes
+    jsonBytes += Buffer.byteLength(JSON.stringify(entry)) + 1
+    return jsonBytes > maxRequestBytes
   })
   return over < 0 ? entries.length : over
 }

@@ -33,10 +33,10 @@ export class TestClient {
   /** Answers to the next questions. */
   readonly answers: string[] = []
   readonly questions: string[] = []
-  readonly #own: boolean
+  readonly #ownsFolder: boolean
 
   constructor(brokerPort: number, credentials: ClientCredentials, more: Partial<Context> = {}) {
-    this.#own = more.folder === undefined
+    this.#ownsFolder = more.folder === undefined
     this.folder = more.folder ?? mkdtempSync(join(tmpdir(), 'file-manager-here-'))
     const report = {
       emit: (event: ClientEvent) => void this.events.push(event),
@@ -83,7 +83,7 @@ export class TestClient {
   /** Removes the folder, too, unless it was passed in. */
   async close(): Promise<void> {
     await this.link.close()
-    if (this.#own) rmSync(this.folder, { recursive: true })
+    if (this.#ownsFolder) rmSync(this.folder, { recursive: true })
   }
 }
 

@@ -19,14 +19,15 @@ const isPong = (chunk: Buffer): boolean => chunk.subarray(-pong.length).equals(p
  */
 export async function sendMutated(random: Random, socket: Socket, hello: object): Promise<number> {
   let mutated = 0
-  const maybe = (frame: Buffer, chance: number): Buffer => {
+  const maybeMutate = (frame: Buffer, chance: number): Buffer => {
     if (!random.chance(chance)) return frame
     mutated++
     return mutate(random, frame)
   }
-  const frames = [maybe(controlFrame('hello', 0, hello), 0.1)]
+  const frames = [maybeMutate(controlFrame('hello', 0, hello), 0.1)]
   const requests = random.number(12) + 1
-  for (let id = 1; id <= requests; id++) for (const frame of goodFrames(random, id)) frames.push(maybe(frame, share))
+  for (let id = 1; id <= requests; id++)
+    for (const frame of goodFrames(random, id)) frames.push(maybeMutate(frame, share))
   frames.push(controlFrame('ping', 0))
   const closed = once(socket, 'close')
   // Some clients close at once; others wait until the server has answered everything, or closes after an error.

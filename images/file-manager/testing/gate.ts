@@ -21,11 +21,11 @@ export class Relay {
 
   static async open(target: number): Promise<Relay> {
     const server = createServer()
-    const gate = new Relay(target, server)
-    server.on('connection', socket => gate.#forward(socket))
+    const relay = new Relay(target, server)
+    server.on('connection', socket => relay.#forward(socket))
     server.listen(0, '127.0.0.1')
     await once(server, 'listening')
-    return gate
+    return relay
   }
 
   get port(): number {

@@ -47,9 +47,9 @@ export class Program {
   async ended(signal?: NodeJS.Signals): Promise<number | string> {
     const { child } = this
     if (child.exitCode === null && child.signalCode === null) {
-      const over = once(child, 'close')
+      const closed = once(child, 'close')
       if (signal) child.kill(signal)
-      await over
+      await closed
     }
     return child.exitCode ?? child.signalCode ?? ''
   }

@@ -8,20 +8,20 @@ import { packOf, sha256, uploadRequest } from './transfer.ts'
 export function sessionBytes(hello: object): Buffer {
   const content = Buffer.from('Este es el archivo de prueba 1')
   const upload = { ...uploadRequest('split', content), attempt: 'a'.repeat(32) }
-  const { name, size, upload: mark } = upload
-  const [made, packed] = packOf([
+  const { name, size, upload: uploadId } = upload
+  const [packRequest, packed] = packOf([
     ['packed', content],
     ['empty', Buffer.alloc(0)],
     ['../out', content],
   ])
-  const pack = { ...made, attempt: 'b'.repeat(32) }
+  const pack = { ...packRequest, attempt: 'b'.repeat(32) }
   return Buffer.concat([
     controlFrame('hello', 0, { versions: [1, 2], ...hello }),
     controlFrame('request', 1, { type: 'list' }),
     controlFrame('request', 2, upload),
     dataFrame(2, content),
     controlFrame('end', 2, { sha256: sha256(content) }),
-    controlFrame('request', 3, { type: 'partial', name, size, upload: mark }),
+    controlFrame('request', 3, { type: 'partial', name, size, upload: uploadId }),
     controlFrame('request', 5, pack),
     dataFrame(5, packed),
     controlFrame('request', 6, { type: 'fetch', names: ['missing'] }),

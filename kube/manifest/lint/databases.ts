@@ -94,15 +94,15 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       next: `Pin the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
       severity: errorIf(startsPods(object)),
     }
-  const refused = fieldAt(container.value, ['command'])
+  const invalidCredentials = fieldAt(container.value, ['command'])
     ? undefined
     : findInvalidCredentials(image, container, variables)
-  if (refused)
+  if (invalidCredentials)
     yield {
       declared,
-      path: refused.path,
-      message: `${id} runs ${image}, which does not create a database ${refused.reason}`,
-      next: refused.next,
+      path: invalidCredentials.path,
+      message: `${id} runs ${image}, which does not create a database ${invalidCredentials.reason}`,
+      next: invalidCredentials.next,
       severity: errorIf(startsPods(object)),
       isResolved: async reader => Boolean(fieldAt(await reader.find(declared.ref), ['status', 'readyReplicas'])),
     }

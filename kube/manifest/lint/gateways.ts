@@ -30,13 +30,13 @@ import type { Finding } from './finding.ts'
 
 export function findGatewayProblems(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
   // An unknown kind has a finding of its own.
-  const own = objects.filter(({ ref }) => gatewayKindOf(ref) && catalog.crdOf(ref))
-  if (!catalog.objects.some(({ object }) => isLabClass(object))) return findMissingController(catalog, own)
+  const gatewayObjects = objects.filter(({ ref }) => gatewayKindOf(ref) && catalog.crdOf(ref))
+  if (!catalog.objects.some(({ object }) => isLabClass(object))) return findMissingController(catalog, gatewayObjects)
   const isForTraefik = ({ object }: Declared) =>
     [object, ...parentsOf(object).flatMap(({ ref }) => catalog.find(ref)?.object ?? [])]
       .filter(isGateway)
       .every(hasLabClass)
-  const findings = own
+  const findings = gatewayObjects
     .filter(isForTraefik)
     .flatMap(declared => [
       ...parentsOf(declared.object).flatMap(parent => findUnattachedRoute(catalog, declared, parent)),
@@ -52,8 +52,8 @@ export function findGatewayProblems(catalog: Catalog, objects: readonly Declared
 }
 
 /** The lab leaves an app's own CRDs alone, because a controller that was installed by hand may depend on them. */
-function findMissingController(catalog: Catalog, [user]: readonly Declared[]): readonly Finding[] {
-  const declared = user && catalog.crdOf(user.ref)
+function findMissingController(catalog: Catalog, [firstObject]: readonly Declared[]): readonly Finding[] {
+  const declared = firstObject && catalog.crdOf(firstObject.ref)
   if (!declared || catalog.objects.some(({ object }) => isControllerRole(object))) return []
   const { bundle, object } = declared
   const version = object.metadata.annotations?.['gateway.networking.k8s.io/bundle-version'] ?? 'of an unknown version'
@@ -64,7 +64,7 @@ function findMissingController(catalog: Catalog, [user]: readonly Declared[]): r
     {
       declared,
       path: [],
-      message: `Nothing serves ${user.id}: ${bundle.name} brings the CRDs of Gateway API ${version}, but no app has a controller`,
+      message: `Nothing serves ${firstObject.id}: ${bundle.name} brings the CRDs of Gateway API ${version}, but no app has a controller`,
       next: `Write under apps.${bundle.name}: \`omit: [${omit}]\`. The lab then installs ${gatewayApi.version}, and its Traefik serves the routes. Or add your controller as an app.`,
       severity: 'error',
       async isResolved(reader) {

@@ -100,12 +100,13 @@ function adviseOnOperators(
     kind === 'containers' ? `the pods of ${declared.id}` : `${kind} ${name}`,
   )
   const supply = lost.some(name => name.startsWith('Secret ')) ? '; supply a Secret under `secrets`' : ''
-  const cost =
+  const consequence =
     lost.length > 0 ? `Then nothing makes ${lost.join(', ')}${supply}` : 'The app then runs without those objects'
   const omit = `\`omit: [${[...new Set(kinds.map(({ kind }) => kind))].join(', ')}]\``
-  return [...additions, `${additions.length > 0 ? 'Or write' : 'Write'} under apps.${app}: ${omit}. ${cost}.`].join(
-    '\n',
-  )
+  return [
+    ...additions,
+    `${additions.length > 0 ? 'Or write' : 'Write'} under apps.${app}: ${omit}. ${consequence}.`,
+  ].join('\n')
 }
 
 const isServed = (reader: ClusterReader, ref: ObjectRef): Promise<boolean> =>

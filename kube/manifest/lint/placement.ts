@@ -87,15 +87,17 @@ export function findUnschedulable(
 
 function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Finding {
   const pod = podFields(declared.object)
-  const [named] = fieldsAt(pod, 'nodeName')
+  const [nodeNameField] = fieldsAt(pod, 'nodeName')
   const selectors = [
     ...fieldsAt(pod, 'nodeSelector').map(({ value, path }) => ({ value: { matchLabels: value }, path })),
     ...fieldsAt(pod, affinityTerms),
   ]
-  const wanted = named ? `the name ${named.value}` : selectors.map(({ value }) => showSelector(value)).join('; ')
+  const wanted = nodeNameField
+    ? `the name ${nodeNameField.value}`
+    : selectors.map(({ value }) => showSelector(value)).join('; ')
   const labels = Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')).map(([key, value]) => `${key}: "${value}"`)
   let next = `Give a worker the label in the inventory: \`vars: { kubelet: { labels: { ${labels.join(', ') || 'KEY: VALUE'} } } }\``
-  if (named || wanted.includes(hostnameLabel))
+  if (nodeNameField || wanted.includes(hostnameLabel))
     next = `Remove this constraint, or use one of: ${nodes.map(({ name }) => name).join(', ')}.`
   const [tainted] = selectNodes(
     declared.object,
@@ -103,7 +105,7 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
   )
   return {
     declared,
-    path: (named ?? selectors[0])?.path ?? [],
+    path: (nodeNameField ?? selectors[0])?.path ?? [],
     message: `${declared.id} cannot be scheduled: ${tainted ? `it does not tolerate the taints of ${tainted.name}` : `no node has ${wanted}`}`,
     next: tainted
       ? `Add \`tolerations: [${tainted.keys.map(key => `{ key: ${key}, operator: Exists }`).join(', ')}]\` to the pod.`
@@ -237,8 +239,10 @@ export function findBlockedUpdate(
   return resources
     .flatMap(name => surging.toSorted((one, other) => other.requests[name] - one.requests[name]).slice(0, 1))
     .find(updated => {
-      const during = demands.map(each => (each === updated ? { ...each, replicas: each.replicas + 1 } : each))
-      return findUnplaced(during, nodes, resources, strategy).length > 0
+      const demandsDuringUpdate = demands.map(each =>
+        each === updated ? { ...each, replicas: each.replicas + 1 } : each,
+      )
+      return findUnplaced(demandsDuringUpdate, nodes, resources, strategy).length > 0
     })
 }
 
@@ -274,12 +278,12 @@ export function findUnplaced(
   resources: Resources,
   strategy: 'any' | 'spread',
 ): readonly Demand[] {
-  const [main = 'memory'] = resources
+  const [primaryResource = 'memory'] = resources
   const all: readonly Bin[] = nodes.map(node => ({ ...node, free: { ...node.free } }))
   const groups = demands
     .map((demand): Pod => ({ ...demand, bins: selectNodes(demand.workload, all) }))
     .filter(({ bins, requests }) => bins.length > 0 && resources.some(name => requests[name] > 0))
-    .sort((one, other) => other.requests[main] - one.requests[main])
+    .sort((one, other) => other.requests[primaryResource] - one.requests[primaryResource])
   const isDaemon = ({ workload }: Pod) => kindOf(workload) === 'DaemonSet'
   for (const daemon of groups.filter(isDaemon)) {
     if (daemon.bins.some(bin => countFitting(daemon, bin, resources) < 1)) return [daemon]
@@ -331,11 +335,13 @@ function canPack(pods: readonly Pod[], bins: readonly Bin[], resources: Resource
 }
 
 function canSpread(pods: readonly Pod[], resources: Resources): boolean {
-  const [main = 'memory'] = resources
+  const [primaryResource = 'memory'] = resources
   for (const pod of pods) {
     const fitting = pod.bins.filter(bin => countFitting(pod, bin, resources) > 0)
     if (fitting.length === 0) return false
-    const emptiest = fitting.reduce((best, bin) => (bin.free[main] > best.free[main] ? bin : best))
+    const emptiest = fitting.reduce((best, bin) =>
+      bin.free[primaryResource] > best.free[primaryResource] ? bin : best,
+    )
     allocate(pod, emptiest, 1)
   }
   return true

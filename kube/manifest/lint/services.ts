@@ -136,8 +136,8 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
   ]
   const index = indexBy(workloads, workload => indexKeys(workload, podLabelsOf(workload.object)))
   // Operators and kubeadm create pods that no manifest declares.
-  const operated = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
-  const hasOtherPods = new Set(['kube-system', ...operated.map(({ ref }) => ref.namespace)])
+  const customResources = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
+  const unmanagedPodNamespaces = new Set(['kube-system', ...customResources.map(({ ref }) => ref.namespace)])
 
   return objects.flatMap(declared => {
     const { object, ref, id } = declared
@@ -151,7 +151,7 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
     const [candidates = []] = lists.sort((one, other) => one.length - other.length)
     const selected = candidates.filter(workload => matches(selector, podLabelsOf(workload.object)))
     if (selected.length > 0) return findUndeclaredPorts(declared, selected, workloads)
-    if (hasOtherPods.has(ref.namespace) || controllerLabel.test(shown)) return []
+    if (unmanagedPodNamespaces.has(ref.namespace) || controllerLabel.test(shown)) return []
     return {
       declared,
       path: ['spec', field],
@@ -231,8 +231,8 @@ function findUndeclaredPorts(
     .flatMap(workload => containerFields(workload.object))
     .every(({ value, path }) => path.includes('initContainers') || valuesAt(value, 'ports').length > 0)
   const areAllClosed = closed.length === targets.length
-  const countsNumbers = declaresPorts && areAllClosed && fieldAt(object, ['spec', 'clusterIP']) !== 'None'
-  const wrong = closed.filter(({ port }) => typeof port === 'string' || countsNumbers)
+  const checksNumericPorts = declaresPorts && areAllClosed && fieldAt(object, ['spec', 'clusterIP']) !== 'None'
+  const wrong = closed.filter(({ port }) => typeof port === 'string' || checksNumericPorts)
   if (!wrong[0]) return []
   const sameNamed = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
   const workload = selected.find(other => other === sameNamed) ?? (selected[0] as Declared)

@@ -34,7 +34,7 @@ export function findUnresolved(
   isApp: (declared: Declared) => boolean,
   buildOf: BuildOf,
 ): readonly Finding[] {
-  const needsNoLogin = (declared: Declared): boolean =>
+  const needsNoPullSecret = (declared: Declared): boolean =>
     podTemplatePath(declared.ref) !== undefined &&
     fieldsAt(containerFields(declared.object), 'image').every(
       ({ value }) =>
@@ -43,7 +43,7 @@ export function findUnresolved(
   const uses = objects.flatMap(declared =>
     [...listReferences(declared.object), ...listHostReferences(declared.object, catalog)]
       .filter(({ dependence, holder }) => dependence !== 'prefers' && fieldAt(holder.value, ['optional']) !== true)
-      .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoLogin(declared)))
+      .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoPullSecret(declared)))
       .map((reference): Use => ({ ...reference, declared })),
   )
   const isCreatedLater = predictCreated(catalog)

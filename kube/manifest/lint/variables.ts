@@ -146,11 +146,11 @@ function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
     if (!address) continue
     const { host, isDataStore } = address
     const finding = { cause: host, declared, path }
-    const foreign = explainUnreachable(host)
-    if (foreign)
+    const unreachableReason = explainUnreachable(host)
+    if (unreachableReason)
       yield {
         ...finding,
-        message: `${declared.id} has ${host} in ${variable}, which is ${foreign}`,
+        message: `${declared.id} has ${host} in ${variable}, which is ${unreachableReason}`,
         next: adviceOnForeignHost,
         severity: errorIf(isDataStore),
       }
@@ -226,14 +226,14 @@ function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
     const isRead = place !== undefined || (dockerfile !== undefined && !isBundled)
     // The servers of Next.js and Nuxt read these too, and may be the only ones to do so.
     const isShared = /^(NEXT|NUXT)_/.test(variable)
-    const ignored = isRead ? '' : ' A built bundle ignores `env`: set it as a build argument.'
+    const buildArgumentHint = isRead ? '' : ' A built bundle ignores `env`: set it as a build argument.'
     yield {
       cause: `${variable} ${address.host} ${isRead}`,
       declared,
       path,
       ...(place && { place }),
       message: `${variable} of ${declared.id} ${isShared ? 'may send' : 'sends'} the browser to ${address.host}${address.port ? `:${address.port}` : ''}, ${reason}`,
-      next: adviseOnBrowser(address, scope) + ignored,
+      next: adviseOnBrowser(address, scope) + buildArgumentHint,
       severity: errorIf(isRead && !isShared && address.host !== 'localhost'),
     }
   }
@@ -244,8 +244,8 @@ function whyBrowserCannotReach(address: Address, scope: Scope): string | undefin
   const ingressHosts = scope.catalog.ofKind('Ingress').flatMap(({ object }) => stringsAt(object, 'spec.rules.host'))
   if (ingressHosts.includes(host)) return undefined
   if (host === 'localhost') return findIntendedService(address, scope) && "which is the browser's own machine"
-  const foreign = explainUnreachable(host)
-  if (foreign) return `which is ${foreign}`
+  const unreachableReason = explainUnreachable(host)
+  if (unreachableReason) return `which is ${unreachableReason}`
   return service || isInServiceRange(host, scope) ? 'which only pods can reach' : undefined
 }
 

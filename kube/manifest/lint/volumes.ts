@@ -47,7 +47,7 @@ export function findVolumeProblems(
   const free = new Set(
     catalog.ofKind('PersistentVolume').toSorted((one, other) => capacityOf(one.object) - capacityOf(other.object)),
   )
-  const provisioned = catalog
+  const dynamicClasses = catalog
     .ofKind('StorageClass')
     .flatMap(({ object }) => (object.provisioner === 'kubernetes.io/no-provisioner' ? [] : [object.metadata.name]))
   const users = indexBy(objects, declared =>
@@ -79,7 +79,7 @@ export function findVolumeProblems(
       )
       const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
       if (!volume) {
-        const unbound = findUnbound(declared, claim, name, provisioned, catalog)
+        const unbound = findUnbound(declared, claim, name, dynamicClasses, catalog)
         return [...findings, ...unbound.map(finding => ({ ...finding, severity: errorIf(blocksPods(user)) }))]
       }
       free.delete(volume)
@@ -103,12 +103,13 @@ function findUnbound(
   declared: Declared,
   { value, path }: Field,
   name: string,
-  provisioned: readonly string[],
+  dynamicClasses: readonly string[],
   catalog: Catalog,
 ): readonly Finding[] {
   const [className] = stringsAt(value, 'spec.storageClassName')
   const [volumeName] = stringsAt(value, 'spec.volumeName')
-  if (!volumeName && (className === undefined ? provisioned.length > 0 : provisioned.includes(className))) return []
+  if (!volumeName && (className === undefined ? dynamicClasses.length > 0 : dynamicClasses.includes(className)))
+    return []
   const needs = valuesAt(value, 'spec.resources.requests.storage')
     .concat(valuesAt(value, 'spec.accessModes'))
     .join(', ')

@@ -138,7 +138,7 @@ export const placeholders = /«(\w+)»/g
 /** The fields that get placeholders. Compose must know the values in all others, such as ports and paths. */
 const deferredField = /^services\/[^/]+\/(environment|command|entrypoint|healthcheck\/test|build\/args)\b/
 /** Variables that also configure Compose itself. */
-const ownVariable = /^(PATH|HOME|PWD|DOCKER_(HOST|CONFIG|CONTEXT)|COMPOSE_\w+)$/
+const composeVariable = /^(PATH|HOME|PWD|DOCKER_(HOST|CONFIG|CONTEXT)|COMPOSE_\w+)$/
 
 interface Model extends Pick<ComposeProject, 'services'> {
   /** From `detachEnvFiles`. */
@@ -158,14 +158,16 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     })
   const first = await config(files, ['--no-interpolate', '--no-path-resolution', '--no-env-resolution'])
   if (first.code !== 0) throw composeError(file, first.stderr)
-  const written: Model = JSON.parse(first.stdout)
+  const uninterpolated: Model = JSON.parse(first.stdout)
   const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
   const { substitutes, needed, defaulted, withheld, revealed } = classifyVariables(
-    written,
-    listPassThroughVariables(written, files),
+    uninterpolated,
+    listPassThroughVariables(uninterpolated, files),
     values,
   )
-  const { code, stdout, stderr } = await detachEnvFiles(written, last => config([...files, last], [], substitutes))
+  const { code, stdout, stderr } = await detachEnvFiles(uninterpolated, last =>
+    config([...files, last], [], substitutes),
+  )
   const unset = [...needed].filter(([name]) =>
     new RegExp(`"${name}\\\\?" variable is not set|variable ${name} is missing`).test(stderr),
   )
@@ -185,7 +187,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     }))
     return [key, { ...service, env_file }]
   })
-  if (services.length === 0) throw noServiceError(file, written, envFile)
+  if (services.length === 0) throw noServiceError(file, uninterpolated, envFile)
   return {
     ...model,
     services: Object.fromEntries(services),
@@ -193,7 +195,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     envFile,
     defaulted,
     fromShell: revealed.filter(name => name !== 'PWD' && process.env[name]),
-    inactive: Object.keys(written.services).filter(name => !model.services[name]),
+    inactive: Object.keys(uninterpolated.services).filter(name => !model.services[name]),
   }
 }
 
@@ -230,12 +232,12 @@ const unusedField = /^x-|^(configs|secrets)\/[^/]+\/content|^services\/[^/]+\/(l
  * A variable listed without a value inherits its value from the shell. Compose's output omits such names under `args`
  * and in included files, so the project's files are searched too.
  */
-function listPassThroughVariables(written: Model, files: readonly string[]): readonly string[] {
+function listPassThroughVariables(uninterpolated: Model, files: readonly string[]): readonly string[] {
   const others = listProjectFiles(dirname(files[0] ?? '')).filter(
     file => /\.ya?ml$/.test(file) && /^services:/m.test(readOrEmpty(file)),
   )
   const names: string[] = []
-  visitLeaves([written, ...[...files, ...others].flatMap(readDocuments)], (leaf, path) => {
+  visitLeaves([uninterpolated, ...[...files, ...others].flatMap(readDocuments)], (leaf, path) => {
     const name = String(typeof path.at(-1) === 'number' ? leaf : leaf === null ? path.at(-1) : '')
     if (/^(environment|args)$/.test(String(path.at(-2))) && /^\w+$/.test(name)) names.push(name)
   })
@@ -279,11 +281,13 @@ function classifyVariables(
   const emptied = [...withheld, ...defaulted.keys()].filter(name => defaulted.get(name)?.startsWith(':') ?? true)
   const substitutes = [...emptied.map(name => [name, '']), ...[...deferred].map(name => [name, placeholderOf(name)])]
   return {
-    substitutes: Object.fromEntries(substitutes.filter(([name = '']) => !needed.has(name) && !ownVariable.test(name))),
+    substitutes: Object.fromEntries(
+      substitutes.filter(([name = '']) => !needed.has(name) && !composeVariable.test(name)),
+    ),
     needed,
     defaulted: [...defaulted.keys()].filter(name => !deferred.has(name)),
     withheld,
-    revealed: [...new Set([...needed.keys(), ...[...deferred].filter(name => ownVariable.test(name))])],
+    revealed: [...new Set([...needed.keys(), ...[...deferred].filter(name => composeVariable.test(name))])],
   }
 }
 

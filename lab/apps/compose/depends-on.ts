@@ -19,8 +19,8 @@ function mayExit(scope: ServiceContext, key: string): boolean {
   const others = Object.values(project.services).filter(other => other !== service)
   const settings = JSON.stringify(others.map(other => [other.environment, other.command]))
   if ([key, ...listAliases(project, key)].some(host => mentionsHost(settings, host))) return false
-  const recipe = inspectDockerfile({ ...scope, service })
-  if (recipe) return !/^\s*EXPOSE\b/im.test(recipe.text)
+  const dockerfileInfo = inspectDockerfile({ ...scope, service })
+  if (dockerfileInfo) return !/^\s*EXPOSE\b/im.test(dockerfileInfo.text)
   // Servers such as Redis get their settings as a command.
   return Boolean(command ?? entrypoint) && listConditions(project, key).length === 0
 }

@@ -81,11 +81,11 @@ export function extendImage(
   mounts: readonly Mount[],
 ): { build: ImageEntry; text: string } | undefined {
   const { root, name, service, warn } = scope
-  const recipe = build ? inspectDockerfile(scope) : { text: `FROM ${service.image}`, copied: [] }
-  const context = build && recipe?.copied.length !== 0 ? build.context : root
+  const dockerfileInfo = build ? inspectDockerfile(scope) : { text: `FROM ${service.image}`, copied: [] }
+  const context = build && dockerfileInfo?.copied.length !== 0 ? build.context : root
   const dockerfile = join(root, 'k8s', `${name}.Dockerfile`)
   const copies = mounts.flatMap(({ source = '', target }) => {
-    if (!recipe || !isInside(source, context)) {
+    if (!dockerfileInfo || !isInside(source, context)) {
       warn(`${target} is not mounted: make the Dockerfile copy ${showPath(source)} there`)
       return []
     }
@@ -94,8 +94,14 @@ export function extendImage(
     )
     return `COPY ${JSON.stringify([relative(context, source) || '.', target])}`
   })
-  if (!recipe || copies.length === 0) return undefined
+  if (!dockerfileInfo || copies.length === 0) return undefined
   const origin = build ? [copyMark + relative(dirname(dockerfile), resolve(build.context, build.dockerfile ?? ''))] : []
-  const lines = [recipe.text.trimEnd(), ...origin, ...(build?.target ? [`FROM ${build.target}`] : []), ...copies, '']
+  const lines = [
+    dockerfileInfo.text.trimEnd(),
+    ...origin,
+    ...(build?.target ? [`FROM ${build.target}`] : []),
+    ...copies,
+    '',
+  ]
   return { build: { context, dockerfile, args: build?.args ?? {} }, text: lines.join('\n') }
 }

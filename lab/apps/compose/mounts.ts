@@ -105,12 +105,14 @@ export function seedVolumes(
   mounts: readonly VolumeMount[],
 ): readonly Container[] {
   const { volumes = [] } = scope.service
-  const recipe = inspectDockerfile(scope)
+  const dockerfileInfo = inspectDockerfile(scope)
   const isVolume = (path: string) =>
     volumes.some(({ type, target }) => type === 'volume' && target === path && !dataFolder.test(target))
-  const seeded = mounts.filter(({ mountPath, subPath }) => subPath === sqliteSubPath || (recipe && isVolume(mountPath)))
+  const seeded = mounts.filter(
+    ({ mountPath, subPath }) => subPath === sqliteSubPath || (dockerfileInfo && isVolume(mountPath)),
+  )
   if (seeded.length === 0) return []
-  if (/^\s*FROM .*(scratch|distroless|chiseled|chainguard)/im.test(recipe?.text ?? '')) {
+  if (/^\s*FROM .*(scratch|distroless|chiseled|chainguard)/im.test(dockerfileInfo?.text ?? '')) {
     scope.warn("its volumes start without the image's files, because the image has no shell to copy them")
     return []
   }

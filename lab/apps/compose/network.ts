@@ -86,24 +86,28 @@ export function convertNetwork(scope: ServiceContext): {
   const selector = { app: name }
   const settings = JSON.stringify(Object.values(project.services).map(other => [other.environment, other.command]))
   const ports = toServicePorts([...listPorts(service), ...findUsedPorts(project, key, settings)])
-  const inner = { ...(isHeadless(service) && { clusterIP: 'None' }), selector, ...(ports.length > 0 && { ports }) }
+  const internalSpec = {
+    ...(isHeadless(service) && { clusterIP: 'None' }),
+    selector,
+    ...(ports.length > 0 && { ports }),
+  }
   const aliases = listAliases(project, key).filter(alias => !renamed.has(alias))
   const services = new Map<string, ServiceSpec>(
-    [key, ...aliases].map(host => [hosts.nameFor(host.toLowerCase()), inner]),
+    [key, ...aliases].map(host => [hosts.nameFor(host.toLowerCase()), internalSpec]),
   )
   const isLocal = ({ host_ip = '' }: Port) => /^(127\.|::1$)/.test(host_ip)
   const forwards = [false, true].flatMap(local => {
     const group = published.filter(port => isLocal(port) === local)
     if (group.length === 0) return []
-    const outer = { ...(!local && { type: 'NodePort' }), selector, ports: toServicePorts(group) }
-    const isWhole = !isHeadless(service) && outer.ports.length === ports.length
-    const outerName = isWhole ? name : hosts.nameFor(`${name} ${local ? 'local' : 'published'}`)
-    services.set(outerName, outer)
+    const publishedSpec = { ...(!local && { type: 'NodePort' }), selector, ports: toServicePorts(group) }
+    const replacesInternalService = !isHeadless(service) && publishedSpec.ports.length === ports.length
+    const publishedName = replacesInternalService ? name : hosts.nameFor(`${name} ${local ? 'local' : 'published'}`)
+    services.set(publishedName, publishedSpec)
     return group
       .filter(port => port.protocol === 'tcp' && /^[1-9]\d*$/.test(port.published ?? ''))
       .map(
         ({ published, target }) =>
-          `${Number(published) < 1024 ? Number(published) + 8000 : published}:default/${outerName}:${target}`,
+          `${Number(published) < 1024 ? Number(published) + 8000 : published}:default/${publishedName}:${target}`,
       )
   })
   return { services, forwards }

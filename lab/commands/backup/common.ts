@@ -26,12 +26,12 @@ export function nfsExportOf(run: Run): Volume | undefined {
 }
 
 /** The folders in which the lab may keep volumes, regardless of `--limit`. Nested folders are omitted. */
-export function volumeFolders(run: Run, also: readonly Volume[] = []): readonly Volume[] {
+export function volumeFolders(run: Run, extraFolders: readonly Volume[] = []): readonly Volume[] {
   const { hostsOf } = run.reach()
   const all = [
     ...hostsOf('cluster').flatMap(host => nodeFolders(run, host)),
     ...hostsOf('storage').map(host => ({ host, path: run.view(host).varsOf(nfsServer).path })),
-    ...also,
+    ...extraFolders,
   ]
   const distinct = [...new Map(all.map(volume => [archiveSectionOf(volume), volume])).values()]
   return distinct.filter(volume => !distinct.some(other => other !== volume && contains(other, volume)))

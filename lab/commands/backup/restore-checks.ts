@@ -103,12 +103,12 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
 /** Maps volumes to hosts. The NFS export follows a renamed storage host; unmapped node folders are skipped. */
 function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
   const folders = volumeFolders(run)
-  const hasPlace = (volume: Volume): boolean =>
+  const hasTargetFolder = (volume: Volume): boolean =>
     folders.some(folder => contains(folder, volume)) && !volume.path.split('/').includes('..')
   const placed = backup.volumes.flatMap(volume => {
     const section = archiveSectionOf(volume)
     const place = `${volume.path} on ${volume.host}`
-    if (hasPlace(volume)) return [{ ...volume, section }]
+    if (hasTargetFolder(volume)) return [{ ...volume, section }]
     if (backup.sections[section]?.bytes === emptySectionBytes) return []
     if (backup.storageAddress !== undefined && volume === backup.volumes.at(-1)) {
       const exported = nfsExportOf(run)
@@ -167,21 +167,22 @@ export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly 
   const { backup, time, volumes, snapshot, isEmpty } = plan
   if (!hasHosts(run)) return []
   // If the backup is from another cluster, data older than the backup is lost too.
-  const isAnother = await hasAnotherCluster(run, backup)
-  const since = isAnother ? new Date(0) : time
+  const isAnotherCluster = await hasAnotherCluster(run, backup)
+  const since = isAnotherCluster ? new Date(0) : time
   // A snapshot's timestamp already comes from its host's clock, so no lag applies.
-  const lagOf = (host: string): number => (isAnother || snapshot ? 0 : (backup.secondsBehind?.[host] ?? 0))
+  const lagOf = (host: string): number => (isAnotherCluster || snapshot ? 0 : (backup.secondsBehind?.[host] ?? 0))
   const files = volumes.map(async (volume): Promise<readonly HostLoss[]> => {
     const { host, path } = volume
     const loss = { host, what: `the present content of ${path}`, consent: 'yes' } as const
     if (run.found.get(host)?.is === 'absent') return []
     if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
     const { newerFiles, hasFiles } = await readDiskUsage(run, volume, since, lagOf(host))
-    const detail = `with ${counted(newerFiles, isAnother ? 'file' : 'newer file')}`
+    const detail = `with ${counted(newerFiles, isAnotherCluster ? 'file' : 'newer file')}`
     return hasFiles ? [{ ...loss, detail }] : []
   })
-  const origin = isAnother ? 'another cluster' : 'an empty etcd'
-  const what = isAnother || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
+  const origin = isAnotherCluster ? 'another cluster' : 'an empty etcd'
+  const what =
+    isAnotherCluster || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
   const lagOfApi = Math.max(...run.hostsIn(controlPlaneGroup).map(lagOf))
   const objects = findObjectLosses(
     run,

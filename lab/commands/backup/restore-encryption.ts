@@ -33,9 +33,9 @@ export async function chooseEncryption(
 ): Promise<Encryption | undefined> {
   const { backup, snapshot } = plan
   const [host = ''] = run.hostsIn(controlPlaneGroup)
-  const named = run.view(host).varsOf(controlPlane).apiServerFlags[encryptionFlag]
-  const isUserManaged = named !== undefined
-  const path = isUserManaged ? String(named) : nodePaths().encryption
+  const configuredPath = run.view(host).varsOf(controlPlane).apiServerFlags[encryptionFlag]
+  const isUserManaged = configuredPath !== undefined
+  const path = isUserManaged ? String(configuredPath) : nodePaths().encryption
   const { encryptionFile = path } = backup
   if (!isUserManaged && encryptionFile !== path) {
     const next = `Set control-plane: { apiServerFlags: { ${encryptionFlag}: ${encryptionFile} } }, and add its folder to apiServerMounts.`
@@ -87,14 +87,14 @@ async function findCandidates(
     return [{ config: new Secret(`${answer.state}\n`), source: `${file} on ${host}` }]
   }
   // A restore moves etcd's folder aside together with a copy of /etc/kubernetes.
-  const beside = ['/encryption.yaml', path.replace(/^\/etc/, '')]
+  const snapshotConfigPaths = ['/encryption.yaml', path.replace(/^\/etc/, '')]
   // Earlier releases saved only our file, even if the API server used another.
   const saved = isUserManaged && backup.encryptionFile === undefined ? undefined : backup.encryption
   // Every andamio cluster names its first key key1, so another cluster's key would match by mistake.
   const holders = !isUserManaged && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
   const plain = new Secret(encryptionConfig([{ name: identityProvider }]), { mixed: true })
   const found = await Promise.all([
-    ...(snapshot ? beside.map(file => read(snapshot.host, snapshot.path + file)) : []),
+    ...(snapshot ? snapshotConfigPaths.map(file => read(snapshot.host, snapshot.path + file)) : []),
     saved ? [{ config: saved, source: 'the backup' }] : [],
     ...holders.map(host => read(host, path)),
     isUserManaged ? [] : [{ config: plain, source: 'a cluster without encryption' }],

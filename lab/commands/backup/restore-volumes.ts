@@ -41,8 +41,8 @@ export async function remindOfMismatches(run: Run): Promise<void> {
   ]
   const mismatches = parents.map(async ({ host, path }) => {
     const listed = await tryReadOn(run, host, sh`[ ! -d ${path} ] || find -H ${path} -mindepth 1 -maxdepth 1 -type d`)
-    const own = volumes.filter(volume => isOnHost(run, volume, host) && dirname(folderOf(volume)) === path)
-    return listed === undefined ? [] : describeMismatches(host, own, listed.split('\n').filter(Boolean))
+    const hostVolumes = volumes.filter(volume => isOnHost(run, volume, host) && dirname(folderOf(volume)) === path)
+    return listed === undefined ? [] : describeMismatches(host, hostVolumes, listed.split('\n').filter(Boolean))
   })
   for (const text of (await Promise.all(mismatches)).flat()) run.remind(text)
 }

@@ -80,8 +80,8 @@ export async function* packVolume(
       warn(`Changed on ${host} while being copied, and may be inconsistent: ${truncateList(paths, 5).join(', ')}.`)
   }
   const writers = await findWriters(run, volume)
-  const full = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined
-  if (writers.length > 0 && !full) {
+  const machineWithoutSpace = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined
+  if (writers.length > 0 && !machineWithoutSpace) {
     try {
       // Only an NFS export has delegations; recalling them needs a container that opens every file.
       const paths = isExported(run, volume) ? copyPaths : { ...copyPaths, container: '' }
@@ -96,9 +96,9 @@ export async function* packVolume(
     }
     return
   }
-  if (full)
+  if (machineWithoutSpace)
     warn(
-      `${full} has no room for a copy of ${path}, so it was read while pods wrote to it, and a database in it may not ` +
+      `${machineWithoutSpace} has no room for a copy of ${path}, so it was read while pods wrote to it, and a database in it may not ` +
         'start. Free some space there, or scale the database to 0, and back up again.',
     )
   const changed: string[] = []

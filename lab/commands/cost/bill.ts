@@ -136,19 +136,19 @@ function describeCost(billed: BilledLab): string {
       ? `about ${usdPerHourKnown.toFixed(2)} USD an hour excluding ${unpriced.join(' and ')}, whose price is not known`
       : `about ${usdPerHour.toFixed(2)} USD an hour, ${usdSoFar.toFixed(2)} USD so far`
   const disks = leftDisks.map(({ disk, gibibytes }) => `${disk} of ${gibibytes} GiB`).join(' and ')
-  const left = disks === '' ? '' : `, ${disks} not attached to a host,`
-  return `${lab} (${id}): ${counted(hosts.length, 'host')}${left} since ${formatTime(since)} UTC, ${price}, ${describeExpiry(billed)}`
+  const detachedDisksNote = disks === '' ? '' : `, ${disks} not attached to a host,`
+  return `${lab} (${id}): ${counted(hosts.length, 'host')}${detachedDisksNote} since ${formatTime(since)} UTC, ${price}, ${describeExpiry(billed)}`
 }
 
 /** Describes when the lab ends by itself, if it does. */
 function describeExpiry(lab: BilledLab): string {
   const { expires, stopped } = lab
-  const kept =
+  const stoppedNote =
     stopped.length === 0 ? '' : `; ${stopped.join(', ')} ${stopped.length === 1 ? 'is' : 'are'} stopped but not deleted`
   const time = expires === null ? '' : `expires at ${formatTime(expires)} UTC`
-  if (isFullyStopped(lab)) return `${time === '' ? '' : `${time}, and `}never ends by itself${kept}`
-  if (time === '') return `never ends by itself${kept}`
-  return `${time}, then ends by itself${kept}`
+  if (isFullyStopped(lab)) return `${time === '' ? '' : `${time}, and `}never ends by itself${stoppedNote}`
+  if (time === '') return `never ends by itself${stoppedNote}`
+  return `${time}, then ends by itself${stoppedNote}`
 }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0)

@@ -17,9 +17,9 @@ const controlPlaneMinimum = { cpus: 2, memoryBytes: 1700 * 2 ** 20 }
 const warnDays = 30
 
 /** Pairs of hosts that report the same value, each with that value. */
-export function findDuplicates(shown: readonly (readonly [host: string, value: string])[]): readonly string[] {
+export function findDuplicates(hostValues: readonly (readonly [host: string, value: string])[]): readonly string[] {
   const owners = new Map<string, string>()
-  return shown.flatMap(([host, value]) => {
+  return hostValues.flatMap(([host, value]) => {
     const owner = owners.get(value)
     owners.set(value, owner ?? host)
     return owner === undefined || value === '' ? [] : [`${owner} and ${host} (${value})`]
@@ -112,29 +112,35 @@ for file in /etc/kubernetes/pki/*.crt /etc/kubernetes/pki/etcd/*.crt /etc/apt/ke
 done`
 
 async function findNewerPatches(run: Run, host: string): Promise<readonly string[]> {
-  const offer = run.view(host).lab.fact(packageListsFact).value
-  if (!offer) return []
+  const packageLists = run.view(host).lab.fact(packageListsFact).value
+  if (!packageLists) return []
   const { script, parse } = dpkgProbe(['containerd.io', 'kubelet'])
   const [answer, facts] = await Promise.all([
     run.reach().readOn(host, script(['containerd.io', 'kubelet'])),
     factsOfHost(run, host),
   ])
   const found = answer.is === 'present' ? parse(answer.state) : answer
-  return found.is === 'present' ? newerPatches(host, found.state, offer, facts) : []
+  return found.is === 'present' ? newerPatches(host, found.state, packageLists, facts) : []
 }
 
 /** Packages of the host that have a newer patch of the same minor: `containerd.io 2.3.8 (cp has 2.3.6)`. */
 export function newerPatches(
   host: string,
   installed: PackagesState,
-  offer: PackageLists,
+  packageLists: PackageLists,
   platform: Platform,
 ): readonly string[] {
   return Object.entries(installed).flatMap(([name, { version }]) => {
-    const has = upstreamVersion(version)
-    const list = (name === 'containerd.io' ? offer.docker(platform) : offer.kubernetes) ?? []
-    const newest = newestPatch(list, { names: [name], minor: minorOf(has), architecture: architectureOf(platform) })
-    return newest === undefined || compareVersions(newest, has) <= 0 ? [] : [`${name} ${newest} (${host} has ${has})`]
+    const installedVersion = upstreamVersion(version)
+    const list = (name === 'containerd.io' ? packageLists.docker(platform) : packageLists.kubernetes) ?? []
+    const newest = newestPatch(list, {
+      names: [name],
+      minor: minorOf(installedVersion),
+      architecture: architectureOf(platform),
+    })
+    return newest === undefined || compareVersions(newest, installedVersion) <= 0
+      ? []
+      : [`${name} ${newest} (${host} has ${installedVersion})`]
   })
 }
 

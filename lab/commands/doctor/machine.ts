@@ -73,8 +73,8 @@ export const machineChecks: readonly Check[] = [
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
       const steps = mirrorStepsFor(run)
-      const kept = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
-      const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !kept.includes(step))
+      const restorableSteps = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
+      const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !restorableSteps.includes(step))
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
       // If this machine still needs the provider's setup, the `provider` check reports that.

@@ -17,8 +17,8 @@ export const confirmDown = (): Step =>
       const { isPartial: limited, options, lab } = run
       const hosts = hostsToRemove(run)
       // `down --yes` must not wait for hosts that do not answer.
-      const isDecided = options.yes && !options.check && !limited
-      const disks = isDecided ? hosts.map(host => diskLoss(host, 'yes')) : await findDiskLosses(run, hosts)
+      const skipsDiskInspection = options.yes && !options.check && !limited
+      const disks = skipsDiskInspection ? hosts.map(host => diskLoss(host, 'yes')) : await findDiskLosses(run, hosts)
       const place = options.yes || options.check ? undefined : await run.provider.place?.()
       const reason = `This removes ${limited ? `${hosts.join(', ')} from ` : ''}the lab ${lab.name}${place ? `, in ${place}` : ''}.`
       await run.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...(limited ? [] : [keys])], {

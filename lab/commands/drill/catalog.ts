@@ -48,7 +48,7 @@ function safestWorker(run: Run, { pods }: ObservedCluster): string {
 const stop = (name: HostComponent['name'], hosts: readonly string[]): readonly Fault[] =>
   hosts.map(host => ({ kind: 'stopped', host, name }))
 
-const unless = (isMet: boolean, need: string): string | undefined => (isMet ? undefined : need)
+const requirementIfUnmet = (isMet: boolean, need: string): string | undefined => (isMet ? undefined : need)
 
 /** The object exists, because drills start only on a healthy lab. */
 const addonObject = async (run: Run, ref: ObjectRef) => (await (await clusterOf(run)).get(ref)) as AnyObject
@@ -113,8 +113,7 @@ const runbooks = {
   },
   dns: {
     symptom: 'Names do not resolve in pods.',
-    first:
-      'Look at the DNS pods and their Service: kubectl -n kube-system get pods,endpointslices -l k8s-app=kube-dns',
+    first: 'Look at the DNS pods and their Service: kubectl -n kube-system get pods,endpointslices -l k8s-app=kube-dns',
   },
 }
 
@@ -141,7 +140,7 @@ export const drills: readonly Drill[] = [
       staticPodHint,
       `On the control plane without an API server: ${moveBack('kube-apiserver')}`,
     ),
-    findMissingRequirement: run => unless(controlPlanes(run).length > 1, '3 control planes'),
+    findMissingRequirement: run => requirementIfUnmet(controlPlanes(run).length > 1, '3 control planes'),
     plan: run => stop('kube-apiserver', controlPlanes(run).slice(-1)),
   },
   {
@@ -154,7 +153,7 @@ export const drills: readonly Drill[] = [
     name: 'etcd-member',
     summary: 'one member of etcd stops',
     ...runbook('redundancy', staticPodHint, `Its data is intact. On the host without etcd: ${moveBack('etcd')}`),
-    findMissingRequirement: run => unless(etcdHostsOf(wholeLab(run)).length >= 3, '3 members of etcd'),
+    findMissingRequirement: run => requirementIfUnmet(etcdHostsOf(wholeLab(run)).length >= 3, '3 members of etcd'),
     plan: async run => stop('etcd', (await findEtcdHosts(wholeLab(run))).slice(-1)),
   },
   {
@@ -178,7 +177,7 @@ export const drills: readonly Drill[] = [
       `Another scheduler is the leader now: kubectl -n kube-system get leases. ${staticPodHint}`,
       `On the control plane without a scheduler: ${moveBack('kube-scheduler')}`,
     ),
-    findMissingRequirement: run => unless(controlPlanes(run).length > 1, '3 control planes'),
+    findMissingRequirement: run => requirementIfUnmet(controlPlanes(run).length > 1, '3 control planes'),
     async plan(run) {
       const leader = await leaderOf(run, 'kube-scheduler')
       return stop('kube-scheduler', [controlPlanes(run).find(host => host === leader) ?? controlPlanes(run)[0] ?? ''])
@@ -213,7 +212,7 @@ export const drills: readonly Drill[] = [
       'The event FailedScheduling says why each node was rejected. See also: kubectl get nodes',
       'For every worker: kubectl uncordon NAME',
     ),
-    findMissingRequirement: run => unless(hostsIn(run, 'workers').length > 0, 'a worker'),
+    findMissingRequirement: run => requirementIfUnmet(hostsIn(run, 'workers').length > 0, 'a worker'),
     plan: (run, { nodes }) =>
       nodes
         .filter(({ metadata, spec }) => hostsIn(run, 'workers').includes(metadata.name) && !spec.unschedulable)
@@ -241,8 +240,8 @@ export const drills: readonly Drill[] = [
       'Start the host with up.',
     ),
     findMissingRequirement: run =>
-      unless(hostsIn(run, 'workers').length > 1 && plainWorkers(run).length > 0, '2 workers') ??
-      unless(canRestartHosts(run), 'hosts that up can start again'),
+      requirementIfUnmet(hostsIn(run, 'workers').length > 1 && plainWorkers(run).length > 0, '2 workers') ??
+      requirementIfUnmet(canRestartHosts(run), 'hosts that up can start again'),
     plan: (run, observed) => [{ kind: 'powered-off', host: safestWorker(run, observed) }],
   },
   {
@@ -285,7 +284,7 @@ export const drills: readonly Drill[] = [
       'The endpoints are right. Call the pods of each node from another node: a node routes the packets of its pods.',
       'On the node whose pods are cut off: sysctl -w net.ipv4.ip_forward=1',
     ),
-    findMissingRequirement: run => unless(hostsIn(run, 'cluster').length > 1, '2 nodes'),
+    findMissingRequirement: run => requirementIfUnmet(hostsIn(run, 'cluster').length > 1, '2 nodes'),
     plan(run, observed) {
       const [pod] = podsOf(pickService(run, observed), observed.pods).filter(isServing)
       return [{ kind: 'no-forwarding', host: pod?.spec.nodeName ?? safestWorker(run, observed) }]

@@ -105,11 +105,13 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
 
 /** Runs `work` as a resource, so that it is reported, and skipped in check mode. */
 async function playTask(run: Run, play: string, id: string, changes: readonly Change[], work: () => Promise<unknown>) {
-  const resource = task({ kind: 'drill', id }, operator, changes, () => work().catch(error => explainWait(run, error)))
+  const resource = task({ kind: 'drill', id }, operator, changes, () =>
+    work().catch(error => rethrowAsWaitTimeout(run, error)),
+  )
   await playResources(run, play, cluster.name, [{ role: '', resource }])
 }
 
-function explainWait(run: Run, error: unknown): never {
+function rethrowAsWaitTimeout(run: Run, error: unknown): never {
   if (!(error instanceof CheckFailed)) throw error
   throw new AndamioError({
     code: 'wait-timeout',

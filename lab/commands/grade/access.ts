@@ -39,8 +39,8 @@ export async function checkAccess(check: CheckOf<'as'>, cluster: ClusterObjects)
 }
 
 /** Returns the subject with the groups that the API server adds on authentication. */
-async function findSubject(written: string, within: string, cluster: ClusterObjects) {
-  const [, namespace = within, account, type, name = ''] = subjectPattern.exec(written) ?? []
+async function findSubject(written: string, defaultNamespace: string, cluster: ClusterObjects) {
+  const [, namespace = defaultNamespace, account, type, name = ''] = subjectPattern.exec(written) ?? []
   const everyone = 'system:authenticated'
   if (type === 'user') return { user: name, groups: [everyone] }
   if (type === 'group') return { groups: [name, everyone] }

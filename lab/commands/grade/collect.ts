@@ -186,9 +186,9 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
   const unmatched = rows
     .filter(row => !matchOf(row).student)
     .map(row => ({ ...row, notes: [describeCandidates(matchOf(row).candidates), ...row.notes] }))
-  const at = column === undefined ? undefined : findColumn(roster, column)
+  const columnIndex = column === undefined ? undefined : findColumn(roster, column)
   const unmarked: string[] = []
-  const warnings = at === roster.head.length ? [`The roster has no column ${column}, so it was added.`] : []
+  const warnings = columnIndex === roster.head.length ? [`The roster has no column ${column}, so it was added.`] : []
 
   const lines = roster.rows.map(({ cells, student }): readonly Cell[] => {
     if (student === undefined) return cells
@@ -197,17 +197,17 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
       own,
       unmatched.filter(other => matchOf(other).candidates.includes(student)),
     )
-    const obstacle = whyUnmarked(row, at !== undefined)
+    const obstacle = whyUnmarked(row, columnIndex !== undefined)
     if (obstacle) unmarked.push(`${student.label}: ${obstacle}`)
     else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
-    if (at === undefined) return [...cells, ...cellsOf(row)]
+    if (columnIndex === undefined) return [...cells, ...cellsOf(row)]
     if (obstacle || !row.result) return cells
-    return [...cells.slice(0, at), sumPoints(row.result.checks).earned, ...cells.slice(at + 1)]
+    return [...cells.slice(0, columnIndex), sumPoints(row.result.checks).earned, ...cells.slice(columnIndex + 1)]
   })
   const table =
-    at === undefined
+    columnIndex === undefined
       ? [[...roster.head, ...head], ...lines, ...unmatched.map(row => [...roster.head.map(() => ''), ...cellsOf(row)])]
-      : [at < roster.head.length ? roster.head : [...roster.head, `${column}`], ...lines]
+      : [columnIndex < roster.head.length ? roster.head : [...roster.head, `${column}`], ...lines]
   return {
     csv: formatCsv(table, roster.delimiter, findDecimalMark(roster)),
     unmatched: unmatched.map(({ file, notes }) => `${file}: ${notes[0]}`),
@@ -258,13 +258,15 @@ function whyUnmarked({ result, isCounted, notes }: Omit<Row, 'submission'>, isGr
 /** Returns the column's index, or `head.length` for a new one. Canvas appends an id to an assignment's name. */
 function findColumn({ head, identifying }: Roster, column: string): number {
   const wanted = column.trim().toLowerCase()
-  const at = head.findIndex(name => [name, name.replace(/ \(\d+\)$/, '')].some(one => one.toLowerCase() === wanted))
-  if (identifying.includes(at))
+  const columnIndex = head.findIndex(name =>
+    [name, name.replace(/ \(\d+\)$/, '')].some(one => one.toLowerCase() === wanted),
+  )
+  if (identifying.includes(columnIndex))
     throw usageError({
       message: `The column ${column} of the roster identifies students`,
       next: 'Choose the column for the points, such as Grade.',
     })
-  return at < 0 ? head.length : at
+  return columnIndex < 0 ? head.length : columnIndex
 }
 
 /** Follows the roster's own numbers. Otherwise, a semicolon as delimiter implies a decimal comma. */

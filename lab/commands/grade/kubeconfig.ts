@@ -52,7 +52,7 @@ const unsupported: Readonly<Record<string, string>> = {
   exec: 'grade runs no program',
   'auth-provider': 'grade uses no plugin',
   tokenFile: 'write the token into the kubeconfig',
-  'insecure-skip-tls-verify': "set certificate-authority instead",
+  'insecure-skip-tls-verify': 'set certificate-authority instead',
   'proxy-url': 'grade uses no proxy',
   as: 'grade does not impersonate',
 }

@@ -149,9 +149,9 @@ export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: 
   const objects = all
     .map(object => (kind === 'Secret' ? decodeSecret(object) : object))
     .filter(object => compare(object, where, kind).passed)
-  const number = check.where ? `${objects.length} of ${all.length} match` : `${objects.length} found`
+  const countText = check.where ? `${objects.length} of ${all.length} match` : `${objects.length} found`
   const existence = objects.length > 0 ? 'exists' : 'does not exist'
-  const found = check.get.includes('/') && !check.where ? `${asked} ${existence}` : `${asked}: ${number}`
+  const found = check.get.includes('/') && !check.where ? `${asked} ${existence}` : `${asked}: ${countText}`
   if (objects.length === 0 && !permitsNone(count)) {
     if (count !== undefined && matchesCount(0, count))
       warn(`an empty selection fails; to permit it, write count: { anyOf: [0, ${showExpected(count)}] }`)

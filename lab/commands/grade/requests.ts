@@ -34,17 +34,17 @@ export async function checkRequest(
 
 type Origin = (address: string) => string
 
-function findNodePort(service: AnyObject, { port }: HttpCheck, asked: string): Origin {
+function findNodePort(service: AnyObject, { port }: HttpCheck, queryDescription: string): Origin {
   const { ports = [] } = (service as unknown as Service).spec
   const nodePort = ports.find(one => port === undefined || port === one.port || port === one.nodePort)?.nodePort
-  expect(nodePort !== undefined, `${asked} has no NodePort${port === undefined ? '' : ` for port ${port}`}`)
+  expect(nodePort !== undefined, `${queryDescription} has no NodePort${port === undefined ? '' : ` for port ${port}`}`)
   return address => `http://${address.includes(':') ? `[${address}]` : address}:${nodePort}`
 }
 
-function findHost(ingress: AnyObject, { host }: HttpCheck, asked: string): Origin {
+function findHost(ingress: AnyObject, { host }: HttpCheck, queryDescription: string): Origin {
   const { rules = [] } = (ingress as unknown as Ingress).spec
   const rule = rules.find(one => host === undefined || host === one.host)
-  expect(host === undefined || rule !== undefined, `${asked} has no rule for ${host}`)
+  expect(host === undefined || rule !== undefined, `${queryDescription} has no rule for ${host}`)
   // A wildcard matches any first label, and a rule without a host any name.
   return () => `http://${rule?.host?.replace('*', 'any') ?? 'any.invalid'}`
 }

@@ -45,10 +45,10 @@ function listMounts(object: AnyObject, withInitContainers: boolean): readonly Ma
   if (pod === undefined) throw new NotGraded(`a ${object.kind} mounts nothing; name a Pod or a workload`)
   const volumes = valuesAt(pod, 'volumes').filter(isMapping)
   const templates = stringsAt(object, 'spec.volumeClaimTemplates.metadata.name')
-  const others = valuesAt(pod, 'initContainers').filter(
+  const initContainers = valuesAt(pod, 'initContainers').filter(
     one => withInitContainers || fieldAt(one, ['restartPolicy']) === 'Always',
   )
-  return [...valuesAt(pod, 'containers'), ...others].filter(isMapping).flatMap(container =>
+  return [...valuesAt(pod, 'containers'), ...initContainers].filter(isMapping).flatMap(container =>
     valuesAt(container, 'volumeMounts')
       .filter(isMapping)
       .map(mount => {

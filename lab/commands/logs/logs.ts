@@ -128,13 +128,13 @@ async function findPods(reader: LogReader, owners: readonly KubeObject[]): Promi
     const ids = new Set(owners.filter(({ metadata }) => metadata.namespace === namespace).map(idOf))
     const isOwned = (object: KubeObject) =>
       ids.has(idOf(object)) || object.metadata.ownerReferences?.some(({ kind, name }) => ids.has(`${kind}/${name}`))
-    const [pods, ...between] = await Promise.all([
+    const [pods, ...intermediateLists] = await Promise.all([
       reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace }),
       ...Object.entries(intermediates)
         .filter(([owner]) => owners.some(({ kind }) => kind === owner))
         .map(([, [apiVersion, kind]]) => reader.list({ apiVersion, kind }, { namespace })),
     ])
-    for (const object of between.flat().filter(isOwned)) ids.add(idOf(object))
+    for (const object of intermediateLists.flat().filter(isOwned)) ids.add(idOf(object))
     return pods.filter(isOwned)
   })
   return (await Promise.all(found)).flat()

@@ -70,8 +70,8 @@ export const importMirror = (file: string): Step =>
   })
 
 /** The lab's images, and their base images. */
-function listImages(run: Run, ...spares: readonly ImageContext[]): readonly ImageContext[] {
-  const all = [...allImages(run.view(sharedTarget)), ...spares].flatMap(buildsFor)
+function listImages(run: Run, ...extraImages: readonly ImageContext[]): readonly ImageContext[] {
+  const all = [...allImages(run.view(sharedTarget)), ...extraImages].flatMap(buildsFor)
   return [...new Map(all.map(image => [`${image.name}:${image.tag}`, image])).values()]
 }
 

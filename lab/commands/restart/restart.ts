@@ -32,15 +32,15 @@ const workloads = ['Deployment', 'StatefulSet', 'DaemonSet']
 /** The bare pods in these owners' manifests, and the pods of their workloads. */
 async function podsOf(reader: ClusterReader, owners: readonly string[]): Promise<readonly Pod[]> {
   const labelSelector = `${ownerLabel} in (${owners.join(', ')})`
-  const [own, ...sets] = await Promise.all([
+  const [barePods, ...workloadLists] = await Promise.all([
     reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { labelSelector }),
     ...workloads.map(kind => reader.list<AnyObject>({ apiVersion: 'apps/v1', kind }, { labelSelector })),
   ])
-  const made = await Promise.all(
-    sets
+  const workloadPods = await Promise.all(
+    workloadLists
       .flat()
       .filter(isLabelledByUs)
       .map(set => podsOfWorkload(reader, set)),
   )
-  return [...own.filter(isLabelledByUs), ...made.flat()]
+  return [...barePods.filter(isLabelledByUs), ...workloadPods.flat()]
 }

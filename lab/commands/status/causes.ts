@@ -93,14 +93,16 @@ function dataCauses(lab: Lab, { hosts, etcdHosts, members }: Evidence, gone: rea
   if (moved.length > 0 || !hasCluster) return moved
   const lost = hosts.filter(({ etcd }) => etcd && (!etcd.hasData || etcd.isEmpty))
   const missing = etcdHosts.filter(host => gone.includes(host))
-  const left = etcdHosts.filter(host => !missing.includes(host) && !lost.some(observed => observed.host === host))
+  const survivingHosts = etcdHosts.filter(
+    host => !missing.includes(host) && !lost.some(observed => observed.host === host),
+  )
   // Hosts that were only just added to the inventory are missing too, but etcd does not list them.
   const isLost =
-    left.length === 0 ||
+    survivingHosts.length === 0 ||
     (members !== undefined &&
-      members.filter(({ name }) => left.includes(name)).length <= members.length / 2 &&
+      members.filter(({ name }) => survivingHosts.includes(name)).length <= members.length / 2 &&
       !hasQuorum(members))
-  const canRestart = left.length === 0 && etcdHosts.every(host => lab.groups.get('cluster')?.includes(host))
+  const canRestart = survivingHosts.length === 0 && etcdHosts.every(host => lab.groups.get('cluster')?.includes(host))
   const restore = canRestart ? adviseRestoreOrRestart(lab) : adviseRestore(lab, 'objects')
   const next = isLost ? restore : commandFor(lab, 'up')
   return [

@@ -84,14 +84,16 @@ const maxShown = 6
 
 function toCauses({ lab }: Run, outages: readonly Outage[]): readonly Cause[] {
   const byPart = new Map(outages.map(outage => [outage.part, outage]))
-  const own = [...byPart.values()]
+  const rootOutages = [...byPart.values()]
     .filter(({ within }) => within === undefined || !byPart.has(within))
     .sort((a, b) => Number(a.isHarmless ?? false) - Number(b.isHarmless ?? false))
-  const more = own.length - maxShown
-  return own.slice(0, maxShown).map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
-    part,
-    message: `${part} ${state}${more > 0 && index === maxShown - 1 ? ` (and ${more} more)` : ''}`,
-    next: commandFor(lab, command, ...args),
-    severity: errorIf(!isHarmless),
-  }))
+  const more = rootOutages.length - maxShown
+  return rootOutages
+    .slice(0, maxShown)
+    .map(({ part, state, isHarmless, next: [command, ...args] = ['up'] }, index) => ({
+      part,
+      message: `${part} ${state}${more > 0 && index === maxShown - 1 ? ` (and ${more} more)` : ''}`,
+      next: commandFor(lab, command, ...args),
+      severity: errorIf(!isHarmless),
+    }))
 }

@@ -152,8 +152,8 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
     const data = { namespace, pod: name, node: pod.spec.nodeName ?? null, phase: pod.status.phase }
     return { name: `${namespace}/${name}`, data, ...podState(pod) }
   })
-  const others = podStates.filter(({ ready }) => !ready)
-  const ready = pods.length - others.length
+  const unreadyPods = podStates.filter(({ ready }) => !ready)
+  const ready = pods.length - unreadyPods.length
   const restarts = podStates.reduce((sum, pod) => sum + pod.restarts, 0)
   return [
     {
@@ -163,7 +163,7 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
       data: { cluster: 'present', pods: pods.length, ready, restarts },
     },
     ...table(
-      others.map(({ name, data, reason, container, message, restarts }) => ({
+      unreadyPods.map(({ name, data, reason, container, message, restarts }) => ({
         cells: [`  ${name}`, [reason, formatRestarts(restarts)].filter(Boolean).join(', '), data.node ?? ''],
         data: { ...data, reason, container: container ?? null, message: message ?? null, restarts },
       })),

@@ -23,7 +23,7 @@ import {
   upgradeImpossible,
   upgradeOf,
 } from '../../../kube/upgrade/plan.ts'
-import { controlPlanesUpgrade, isDrained, nodesUpgrade } from '../../../roles/upgrade/role.ts'
+import { controlPlanesUpgrade, nodesUpgrade, shouldDrain } from '../../../roles/upgrade/role.ts'
 import { ifSurveyFindsWork } from '../../steps/control-plane.ts'
 import { throwIf } from '../../steps/survey.ts'
 import { backup } from '../backup/backup.ts'
@@ -87,7 +87,7 @@ async function readInstalledVersions(run: Run, etcdMembers: readonly string[]): 
 
 /** A killed upgrade may have left the API down, which the plays repair before any drain. */
 async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<readonly HostLoss[]> {
-  const drained = run.hostsIn('cluster').filter(host => host in outdated && isDrained(run.view(sharedTarget), host))
+  const drained = run.hostsIn('cluster').filter(host => host in outdated && shouldDrain(run.view(sharedTarget), host))
   const api = await run.api(cluster)
   if (isResumed && api.is !== 'present') return []
   const { blocking, losses } = await findDrainObstacles(

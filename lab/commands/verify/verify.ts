@@ -46,8 +46,8 @@ async function listExports(run: Run, host: string) {
 }
 
 /** Clients of an exported folder, from the output of showmount: one line per folder, `/path   client,client`. */
-export function clientsOf(path: string, shown: string): readonly string[] | undefined {
-  const line = shown.split('\n').find(line => line.startsWith(`${path} `))
+export function clientsOf(path: string, showmountOutput: string): readonly string[] | undefined {
+  const line = showmountOutput.split('\n').find(line => line.startsWith(`${path} `))
   return line?.slice(path.length).trim().replaceAll('/32', '').split(',')
 }
 
@@ -106,12 +106,12 @@ export function withChecks<T>(
     for (const { system, use } of chosenSystems(run, name)) {
       const lab = { ...labFor(system), ids }
       const more = commandChecks(system, run)
-      const first = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
+      const systemHarmless = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
       const mayDisturb = disturb && use.disturbs !== undefined
-      const last = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
-      const all = withDefaultIds(system, [...first, ...last])
-      harmless.push(...all.slice(0, first.length))
-      disruptive.push(...all.slice(first.length))
+      const systemDisruptive = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
+      const all = withDefaultIds(system, [...systemHarmless, ...systemDisruptive])
+      harmless.push(...all.slice(0, systemHarmless.length))
+      disruptive.push(...all.slice(systemHarmless.length))
     }
     return work({ harmless, disruptive })
   })

@@ -121,10 +121,10 @@ export function checkTopology(
     expect(unused.length === 0, `the API server of ${host} has no connection to ${unused.join(', ')}`, statusHint)
   }
   const [names, hosts] = [members.map(({ name }) => name).sort(), clients.map(({ host }) => host)]
-  const place = isExternal
+  const layout = isExternal
     ? `external on ${names.join(', ')}, no pod of etcd on ${hosts.join(', ')}`
     : `stacked on ${names.join(', ')}`
-  return `${place}; each API server is connected to ${endpoints.join(', ')} with apiserver-etcd-client.crt`
+  return `${layout}; each API server is connected to ${endpoints.join(', ')} with apiserver-etcd-client.crt`
 }
 
 export const topology: Check = {

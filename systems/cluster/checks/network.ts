@@ -68,15 +68,16 @@ export const podNetwork: Lesson = {
         sources = await getFromClient(sandbox, urls)
         return true
       })
-      const isOwn = sources.length === urls.length && sources.every(source => source === frontend.status.podIP)
-      expect(isOwn, `backend sees ${frontend.status.podIP} as ${sources.join(' and ')}`)
+      const keepsSourceAddress =
+        sources.length === urls.length && sources.every(source => source === frontend.status.podIP)
+      expect(keepsSourceAddress, `backend sees ${frontend.status.podIP} as ${sources.join(' and ')}`)
       return backend
     }
     const first = await callNewBackend()
     await sandbox.deletePod('backend')
     const second = await callNewBackend()
-    const place = ({ spec, status }: Pod) => `${status.podIP} on ${spec.nodeName}`
-    return `${place(first)}, then its successor ${place(second)}, saw the client as ${place(frontend)}, by address and by name`
+    const describePod = ({ spec, status }: Pod) => `${status.podIP} on ${spec.nodeName}`
+    return `${describePod(first)}, then its successor ${describePod(second)}, saw the client as ${describePod(frontend)}, by address and by name`
   },
 }
 

@@ -129,10 +129,15 @@ export const runtime: Lesson = {
 
 export function checkNamespaces(pod: Readonly<Record<'host' | 'pause' | 'client' | 'server', Container>>): string {
   const { host, pause, client, server } = pod
-  const kindsWith = (count: number, containers: readonly Container[]) =>
+  const kindsWithDistinctCount = (count: number, containers: readonly Container[]) =>
     namespaceKinds.filter((_, at) => new Set(containers.map(({ namespaces }) => namespaces[at])).size === count)
-  const [common, own] = [kindsWith(1, [pause, client, server]), kindsWith(3, [pause, client, server])]
-  const sharedWithHost = [...new Set([pause, client, server].flatMap(container => kindsWith(1, [host, container])))]
+  const [common, own] = [
+    kindsWithDistinctCount(1, [pause, client, server]),
+    kindsWithDistinctCount(3, [pause, client, server]),
+  ]
+  const sharedWithHost = [
+    ...new Set([pause, client, server].flatMap(container => kindsWithDistinctCount(1, [host, container]))),
+  ]
   expect(sharedWithHost.length === 0, `the pod shares ${sharedWithHost.join(', ')} with its node`)
   const summary = `both share ${common.join(' and ') || 'nothing'} with pause, and have their own ${own.join(' and ')}`
   expect(String(common) === 'net,ipc' && String(own) === 'pid,mnt', summary)

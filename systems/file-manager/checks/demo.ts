@@ -29,19 +29,19 @@ export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
   const [node = ''] = fixture.nodes
   const another = fixture.nodes.at(-1) ?? ''
   const [deletionCheck, newServerCheck] = replacement(fixture)
-  const master = (args: string) => showKubectl(run, args)
+  const kubectl = (args: string) => showKubectl(run, args)
   const client = (address: string, args: readonly string[], subfolder?: string) =>
     showClientCommand(fixture, address, args, subfolder)
   const scenes = [
-    scene('S1-A1', 'The cluster', () => master('get nodes')),
+    scene('S1-A1', 'The cluster', () => kubectl('get nodes')),
     scene('S1-A3', 'A broker, three servers', async () => {
-      await master('get deployments,services')
-      await master(`get pv ${volumeColumns}`)
+      await kubectl('get deployments,services')
+      await kubectl(`get pv ${volumeColumns}`)
     }),
-    scene('S1-A4', 'On different workers', () => master(`get pods ${podColumns}`)),
+    scene('S1-A4', 'On different workers', () => kubectl(`get pods ${podColumns}`)),
     scene('S1-A7', 'The broker knows the servers', () =>
       // The log has a line for each client, which may be thousands.
-      master("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
+      kubectl("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
     ),
     scene('S1-A10', 'A client connects through any node', async () => {
       for (const address of fixture.nodes) await showSession(fixture, address)
@@ -71,13 +71,13 @@ export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
       showOutput(run, content)
       expect(content === fixture.files[0]?.content, `the download differs from the upload: ${content}`)
     }),
-    withCommands(loadBalancing(fixture), () => master('logs --selector app=server --prefix --tail 3')),
+    withCommands(loadBalancing(fixture), () => kubectl('logs --selector app=server --prefix --tail 3')),
     ...(deletionCheck
       ? [
           withCommands(
             deletionCheck,
-            () => master(servers),
-            () => master(servers),
+            () => kubectl(servers),
+            () => kubectl(servers),
           ),
         ]
       : []),

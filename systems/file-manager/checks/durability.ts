@@ -30,13 +30,13 @@ export const workerLost = (fixture: FileManagerFixture): Check => ({
     const stoppedAddress = run.ports.addressOf(worker)
     const others = fixture.nodes.filter(address => address !== stoppedAddress)
     const served = new Set<string>()
-    let replaced: number
+    let replacementSeconds: number
     try {
       await stopHost(run, worker)
       // The first reads happen while the cluster still considers the worker alive.
       for (let round = 0; round < rounds; round++)
         served.add(await downloadAll(fixture, others[round % others.length] ?? '', `lost-${round}`))
-      replaced = await until(run, 'a replacement server', limitSeconds, async () => {
+      replacementSeconds = await until(run, 'a replacement server', limitSeconds, async () => {
         const ready = (await readyPods(writer, 'server')).filter(pod => nodeOf(pod) !== worker)
         return ready.length >= variant.replicas ? true : `${ready.length} servers are ready`
       })
@@ -47,7 +47,7 @@ export const workerLost = (fixture: FileManagerFixture): Check => ({
     }
     await waitUntilLabReady(run)
     expect(served.size >= 2, `only ${[...served].join(', ')} served`)
-    return `${worker} stopped with ${describePod(victim)}; ${served.size} servers served every file ${2 * rounds} times; replaced after ${replaced.toFixed(0)} s`
+    return `${worker} stopped with ${describePod(victim)}; ${served.size} servers served every file ${2 * rounds} times; replaced after ${replacementSeconds.toFixed(0)} s`
   },
 })
 

@@ -47,7 +47,7 @@ async function replaceOne(fixture: FileManagerFixture): Promise<{ readonly newPo
   expect(victim !== undefined && before.length === variant.replicas, `${before.length} servers are ready`)
   const probe = startConnectionProbe(fixture)
   let newPod: Pod | undefined
-  const ready = async () => {
+  const deleteAndAwaitReplacement = async () => {
     await writer.delete(podRef(victim.metadata.name), victim.metadata.uid)
     return until(run, 'another server', limitSeconds, async () => {
       const now = await readyPods(writer, 'server')
@@ -55,7 +55,7 @@ async function replaceOne(fixture: FileManagerFixture): Promise<{ readonly newPo
       return newPod && now.length === variant.replicas ? true : `${now.length} servers are ready`
     })
   }
-  const seconds = await ready().finally(() => probe.stop())
+  const seconds = await deleteAndAwaitReplacement().finally(() => probe.stop())
   const stats = await probe.stats
   const now = await podsOf(writer, 'server')
   const disturbed = others.filter(pod => {

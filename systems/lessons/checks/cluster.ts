@@ -119,8 +119,8 @@ export const cluster: readonly Lesson[] = [
         return code === 0 ? '' : stderr.trim()
       }
       const [lint, dryRun] = commands
-      const good = await Promise.all([refusal(lint, manifest), refusal(dryRun, manifest)])
-      expect(good.join('') === '', good.join('\n'))
+      const validManifestErrors = await Promise.all([refusal(lint, manifest), refusal(dryRun, manifest)])
+      expect(validManifestErrors.join('') === '', validManifestErrors.join('\n'))
       const [unknown, misspelt] = await Promise.all([
         refusal(lint, manifest.replace('kind: Deployment', 'kind: Deploymint')),
         refusal(dryRun, manifest.replace('replicas:', 'replica:')),

@@ -30,21 +30,21 @@ const notReady = oncePerSandbox(async sandbox => {
   await slowStart(sandbox)
   const { restartCount } = await readContainerStatus(sandbox)
   await sandbox.exec('patient', 'remove', healthFile)
-  const out = await untilServing(sandbox, false)
+  const secondsToLeave = await untilServing(sandbox, false)
   await sandbox.exec('patient', 'write', healthFile, 'yes')
-  const back = await untilServing(sandbox, true)
+  const secondsToReturn = await untilServing(sandbox, true)
   const { restartCount: after } = await readContainerStatus(sandbox)
   expect(after === restartCount, `${after - restartCount} restarts while it was not ready`)
-  return `not ready: out of its Service after ${formatSeconds(out)}, back after ${formatSeconds(back)}, not restarted`
+  return `not ready: out of its Service after ${formatSeconds(secondsToLeave)}, back after ${formatSeconds(secondsToReturn)}, not restarted`
 })
 
 const hanging = oncePerSandbox(async sandbox => {
   await notReady(sandbox)
   const { restartCount } = await readContainerStatus(sandbox)
   await sandbox.writer.getFromPod(sandbox.namespace, 'patient', 8080, '/hang')
-  const hung = await untilRestarted(sandbox, restartCount)
+  const restartSeconds = await untilRestarted(sandbox, restartCount)
   await untilServing(sandbox, true)
-  return `hung: restarted after ${formatSeconds(hung)}`
+  return `hung: restarted after ${formatSeconds(restartSeconds)}`
 })
 
 export const health: readonly Lesson[] = [

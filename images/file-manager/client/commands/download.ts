@@ -62,10 +62,10 @@ async function receiveAll(
         into,
         signal,
       )
-    const ended = await transferAll('download', transfers.length, transfers, { ...context, signal, pack })
+    const exitCode = await transferAll('download', transfers.length, transfers, { ...context, signal, pack })
     // Make the renames durable. Best effort: some file systems cannot sync a folder.
     await sync.names().catch(() => undefined)
-    return ended
+    return exitCode
   } finally {
     thread.close()
     sync.close()

@@ -12,8 +12,8 @@ const help: Command = {
   examples: ['help', 'help upload'],
   completes: 'commands',
   async run([word], { report }) {
-    const of = word === undefined ? undefined : requireCommand(word.text)
-    for (const text of of === undefined ? overview() : [titleOf(of), ...of.examples.map(line => `  ${line}`)])
+    const topic = word === undefined ? undefined : requireCommand(word.text)
+    for (const text of topic === undefined ? overview() : [titleOf(topic), ...topic.examples.map(line => `  ${line}`)])
       report.emit({ type: 'note', text })
     return exits.done
   },

@@ -19,7 +19,7 @@ export const upload: Command = {
     const [paths, missing] = resolveLocalFiles(rest, context)
     assertUniqueNames(paths)
     if (paths.length === 0) return missing
-    const ended = await transferAll('upload', paths.length, transfersOf(paths, context), {
+    const transferExitCode = await transferAll('upload', paths.length, transfersOf(paths, context), {
       ...context,
       signal,
       pack: (session, pack) => {
@@ -27,7 +27,7 @@ export const upload: Command = {
         return uploadPack(session, files, context.cutOff, signal)
       },
     })
-    return combineExitCodes(missing, ended)
+    return combineExitCodes(missing, transferExitCode)
   },
 }
 

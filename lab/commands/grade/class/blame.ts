@@ -51,15 +51,15 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   const { code, message, place = '' } = failure
   const details = detailsOf(failure)
   // Commands run in the parent of `root`, so paths may be relative to that.
-  const isOwn = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
-  if (code === 'manifest-invalid' && isOwn) return 'rejected'
+  const isInSubmission = [root, root.replace(/.*\//, '')].some(folder => `${place}/`.startsWith(`${folder}/`))
+  if (code === 'manifest-invalid' && isInSubmission) return 'rejected'
   const hasExternalCause = outage.test(details) || graderLimitation.test(`${message}\n${details}`)
   if (findFailedStep(failure))
     return apps.some(app => place.includes(`/andamio-build/${app}`)) && !hasExternalCause ? 'rejected' : 'unknown'
   if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
-    return isOwn && !hasExternalCause ? 'rejected' : 'unknown'
+    return isInSubmission && !hasExternalCause ? 'rejected' : 'unknown'
   if (podOutage.test(details)) return 'unknown'
-  if (code === 'workload-failed') return isOwn ? 'partial' : 'unknown'
+  if (code === 'workload-failed') return isInSubmission ? 'partial' : 'unknown'
   // An image that does not exist ends the wait early, as `workload-failed`.
   const isAwaited = code === 'wait-timeout' && apps.some(app => message.includes(`waiting for ${app} `))
   return isAwaited && !unpulled.test(details) ? 'partial' : 'unknown'

@@ -68,27 +68,30 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
   const { rubric, out, task, signal, progress } = setup
   const results: Results = new Map(projects.map(project => [project, readEarlierResult(project, setup)]))
   const pending = listPending(results)
-  const kept = projects.length - pending.length
+  const alreadyGradedCount = projects.length - pending.length
   const names = truncateList(projects.map(labelOf), 8).join(', ')
-  progress(`${counted(projects.length, 'submission')}${kept > 0 ? `, ${kept} graded before` : ''}: ${names}`)
-  const first = new Grader(setup, join(out, 'class.log'))
-  await first.removeLab()
-  if (pending.length > 0) await first.checkInventory().finally(setup.inventory.remove)
+  progress(
+    `${counted(projects.length, 'submission')}${alreadyGradedCount > 0 ? `, ${alreadyGradedCount} graded before` : ''}: ${names}`,
+  )
+  const setupGrader = new Grader(setup, join(out, 'class.log'))
+  await setupGrader.removeLab()
+  if (pending.length > 0) await setupGrader.checkInventory().finally(setup.inventory.remove)
 
-  const moves: string[] = []
+  const movedTableWarnings: string[] = []
   function tabulate(): Collection {
     const submissions = [...results].map(([project, result]) => toSubmission(project, result, setup))
     const collection = tabulateResults(submissions, { rubric, checks: rubric.checks }, { ...setup, total: 'points' })
-    moves.push(...writeTable(out, task, collection.csv))
-    return { ...collection, warnings: [...collection.warnings, ...moves] }
+    movedTableWarnings.push(...writeTable(out, task, collection.csv))
+    return { ...collection, warnings: [...collection.warnings, ...movedTableWarnings] }
   }
   tabulate()
   let previous: Failure | undefined
   for (const [index, project] of pending.entries()) {
     if (signal.aborted) break
     const began = performance.now()
-    const place = `[${kept + index + 1}/${projects.length}] ${labelOf(project)}`
-    const show = (text: string) => progress(`${place}  ${duration((performance.now() - began) / 1000)}  ${text}`)
+    const progressPrefix = `[${alreadyGradedCount + index + 1}/${projects.length}] ${labelOf(project)}`
+    const show = (text: string) =>
+      progress(`${progressPrefix}  ${duration((performance.now() - began) / 1000)}  ${text}`)
     const failure = await gradeProject(project, results, { ...setup, progress: show }).finally(tabulate)
     show(summarize(results.get(project)))
     if (failure && failure.code === previous?.code)

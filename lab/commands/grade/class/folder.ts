@@ -36,10 +36,11 @@ export function openMarksFolder(out: string, task: string): string {
 /** Returns a warning if it has moved an edited table aside. */
 export function writeTable(folder: string, task: string, csv: string): readonly string[] {
   const file = join(folder, tableName)
-  const found = existsSync(file) && hashOf([readFileSync(file, 'utf8')])
-  const kept = found && found !== readRecord(folder).table && `class-edited-${found.slice(0, 6)}.csv`
-  if (kept) renameSync(file, join(folder, kept))
+  const currentHash = existsSync(file) && hashOf([readFileSync(file, 'utf8')])
+  const editedCopyName =
+    currentHash && currentHash !== readRecord(folder).table && `class-edited-${currentHash.slice(0, 6)}.csv`
+  if (editedCopyName) renameSync(file, join(folder, editedCopyName))
   writeFileAtomically(file, csv)
   writeFileAtomically(join(folder, recordName), JSON.stringify({ task, table: hashOf([csv]) }))
-  return kept ? [`Your edited ${tableName} is now ${kept}.`] : []
+  return editedCopyName ? [`Your edited ${tableName} is now ${editedCopyName}.`] : []
 }

@@ -75,9 +75,9 @@ function listEntries(root: string, parent: string, ownFiles: readonly string[]):
     .flatMap(name => {
       const [path, source] = [join(parent, name), join(root, parent, name)]
       if (ignoredNames.test(name) || ownFiles.includes(source) || hasMarks(source)) return []
-      const isSent = senderOf({ path }) !== undefined
-      if (!lstatSync(source).isDirectory()) return isSent || !teachersFile.test(name) ? { path } : []
-      return !isSent && isExportFolder(source) ? listEntries(root, path, ownFiles) : { path, children: [] }
+      const hasSender = senderOf({ path }) !== undefined
+      if (!lstatSync(source).isDirectory()) return hasSender || !teachersFile.test(name) ? { path } : []
+      return !hasSender && isExportFolder(source) ? listEntries(root, path, ownFiles) : { path, children: [] }
     })
 }
 

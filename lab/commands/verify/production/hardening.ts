@@ -18,9 +18,9 @@ type Predicates<T> = Readonly<Record<string, (value: T | undefined) => boolean>>
 /** Checks named values, and reports the failing ones, or all if none fails. */
 function evaluateValues<T>(predicates: Predicates<T>, read: (name: string) => T | undefined, prefix = ''): Verdict {
   const names = Object.keys(predicates)
-  const refused = names.filter(name => !predicates[name]?.(read(name)))
+  const failing = names.filter(name => !predicates[name]?.(read(name)))
   const show = (name: string) => (read(name) === undefined ? `no ${prefix}${name}` : `${prefix}${name}=${read(name)}`)
-  return { isMet: refused.length === 0, saw: (refused.length > 0 ? refused : names).map(show).join(', ') }
+  return { isMet: failing.length === 0, saw: (failing.length > 0 ? failing : names).map(show).join(', ') }
 }
 
 /** If a flag is given twice, the last value wins. */
