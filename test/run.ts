@@ -111,7 +111,7 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const isSuccess = status === 0 && passed > 0 && (skipped === 0 || title !== undefined)
   return {
     commit,
-    args: [...args, ...filter],
+    args: [...args.filter(arg => arg !== '--pause'), ...filter],
     isSuccess,
     passed,
     failed,
