@@ -99,17 +99,17 @@ const plan = '{\n  "format": "andamio-plan/1",\n  "lab": "own"\n}\n'
 
 it.each([
   [
-    'an inventory of Ansible',
+    'an Ansible inventory',
     fixture('from-ansible/hosts.ini'),
     /scripts\/import-ansible\.mjs lab\.yaml --out my\.yaml/,
   ],
   [
-    'an inventory of Ansible in YAML',
+    'an Ansible inventory in YAML',
     fixture('from-ansible/hosts.yaml'),
     /scripts\/import-ansible\.mjs lab\.yaml --out/,
   ],
   ['a plan', plan, /--plan lab\.yaml/],
-  ['a configuration of ssh', 'Host web\n  HostName 192.0.2.1\n', /sshConfig/],
+  ['an ssh_config file', 'Host web\n  HostName 192.0.2.1\n', /sshConfig/],
   ['a manifest', 'apiVersion: v1\nkind: Config\n', /begins with lab/],
 ])('recognises %s, and gives the next step', async (what, text, next) => {
   expect(problemsOf(await text)).toEqual([

@@ -34,7 +34,7 @@ export async function evaluateRoles(
   return [
     ...second.wanted,
     ...[...unresolved].map(([role, host]) =>
-      placeholderFor(role, `it depends on facts of ${host}, which are unknown until that host is running`),
+      placeholderFor(role, `it depends on facts of ${host}, which are known once it runs`),
     ),
   ]
 }

@@ -303,7 +303,7 @@ class ListRun {
     const { attempt } = resource
     const { check } = this.#target
     if (attempt?.isFallback && this.#attempts.get(attempt.block) === 'may fail')
-      return { outcome: 'unknown', changes: [], why: 'this fallback is applied only if the attempt fails' }
+      return { outcome: 'unknown', changes: [], why: 'it is applied only if its attempt fails' }
     if (resource.batch !== undefined && !check && !this.#batch.has(resource) && this.#needsChange(resource))
       await this.#convergeBatch(resource, index)
     if (!attempt || attempt.isFallback) return this.#batch.get(resource) ?? this.#convergeOne(resource, index)

@@ -28,7 +28,7 @@ export interface PermissionsOptions {
   readonly after?: readonly Ref[]
 }
 
-/** By attribute: the value of the first entry that differs, and how many do. */
+/** For each attribute: the first wrong value, and the number of paths that differ. */
 export type PermissionsState = { readonly [attribute: string]: { readonly value: string; readonly entries: number } }
 
 /** How find(1) tests, prints and corrects one attribute. */

@@ -9,7 +9,7 @@ import { foldersIn, identityFileName, labLayout } from '../../engine/state/layou
 const recordShape = z.object({
   provider: z.string(),
   region: z.string().optional(),
-  /** The result of `Provider.place`. */
+  /** Where the hosts run, such as the AWS account and region. */
   place: z.string().optional(),
   /** Absolute path of the inventory that last built the lab. */
   inventory: z.string().optional(),
@@ -64,7 +64,7 @@ export function listHostFolders(folder: string): readonly string[] {
     .filter(isFolder)
 }
 
-/** The labs in one state folder, its owner first. Releases without records let several labs share a folder. */
+/** The labs in one state folder, its owner first. Older releases wrote no record, so several labs may share a folder. */
 export function readLabs(key: string): readonly StoredLab[] {
   const folder = stateFolder(key)
   const [name = key, provider] = key.split('.')

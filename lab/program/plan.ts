@@ -227,6 +227,7 @@ function listAttributeChanges({ lab, hosts, changes, unknown }: Compared): Reado
     ...changes
       .filter(change => !isCondition(change))
       .map(change => ({ of: labelOf(change), how: showChange(change), exact: [change.before, change.after] })),
+    // The reason is compared as text: rewording one outdates the saved plans that contain it.
     ...unknown.map(each => ({ of: labelOf(each), how: `unknown, ${each.why}` })),
   ]
   return new Map(parts.map(part => [JSON.stringify(part), part]))

@@ -17,7 +17,7 @@ import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { isRestore } from './export-move.ts'
 import { isOnHost, listVolumes } from './host-data.ts'
 
-/** Holds the host's name from before its creation until the pods are replaced, so that a later run can resume. */
+/** A marker with the storage host's name: written before that host is created, deleted after the pods are replaced, so that a later run can resume. */
 const markerOf = (run: Run): string => join(run.stateFolder, 'stale-mounts')
 
 const isMarked = (run: Run, host: string): boolean =>

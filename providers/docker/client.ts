@@ -99,7 +99,7 @@ export const docker: Tool = {
 export const podman: Tool = {
   ...common,
   name: 'podman',
-  minimum: { version: '4.0', for: 'networks with static IP addresses' },
+  minimum: { version: '4.0', for: 'a network with static IP addresses' },
   installAdvice: 'Install a current version of Podman: https://podman.io/docs/installation.',
   timeoutAdvice: 'Restart Podman (`podman machine stop`, `podman machine start`), then run again.',
 }

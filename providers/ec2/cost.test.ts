@@ -137,11 +137,11 @@ test('with hours, the price includes the total, the end, and the cost that remai
   })
   const workers = forecastCost('us-east-1', [host('worker1', 'terminate')])
   expect(describeCost(workers)).toMatch(/^about 0\.03 USD an hour, 0\.07 USD in 2 hours \(/)
-  expect(describeExpiry(workers)).toBe('then its hosts shut themselves down, each on its own timer.')
+  expect(describeExpiry(workers)).toBe('then its hosts terminate themselves, each on its own timer.')
   const storage = forecastCost('us-east-1', [host('worker1', 'terminate'), host('nfs', 'stop')])
   expect(storage.stopping).toEqual({ hosts: ['nfs'], hourly: (73 * 0.08) / 730 })
   expect(describeExpiry(storage)).toBe(
-    'then its hosts shut themselves down, each on its own timer. ' +
+    'then its hosts terminate themselves, each on its own timer. ' +
       'nfs only stops: its disk costs 6 USD a month until it is removed.',
   )
   const two = forecastCost('us-east-1', [host('nfs1', 'stop'), host('nfs2', 'stop')])

@@ -27,7 +27,7 @@ export interface CostForecast {
   readonly worstCase: Estimate
   /** `worstCase` at the highest prices of the region, in USD per hour. */
   readonly upperBound: number
-  /** Hours after which the hosts shut themselves down. */
+  /** Hours after which the hosts terminate themselves. */
   readonly hours: number | undefined
   /** Hosts that are only stopped at expiry, and the cost of their disks from then on, in USD per hour. */
   readonly stopping: { readonly hosts: readonly string[]; readonly hourly: number }
@@ -67,7 +67,7 @@ export function describeCost({ desired, worstCase, hours }: CostForecast): strin
 /** The end of the cost message: how long the lab runs, and what it costs afterwards. */
 export function describeExpiry({ hours, stopping }: CostForecast): string {
   if (hours === undefined) return 'until it is removed.'
-  const end = 'then its hosts shut themselves down, each on its own timer.'
+  const end = 'then its hosts terminate themselves, each on its own timer.'
   if (stopping.hosts.length === 0) return end
   const [stopVerb, disks] = stopping.hosts.length === 1 ? ['stops', 'its disk costs'] : ['stop', 'their disks cost']
   const kept = `${disks} ${formatMonthly(stopping.hourly)} until it is removed`

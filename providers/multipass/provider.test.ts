@@ -216,7 +216,7 @@ it('gives up on an instance that gets no address, and says so', async () => {
   await expect(convergePlan(hasty.create())).rejects.toMatchObject({
     failure: {
       code: 'instance-did-not-run',
-      cause: 'it runs, but Multipass shows no address of it',
+      cause: 'it runs, but Multipass shows no address for it',
       next: expect.stringMatching(/firewall or VPN.*bootpd/),
     },
   })

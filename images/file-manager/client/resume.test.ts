@@ -128,7 +128,7 @@ describe('a download', () => {
     writeFileSync(join(data, 'big'), content)
     gate.after(early, () => client.write('big', 'mine'))
     expect(await client.run('download big')).toBe(70)
-    expect(client.problems()).toEqual(['big is here already, and is not the same'])
+    expect(client.problems()).toEqual(['big already exists locally and differs'])
     expect(readFileSync(join(client.folder, 'big'), 'utf8')).toBe('mine')
     expect(shown(client.folder)).toEqual(['big'])
   })

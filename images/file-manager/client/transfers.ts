@@ -168,7 +168,7 @@ function failed(
   return problem
 }
 
-/** Continues after a lost connection, because there are other servers. */
+/** Retries after a lost connection, possibly on another server. */
 function transferWithRetries(transfer: Transfer, tally: TransferStats, { link, signal }: TransferOptions) {
   const attempt = async (session: Session): ReturnType<Transfer['run']> => {
     tally.name = transfer.name

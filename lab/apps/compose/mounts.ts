@@ -83,7 +83,7 @@ const inMemory = { emptyDir: { medium: 'Memory' } }
 function convertMount(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
   const { type, source, target, volume } = mount
   if (type === 'tmpfs') return inMemory
-  // Such a volume only shields the image's packages from mounted sources. A claim would hide them.
+  // Such a volume only keeps a bind mount from hiding the image's node_modules. An empty claim would hide it too.
   if (scope.service.build && /\/(node_modules|\.?venv|vendor)\/?$/.test(target)) return undefined
   if (type === 'bind') return convertBind(mount, scope)
   if (type !== 'volume') return `mounts of the type ${type} are not carried over`

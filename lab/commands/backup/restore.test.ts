@@ -75,7 +75,7 @@ it('refuses a wrong key', async () => {
 it.each<[string, Partial<Contents>]>([
   ['of the lab shop', { lab: 'shop' }],
   ['set lab: shop', { lab: 'shop' }],
-  ['of Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
+  ['from Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
   ['/etc/keys/own.yaml', { encryptionFile: '/etc/keys/own.yaml' }],
   ['no /etc on nfs', { volumes: [{ host: 'nfs', path: '/etc', diskBytes: 1 }] }],
 ])('refuses a backup that does not fit: %s', async (words, differing) => {

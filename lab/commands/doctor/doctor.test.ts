@@ -116,7 +116,7 @@ groups:
   cluster: { children: [control-plane, workers] }
 `
   const { exit, stdout } = await look(two)
-  expect(stdout).toContain('cloned machines with the same /etc/machine-id: cp and w1 (')
+  expect(stdout).toContain('clones with the same /etc/machine-id: cp and w1 (')
   expect(stdout).toMatch(/API, NFS, registry: \d+ of \d+ connections are open; not checked from w1, whose sshd/)
   expect(stdout).toMatch(/pod network: 4 of 4 connections are open/)
   expect(exit).toBe(70)

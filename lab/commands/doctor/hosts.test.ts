@@ -18,7 +18,9 @@ it('names hosts that do not run, and what up does to them', () => {
     text: 'Not checked: w1 is stopped (it is suspended), and up will start it; w2 is not built, and up will create it.',
     data: { notAsked: ['w1', 'w2'] },
   })
-  expect(seen({ cp: running, w1: { is: 'unknown', why: 'no word of it' } })?.text).toContain('not known: no word of it')
+  expect(seen({ cp: running, w1: { is: 'unknown', why: 'no word of it' } })?.text).toContain(
+    'in an unknown state: no word of it',
+  )
 })
 
 it('reports nothing if all were checked, nor a host whose timeout is reported separately', () => {

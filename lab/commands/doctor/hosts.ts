@@ -42,7 +42,7 @@ export const hostChecks: readonly Check[] = [
       if (facts.length === 0) return noneRunning
       const ids = findDuplicates(facts.map(([host, { machineId }]) => [host, machineId]))
       const next = 'Give each copy its own id: rm /etc/machine-id && systemd-machine-id-setup, then reboot.'
-      expect(ids.length === 0, `cloned machines with the same /etc/machine-id: ${ids.join(', ')}`, next)
+      expect(ids.length === 0, `clones with the same /etc/machine-id: ${ids.join(', ')}`, next)
       const addresses = findDuplicates(
         facts.flatMap(([host, { addresses }]) =>
           addresses.filter(isHostInterface).map(({ address }) => [host, address] as const),
