@@ -37,5 +37,5 @@ test("the registry's disk names what keeps builds, and how it grows", async () =
   const run = createRun({ lab: { ...lab, provider: 'local' }, stateFolder: writeFolder({}) })
   vi.spyOn(run, 'reach').mockReturnValue({ readOn: async () => present('/dev/vda 1 1 1 99% /') } as never)
   await pinBuilds(run.stateFolder, 'Monday', ['tag'])
-  expect((await diskCauses(run)).at(-1)?.message).toMatch(/up removes unused builds.* 1 backup\b.*disk:/)
+  expect((await diskCauses(run)).at(-1)?.message).toMatch(/up removes unused builds.* 1 backup .*increase "disk"/)
 })
