@@ -104,14 +104,12 @@ export class DatabaseUser {
       const psql = spawn('psql', [...psqlOptions, this.#connection], { stdio: ['pipe', 'pipe', 'ignore'] })
       this.#psql = psql
       psql.stdin.on('error', () => undefined)
-      // The server paces the client, so that the two CPUs of a test machine are left to the lab.
       const insert = () =>
-        psql.stdin.write(
-          `insert into notes select ${this.#nextId++}, repeat(md5(random()::text), 50) from pg_sleep(0.2) returning id;\n`,
-        )
+        psql.stdin.write(`insert into notes select ${this.#nextId++}, repeat(md5(random()::text), 50) returning id;\n`)
       createInterface({ input: psql.stdout }).on('line', id => {
         this.acknowledged.push(Number(id))
-        insert()
+        // Leaves the CPUs to the lab. Not pg_sleep, which hangs when the server's clock is set back.
+        setTimeout(insert, 200)
       })
       psql.stdin.write('create table if not exists notes (id bigint primary key, note text);\n')
       insert()
