@@ -31,6 +31,7 @@ export function performancePage(all: readonly Results[]): string {
     labSection(all),
     daySection(all),
     rootlessSection(all),
+    helpSection(all),
     everydaySection(all),
     manifestsSection(all),
     scaleSection(all),
@@ -213,6 +214,15 @@ function daySection(all: readonly Results[]): string | undefined {
 ${day.table}
 
 Medians of 3 runs, and one idle period; each version has its own lab: \`npx tsx bench/day.ts\`, ${day.conditions}.`
+}
+
+function helpSection(all: readonly Results[]): string | undefined {
+  const help = compareWithRelease(all, ['help-all', 'help-up'], ['andamio', 'release 0.5.0'])
+  if (!help) return undefined
+  return `## Help
+${help.table}
+
+Medians of 21 pairs, without npx: \`npx tsx bench/help.ts\`, ${help.conditions}.`
 }
 
 function rootlessSection(all: readonly Results[]): string | undefined {
