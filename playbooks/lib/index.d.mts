@@ -1841,7 +1841,7 @@ interface PermissionsOptions {
   readonly fileMode?: string;
   readonly after?: readonly Ref[];
 }
-/** By attribute: the value of the first entry that differs, and how many do. */
+/** For each attribute: the first wrong value, and the number of paths that differ. */
 type PermissionsState = {
   readonly [attribute: string]: {
     readonly value: string;
