@@ -75,6 +75,7 @@ describe('a session', () => {
     })
     const opened = await session(listening)
     const slow = await opened.openDownload({ type: 'download', name: 'slow' })
+    await expect.poll(() => sent).toBe(flow.window)
     for (let i = 0; i < 3; i++) expect(await contentOf(opened)).toBe(sha256)
     expect(sent).toBe(flow.window)
     slow.cancel()
