@@ -119,7 +119,7 @@ test('a custom resource that owns a claim, even indirectly, goes only with --pru
   await createOwned(between, data)
   const log = await up({}, { yes: true })
   expect([await exists(db), await exists(data)]).toEqual([true, true])
-  expect(log).toEqual([expect.stringMatching(/Note default\/one .* stays.* default\/data/)])
+  expect(log).toEqual([expect.stringMatching(/Note default\/one .* is kept.* default\/data/)])
   expect(await up({ pruneData: true })).toContain('Destroying on cluster: PersistentVolumeClaim default/data')
   expect(await exists(data)).toBe(false)
 })
