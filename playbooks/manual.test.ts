@@ -66,6 +66,12 @@ test('every command in the manual can be pasted', async () => {
   expect(wrong).toEqual([])
 })
 
+test('the manual installs the archive that npm pack makes', () => {
+  const read = (path: string) => readFileSync(new URL(path, project), 'utf8')
+  const archives = pages.flatMap(page => read(page).match(/andamio-[\d.]+tgz/g) ?? [])
+  expect([...new Set(archives)]).toEqual([`andamio-${JSON.parse(read('package.json')).version}.tgz`])
+})
+
 test.each([
   ['npx andamio stauts', 'no command stauts'],
   ['npx andamio up --chekc', "unknown option '--chekc'"],
