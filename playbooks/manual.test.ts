@@ -17,11 +17,14 @@ const pages = [...list('', false), ...list('docs/', true), ...list('rubrics/', t
 
 const start =
   /(?:^\s*|&& |\bif |\bsudo |=\S+ )(?:npx andamio +([\w-]+)|npx zx (?:playbooks|scripts)\/([\w-]+)\.mjs)(.*)/
+const otherProgram = /^\s*(curl|docker|git|helm|kubectl|node|npm|npx|resolvectl|rsync|scp|ssh|sudo) \S/
 
 /** In a block with prompts, the other lines are output. */
 function listCommandLines(page: string): readonly string[] {
   const blocks = [...page.matchAll(/^ *```.*\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
-  return blocks.flatMap(block => block.match(/(?<=^\$ ).*/gm) ?? block.split('\n')).filter(line => start.test(line))
+  return blocks
+    .flatMap(block => block.match(/(?<=^\$ ).*/gm) ?? block.split('\n'))
+    .filter(line => start.test(line) || otherProgram.test(line))
 }
 
 /** Splits as a shell does, up to a comment, a redirection or the next command. */
@@ -45,7 +48,7 @@ async function parse(line: string): Promise<void> {
   const [, command, name = command ?? '', rest = ''] = start.exec(line) ?? []
   // A command that takes any arguments would accept its explanation.
   if (/\S {2,}[^\s#]/.test(line.replace(/ #.*/, ''))) throw new Error('its explanation needs a #')
-  if (['help', '--help', '--version'].includes(name)) return
+  if (!start.test(line) || ['help', '--help', '--version'].includes(name)) return
   const { program } = commandsByName.get(name) ?? expect.unreachable(`there is no command ${name}`)
   const args = splitArguments(rest)
   if (args.includes('--help')) return
@@ -78,4 +81,5 @@ test.each([
   ['npx zx playbooks/up.mjs --out plan.json', '--out requires --check'],
   ['npx andamio init --from nowhere', 'Allowed choices'],
   ['npx andamio forward   local ports', 'needs a #'],
+  ['kubectl get pods   all of them', 'needs a #'],
 ])('%s is found to be wrong', (line, message) => expect(parse(line)).rejects.toThrow(message))
