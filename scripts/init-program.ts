@@ -37,7 +37,7 @@ const inventories = fileURLToPath(new URL('../inventory', import.meta.url))
 /** Main program of scripts/init.mjs. Returns its exit status. */
 export async function initProgram(args: readonly string[]): Promise<number> {
   const shipped = readdirSync(inventories).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
-  // Choose the same default provider as `up` without flags.
+  // Unlike `up`, this does not need a running Docker, which may be started later.
   const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
   const defaultFrom = whyUnsupported() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
   const program = scriptCommand(
@@ -49,7 +49,10 @@ export async function initProgram(args: readonly string[]): Promise<number> {
       new Option('--from <inventory>', 'take the hosts of this inventory')
         // The kubeadm inventory deploys no apps.
         .choices(shipped.filter(name => name !== 'kubeadm'))
-        .default(defaultFrom, 'as few hosts as the app needs: local ones as root on x86-64 Linux, else in Docker'),
+        .default(
+          defaultFrom,
+          'as few hosts as the app needs: local ones on x86-64 Linux as root or without Docker, else in Docker',
+        ),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)

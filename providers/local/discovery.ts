@@ -55,7 +55,7 @@ const adviceForRoot = {
 }
 
 const adviceForNonRoot = {
-  cause: 'local labs belong to root, and this user cannot read them',
+  cause: 'that lab belongs to root, and this user cannot read it',
   next: `For a second lab, give this one another name in its inventory. Otherwise run ${sudoAdvice}`,
 }
 
