@@ -21,7 +21,7 @@ export function readSection(number: number): readonly Example[] {
 const normalize = (text: string): readonly string[] =>
   text.split('\n').map(line =>
     line
-      .replace(/ - [\d.]+ m?s\b.*/, '')
+      .replace(/ - [\d.]+ m?s\b.*| \.\.\.$/, '')
       .replace(/\b(\d+[hms])+\b/, 'AGE')
       .replace(/ +/g, ' ')
       .trim(),
