@@ -194,20 +194,30 @@ export interface Machine {
   readonly isHighPriority?: boolean
   /** Its disk may have been enlarged since its last boot. */
   readonly mayGrow?: boolean
+  readonly isFirstBoot?: boolean
 }
 
-/** Runs resize2fs beside an ordinary boot: see systemd-run-generator(8). A no-op if the disk has not grown. */
-const growFileSystem = [
-  'systemd.run="resize2fs /dev/ubda"',
-  ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],
-  ...['systemd.unit=graphical.target', 'systemd.wants=kernel-command-line.service'],
-]
+/**
+ * journald starts before the seed has brought its settings, and may flush before /var/log/journal exists. Ordering the
+ * units in the image instead would outdate every mirror and mirror archive.
+ */
+const journalSetupCommands = ['systemctl restart systemd-journald', 'journalctl --flush']
+
+/** Kernel arguments that run commands beside an ordinary boot, after the seed: see systemd-run-generator(8). */
+function runAtBoot(commands: readonly string[]): string[] {
+  if (commands.length === 0) return []
+  return [
+    ...commands.map(command => `systemd.run="${command}"`),
+    ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],
+    ...['systemd.unit=graphical.target', 'systemd.wants=kernel-command-line.service'],
+  ]
+}
 
 /**
  * The kernel's command line, run in the host's folder. Paths are relative, because an absolute path may contain
  * characters that are special in the kernel's syntax.
  */
-export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): string[] {
+export function kernelArguments({ lab, host, memory, cpus, mayGrow, isFirstBoot }: Machine): string[] {
   return [
     `mem=${memory}`,
     `ncpus=${cpus}`,
@@ -226,7 +236,7 @@ export function kernelArguments({ lab, host, memory, cpus, mayGrow }: Machine): 
     'highres=off',
     // There are no modules, but each iptables command would have the kernel start modprobe.
     'sysctl.kernel.modprobe=none',
-    ...(mayGrow ? growFileSystem : []),
+    ...runAtBoot([...(mayGrow ? ['resize2fs /dev/ubda'] : []), ...(isFirstBoot ? journalSetupCommands : [])]),
     'uml_dir=.',
     `umid=${lab}-${host}`,
   ]

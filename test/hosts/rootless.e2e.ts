@@ -60,6 +60,11 @@ step(
   },
 )
 
+step('the journal of the first boot is on the disk, and limited', async () => {
+  const log = await onHost('systemctl is-system-running --wait && sudo journalctl -o cat -u systemd-journald')
+  expect(log.match(/^System Journal .*/gm)?.at(-1)).toMatch(/\(\/var\/log\/journal\/.* max 64\.0M/)
+})
+
 step("the host does not reach this machine's loopback", async () => {
   const port = await listen(createServer())
   const knock = (to: string) => `timeout 3 bash -c ': </dev/tcp/${to}' 2>/dev/null && echo ${to} || :`
