@@ -57,7 +57,6 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
       if (!network || !address || !netContext) throw new Error(`${spec.host} must not start before its network exists`)
       // Clean up after an interrupted start.
       await killHost(spec.lab, spec.host, layout, undefined, netContext)
-      const isFirstBoot = !(await exists(layout.seed))
       writeFileAtomically(
         layout.seed,
         await makeSeed({
@@ -72,6 +71,7 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
         }),
       )
       await runLocalScript(`adding veth for ${spec.host}`, sh`${netContext.enter} sh -euc ${addVethScript(spec)}`)
+      const isFirstBoot = !(await exists(layout.console))
       startHost(kernel, { ...spec, isFirstBoot }, layout, netContext)
       await waitForBoot(spec, address, lab)
     },
