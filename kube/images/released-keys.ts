@@ -1,10 +1,9 @@
 /**
- * Builds whose inputs have changed without effect on the result: a go.mod that shares compiled packages with Kubernetes,
- * or a patch's context lines. They keep the cache key that 0.4.0 gave them, so its caches, archives and labs have
+ * Builds whose inputs have changed, but whose earlier result still works: a go.mod that shares compiled packages with
+ * Kubernetes, for example. They keep the cache key that 0.4.0 gave them, so its caches, archives and labs have
  * nothing to build. Any further change gives a new key.
  */
 const releasedKeys: Readonly<Record<string, string>> = {
-  '235b9252e2dae236': 'a3894177224d539e', // kernel
   c04f8546b1e761a7: '569e315d3eaff3db', // go-kubernetes
   d6900fceebe6c5ce: 'bb4e3df7936992c2', // go-etcd
   bff99a9609e5e123: 'b68d5df39e1018f8', // volumes linux/amd64
@@ -14,6 +13,8 @@ const releasedKeys: Readonly<Record<string, string>> = {
   // The earlier build can fill the disk (docs/security.md). It is reused, because a rebuild needs a compiler.
   '8cb86875c532fb1b': '85177da6b7b08ca1', // probe linux/amd64
   e5abc69121071043: '73280b9229f554da', // probe linux/arm64
+  // Reused for the same reason. The earlier build differs only with several CPUs (docs/reference/compatibility.md).
+  '231065cc72c78c8b': 'a3894177224d539e', // kernel
 }
 
 /** Maps a hash of build inputs to the cache key of a mirror part, or to an image tag. */

@@ -1,6 +1,6 @@
 /**
- * Measures the longest fsync in a guest under network load, in three rounds. Without mirror/kernel/patches, one fsync
- * in each round takes 16 to 24 s. Needs root; `npm run e2e -- kernel`.
+ * Shows what mirror/kernel/patches fix. Without them, one fsync in each round under network load takes 16 to 24 s, and
+ * a guest with two CPUs loses writes to a mapped file. Needs root; `npm run e2e -- kernel`.
  */
 
 import assert from 'node:assert'
@@ -38,7 +38,29 @@ while time.monotonic() < end:
 print(worst, count)
 `
 
-const lab = useHosts('kernel', () => ({ guest: { memory: '1G', cpus: 1 } }))
+/** Writes to a mapped file while another process forces writeback. After each fsync, compares it with the disk. */
+const mappedWrites = (write: string) => `
+import mmap, os, random, time
+size, end = 32 << 12, time.monotonic() + ${roundSeconds}
+file = os.open('/var/tmp/mapped', os.O_CREAT | os.O_RDWR)
+direct = os.open('/var/tmp/mapped', os.O_RDONLY | os.O_DIRECT)
+noise = os.open('/dev/urandom', os.O_RDONLY)
+os.ftruncate(file, size)
+if os.fork() == 0:
+    while time.monotonic() < end:
+        os.fsync(file)
+        time.sleep(random.random() / 50)
+    os._exit(0)
+memory, disk, lost, count = mmap.mmap(file, size), mmap.mmap(-1, size), 0, 0
+while time.monotonic() < end:
+    ${write}
+    os.fsync(file)
+    os.preadv(direct, [disk], 0)
+    lost, count = lost + (memory[:] != disk[:]), count + 1
+print(lost, count)
+`
+
+const lab = useHosts('kernel', () => ({ guest: { memory: '1G', cpus: 1 }, smp: { memory: '512M', cpus: 2 } }))
 
 /** Sends zeros to an address and reads what it gets, until the peer closes the connection. */
 async function flood(address: string): Promise<number> {
@@ -87,3 +109,17 @@ step('an fsync is fast under network load', async () => {
     figure(`longest fsync in round ${number} (${(bytes / 1e6).toFixed(0)} MB transferred)`, worst, { atMost: 2 }, 's')
   }
 })
+
+const writers = {
+  'a process': 'for n in range(random.randrange(300000)): memory[n % 32 << 12] = n % 251',
+  'the kernel': 'assert os.readv(noise, [memory] * 32) == 32 * size',
+}
+
+for (const [writer, write] of Object.entries(writers))
+  step(`with two CPUs, what ${writer} writes to a mapped file reaches the disk`, async () => {
+    const out = await runOn(await lab.findRunning('smp'), `python3 - <<'PROGRAM'\n${mappedWrites(write)}\nPROGRAM\n`)
+    const [lost = Number.NaN, count = 0] = out.trim().split(' ').map(Number)
+    assert(count > 50, `the file was compared (${count} times)`)
+    assert(lost === 0, `the disk lacked writes after ${lost} of ${count} fsyncs`)
+    figure(`fsyncs with lost writes, of ${count}`, lost, { atMost: 0 }, '')
+  })
