@@ -47,9 +47,11 @@ describe('a connection is refused', () => {
       port,
       maxVersion,
       minVersion: maxVersion,
+      // At OpenSSL's default level, the client itself refuses TLS 1.1.
+      ciphers: 'DEFAULT@SECLEVEL=0',
       rejectUnauthorized: false,
     })
-    await expect(once(socket, 'secureConnect')).rejects.toThrow()
+    await expect(once(socket, 'secureConnect')).rejects.toMatchObject({ code: 'ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION' })
   })
 
   test('if there are too many unauthenticated ones: the oldest first, and no authenticated one', async () => {
