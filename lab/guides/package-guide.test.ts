@@ -44,6 +44,6 @@ it('the help and errors of its playbook name the command that runs it', async ()
   expect(stdout).toMatch(/^Usage: node site\.mjs \[options\]/)
   const { exit, stderr } = await run('node site.mjs --inventroy site.yaml')
   expect([exit, stderr]).toEqual([64, expect.stringMatching(/place {3}node site\.mjs\n/)])
-  const [, errors = ''] = /\((\S+errors\.md)\)/.exec(stderr) ?? []
+  const [, errors = ''] = /\((\.\.\/.+errors\.md)\)/.exec(stderr) ?? []
   expect(existsSync(join(project, errors)), errors).toBe(true)
 })

@@ -5,6 +5,7 @@ import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { needs } from '../../engine/testing/needs.ts'
+import { stubUser } from '../../engine/testing/user.ts'
 import { useFakePrograms } from '../../kube/images/testing/fake-programs.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { machineChecks } from '../commands/doctor/machine.ts'
@@ -12,6 +13,7 @@ import { imageBuilder, imageBuilderAfterImport } from './image-builder.ts'
 
 const program = useFakePrograms()
 beforeEach(() => {
+  stubUser('root')
   // Cached images need no builder.
   vi.stubEnv('XDG_CACHE_HOME', '/nowhere')
   program('go', 'exit 0')
@@ -44,11 +46,11 @@ it('refuses a new lab at once if there is no image builder', async () => {
 
 /** Without root and RootlessKit, Go is not downloaded. */
 function runWithoutRoot(): void {
-  vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+  stubUser('ordinary')
   program('rootlesskit', 'exit 1')
 }
 
-it.runIf(needs('root'))('needs no Go on a machine that can download it', async () => {
+it.runIf(needs('linux'))('needs no Go on a machine that can download it', async () => {
   program('buildah', 'exit 0')
   program('go', 'exit 127')
   await imageBuilder().perform(runOf({ provider: 'local' }))

@@ -3,6 +3,7 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Provider } from '../../../engine/provider/provider.ts'
+import { stubUser } from '../../../engine/testing/user.ts'
 import { machineChecks } from './machine.ts'
 
 function look(id: string, lab: LabHosts, provider: Provider): Promise<string> {
@@ -33,6 +34,9 @@ it('reports a kernel limit that up will raise, and fails if hosts already run be
     hosts: lab.hosts.map(host => ({ ...host, size: { memory: '4096G' } })),
   }
   const stopped = strictProvider({ cp: { is: 'stopped' } })
+  stubUser('ordinary')
+  expect(await look('limits', local, stopped)).toContain('the sudo setup command raises it to 1073741824')
+  stubUser('root')
   expect(await look('limits', local, stopped)).toMatch(/^vm.max_map_count is \d+; up raises it to 1073741824/)
   const running = strictProvider({
     cp: { is: 'running', address: '10.0.0.1', endpoint: { host: 'cp', address: '10.0.0.1' } as never },
