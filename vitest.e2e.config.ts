@@ -15,6 +15,6 @@ export default defineConfig({
     testTimeout: 15 * 60_000,
     hookTimeout: 15 * 60_000,
     expect: { poll: { timeout: 60_000, interval: 250 } },
-    env: { AWS_EC2_METADATA_DISABLED: 'true', ANDAMIO_NO_REGISTRY_CHECK: '1' },
+    env: { AWS_EC2_METADATA_DISABLED: 'true', ANDAMIO_NO_REGISTRY_CHECK: '1', ANDAMIO_DOWNLOADS: 'off' },
   },
 })

@@ -22,6 +22,9 @@ delete process.env.CONTAINER_CONNECTION
 // No plan asks a public registry for an app's images. Tests of that check unset this, and serve the registry themselves.
 process.env.ANDAMIO_NO_REGISTRY_CHECK = '1'
 
+// Nor does a test ask for a released program, unless it serves the release itself.
+process.env.ANDAMIO_DOWNLOADS = 'off'
+
 // In a new home folder, `go` starts a daemon for its telemetry, which still writes while a test removes that folder. With
 // this value it starts none (golang.org/x/telemetry, start.go).
 process.env.GO_TELEMETRY_CHILD = '2'

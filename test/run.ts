@@ -19,6 +19,9 @@ import {
 import { project } from './support/run-playbook.ts'
 import { type Started, takeStarted } from './support/started.ts'
 
+// This process builds parts of the mirror too.
+process.env.ANDAMIO_DOWNLOADS = 'off'
+
 const list = levels.flatMap(level => [
   `\n${level}/`,
   ...testFiles.filter(file => file.level === level).map(file => `  ${file.name.padEnd(20)} ${summarize(file)}`),

@@ -51,7 +51,7 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
   const quiet = ['AWS_EC2_METADATA_DISABLED=true', 'npm_config_update_notifier=false', 'DOCKER_HOST=unix:///none']
   // How this machine reaches the package registries.
   const inherited = Object.entries(process.env)
-    .filter(([name]) => /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|GOPROXY|(https?|no)_proxy)$/i.test(name))
+    .filter(([name]) => /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|GOPROXY|ANDAMIO_DOWNLOADS|(https?|no)_proxy)$/i.test(name))
     .map(pair => pair.join('='))
   const within = ['unshare', '--mount', 'sh', '-euc', enter, 'sh', 'env', '-i', ...variables, ...quiet, ...inherited]
 
