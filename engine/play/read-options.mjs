@@ -1,5 +1,6 @@
 // @ts-check
 // Plain JavaScript: see read-arguments.mjs.
+import { readdirSync } from 'node:fs'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { calledAs } from '../inventory/called-as.mjs'
 import { helpFooter } from './help-footer.mjs'
@@ -57,7 +58,7 @@ function commandFor(called, { summary, uses, extraOptions, args, rest }) {
 /** @param {SharedFlag} name */
 function optionFor(name) {
   const { flags, help } = sharedFlags[name]
-  const option = valued(new Option(flags, name === 'inventory' ? `${help} (default: ./andamio.yaml, or local)` : help))
+  const option = valued(new Option(flags, name === 'inventory' ? describeInventories() : help))
   if (name === 'source') option.choices(['mirror', 'upstream'])
   if (name === 'limit' || name === 'only' || name === 'skip')
     option.argParser((value, /** @type {string | undefined} */ before) =>
@@ -67,6 +68,12 @@ function optionFor(name) {
     option.argParser((value, /** @type {string[] | undefined} */ before) => [...(before ?? []), notEmpty(value)])
   if (name === 'forks') option.argParser(forks)
   return option
+}
+
+function describeInventories() {
+  const files = readdirSync(new URL('../../inventory', import.meta.url))
+  const names = files.flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
+  return `which hosts: a YAML file, or one of ${names.join(', ')} (default: ./andamio.yaml, else docker or local)`
 }
 
 /** @param {Option} option */
