@@ -7,7 +7,6 @@ import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { labsFolder, stateFolder } from '../engine/play/folders.ts'
-import { isRoot } from '../engine/process/identity.ts'
 import { counted } from '../engine/report/text.ts'
 import { isFolder } from '../kube/images/context.ts'
 import { showPath } from '../kube/manifest/read/parsed.ts'
@@ -15,10 +14,8 @@ import { findDockerfiles } from '../lab/apps/dockerfiles.ts'
 import { formatSection } from '../lab/apps/entry-text.ts'
 import { draftEntries } from '../lab/apps/init/entries.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
-import { projectInventory } from '../lab/inventory/default-inventory.ts'
+import { chooseProvider, projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
-import { whyUnsupported } from '../providers/local/preflight.ts'
-import { findProgram } from '../providers/shared/call-tool.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -37,27 +34,23 @@ const inventories = fileURLToPath(new URL('../inventory', import.meta.url))
 /** Main program of scripts/init.mjs. Returns its exit status. */
 export async function initProgram(args: readonly string[]): Promise<number> {
   const shipped = readdirSync(inventories).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
-  // Unlike `up`, this does not need a running Docker, which may be started later.
-  const hasDocker = (await findProgram('docker', [])) ?? (await findProgram('podman', []))
-  const defaultFrom = whyUnsupported() === undefined && (isRoot() || !hasDocker) ? 'local' : 'docker'
   const program = scriptCommand(
     'init',
     "It finds the project's manifests and Dockerfiles, or converts its Compose file.",
   )
     .argument('[folder]', 'the project', '.')
     .addOption(
-      new Option('--from <inventory>', 'take the hosts of this inventory')
+      new Option(
+        '--from <inventory>',
+        'take the hosts of this inventory; by default as few as the app needs, local or in Docker as `up` chooses',
+      )
         // The kubeadm inventory deploys no apps.
-        .choices(shipped.filter(name => name !== 'kubeadm'))
-        .default(
-          defaultFrom,
-          'as few hosts as the app needs: local ones on x86-64 Linux as root or without Docker, else in Docker',
-        ),
+        .choices(shipped.filter(name => name !== 'kubeadm')),
     )
     .option('--compose', 'convert the Compose file into k8s/, even if the project has manifests elsewhere')
     .option('--out <file>', 'the file to write, which must not exist yet', projectInventory)
   return runScript(program, about, args, async () => {
-    const { from, out, compose } = program.opts<{ from: string; out: string; compose?: true }>()
+    const { from: given, out, compose } = program.opts<{ from?: string; out: string; compose?: true }>()
     const root = resolve(program.args[0] ?? '.')
     if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Pass the project's folder." })
     if (existsSync(out))
@@ -66,10 +59,13 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const project = { root, name, nameApp, dockerfiles: findDockerfiles(root), progress: console.error }
     const draft = await draftEntries(project, dirname(resolve(out)), compose)
     const { lines, objects, files = new Map<string, string>(), forwards = [] } = draft
-    const inventory = readShipped(from, dirname(resolve(out)))
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
+    // A lab that exists keeps its provider, whether or not Docker runs today.
+    const existing = earlier.find(({ provider }) => provider === 'local' || provider === 'docker')?.provider
+    const from = given ?? existing ?? (await chooseProvider(text => process.stderr.write(text)))
+    const inventory = readShipped(from, dirname(resolve(out)))
     const kept = earlier.find(({ provider }) => provider === inventory.get('provider'))
-    const mayShrink = !kept && program.getOptionValueSource('from') === 'default'
+    const mayShrink = !kept && given === undefined
     const compact = mayShrink ? findCompactLab(inventory, draft) : findCompactHosts(kept, from)
     if (compact) makeCompact(inventory, compact)
     const size = sizeWorkers(inventory, draft, mayShrink || compact !== undefined)

@@ -11,7 +11,7 @@ import { useStateHome } from '../../engine/testing/scratch.ts'
 import { commandsByName } from '../program/commands.mjs'
 import { runInProcess } from '../testing/in-process.ts'
 import { stepOf } from '../testing/machine.ts'
-import { applyDefaultInventory, chooseInventory, type Machine } from './default-inventory.ts'
+import { applyDefaultInventory, chooseInventory, chooseProvider, type Machine } from './default-inventory.ts'
 
 let announced: string[]
 useStateHome()
@@ -46,6 +46,41 @@ test('stays local where local hosts can run, or where root runs them', async () 
 test('an ordinary user of Linux gets local hosts unless Docker works', async () => {
   expect(await choose('up', { whyNotLocal: undefined, ...noDocker })).toBe('local')
   expect(await choose('up', { whyNotLocal: undefined })).toBe('docker')
+})
+
+const cause = 'permission denied while trying to connect to the Docker daemon socket'
+const outsideGroup: Machine = {
+  ...mac,
+  whyNotLocal: undefined,
+  dockerMemory: () => Promise.reject(new AndamioError({ code: 'tool-failed', message: '', cause, next: 'usermod' })),
+}
+const chooseForInit = (machine: Machine) => chooseProvider(text => announced.push(text), machine)
+
+test.each([
+  ['up', () => choose('up', outsideGroup)],
+  ['a check', () => choose('up', outsideGroup, true)],
+  ['init', () => chooseForInit(outsideGroup)],
+])('without a terminal, %s says why Docker cannot be used, and goes on', async (_, run) => {
+  expect(await run()).toBe('local')
+  expect(announced[0]).toContain(`${cause}\nusermod`)
+})
+
+test('on a terminal, the user can fix Docker first', async () => {
+  const { isTTY } = process.stderr
+  onTestFinished(() => {
+    process.stderr.isTTY = isTTY
+  })
+  process.stderr.isTTY = true
+  typeAnswers('no')
+  await expect(choose('up', outsideGroup)).rejects.toMatchObject({ failure: { code: 'not-confirmed' } })
+  expect(await chooseInventory({ buildsLab: true, check: false, yes: true }, () => {}, outsideGroup)).toBe('local')
+  expect(await choose('up', { ...outsideGroup, ...noDocker })).toBe('local')
+})
+
+test('init takes Docker if it works for an ordinary user, or if local hosts cannot run', async () => {
+  expect(await chooseForInit({ ...mac, whyNotLocal: undefined })).toBe('docker')
+  expect(await chooseForInit({ ...mac, ...noDocker })).toBe('docker')
+  expect(await chooseForInit({ ...mac, whyNotLocal: undefined, isRoot: true })).toBe('local')
 })
 
 test('up uses Docker and says so; later commands find that lab, also while Docker is off', async () => {

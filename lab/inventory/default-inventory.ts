@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
 import { decodeTextFile } from '../../engine/inventory/text-file.ts'
 import { promptYesNo } from '../../engine/play/confirm.ts'
@@ -11,6 +11,7 @@ import type { Read } from '../../engine/play/read-arguments.mjs'
 import type { RunTraits } from '../../engine/play/run-parts.ts'
 import { RunStopped } from '../../engine/play/stop.ts'
 import { isRoot } from '../../engine/process/identity.ts'
+import type { Failure } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { findNetworkObjects } from '../../providers/local/discovery.ts'
@@ -51,7 +52,8 @@ export async function applyDefaultInventory(
   if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
   if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
   if (await usesProjectInventory(options)) return { ...options, inventory: projectInventory }
-  const inventory = await chooseInventory({ ...traits, check: options.check }, text => stderr.write(text))
+  const { check, yes } = options
+  const inventory = await chooseInventory({ ...traits, check, yes }, text => stderr.write(text))
   return {
     ...options,
     inventory,
@@ -65,17 +67,24 @@ async function usesProjectInventory({ yes }: Options): Promise<boolean> {
   const text = await readFile(projectInventory).then(decodeTextFile, () => '')
   if (/^(apps|default):/m.test(text)) return true
   // `down --yes` must not choose another lab than it does in a script.
-  if (!/^roles:/m.test(text) || yes || !process.stdin.isTTY || !process.stderr.isTTY) return false
+  if (!/^roles:/m.test(text) || yes || !hasTerminal()) return false
   const question =
     `${projectInventory} has roles. With the line \`default: true\` in it, commands use it without asking.\n` +
     'Use it now, in place of the default lab? (yes/no) '
-  return promptYesNo(question, new AbortController().signal).catch(error => {
+  return ask(question, 'Run again and answer, or give --inventory.')
+}
+
+const hasTerminal = (): boolean => Boolean(process.stdin.isTTY && process.stderr.isTTY)
+
+const notChosen = (next: string): Failure => ({ code: 'not-confirmed', message: 'No inventory was chosen', next })
+
+/** Asks a yes/no question before any run has started. `next` is the advice after Ctrl-C. */
+const ask = (question: string, next: string): Promise<boolean> =>
+  promptYesNo(question, new AbortController().signal).catch(error => {
     if (!(error instanceof RunStopped)) throw error
     process.stderr.write('\n')
-    const next = 'Run again and answer, or give --inventory.'
-    throw new AndamioError({ code: 'not-confirmed', message: 'No inventory was chosen', next }, error.exit)
+    throw new AndamioError(notChosen(next), error.exit)
   })
-}
 
 /** Finds the nearest andamio.yaml in the working folder or above it. */
 function findProjectInventory(folder: string = process.cwd()): string | undefined {
@@ -93,7 +102,7 @@ export const describeIgnoredInventory = (ignored: string, used: string, lab: str
  * later commands use that lab. If neither works, `up` throws `local-hosts-impossible` with the choices for this machine.
  */
 export async function chooseInventory(
-  { buildsLab, checksAll, check }: RunTraits & Pick<Options, 'check'>,
+  { buildsLab, checksAll, check, yes }: RunTraits & Pick<Options, 'check'> & Partial<Pick<Options, 'yes'>>,
   announce: (text: string) => void,
   machine: Machine = thisMachine(),
 ): Promise<string> {
@@ -105,7 +114,10 @@ export async function chooseInventory(
   const creates = buildsLab && !check
   const found = await findDockerInventory(machine)
   if ('obstacle' in found) {
-    if (!creates) return defaultInventory
+    if (!creates) {
+      if (isInstalled(found.docker)) announce(describeUnusableDocker(found.docker))
+      return defaultInventory
+    }
     if (whyNotLocal !== undefined)
       throw new AndamioError({ ...unsupportedMachine(whyNotLocal), next: await listChoices(found.obstacle, machine) })
     if (listLabsWithHosts().length > 0)
@@ -114,9 +126,9 @@ export async function chooseInventory(
         message: 'Without --inventory, up does not build a second lab',
         next: `${found.obstacle}\nFor a new lab of local hosts: ${commandFor({ asked: { inventory: defaultInventory } }, 'up')}`,
       })
-    announce(
-      "Docker cannot be used, so this lab has local hosts. A lab that you made with sudo is root's, and needs sudo.\n",
-    )
+    if (isInstalled(found.docker)) await confirmLocalHosts(found.docker, announce, yes)
+    else announce('Docker is not installed. ')
+    announce("This lab has local hosts. A lab that you made with sudo is root's, and needs sudo.\n")
     return defaultInventory
   }
   const { inventory } = found
@@ -129,19 +141,53 @@ export async function chooseInventory(
   return inventory
 }
 
+/** Chooses the provider of a new inventory by the same rules. Docker is the only choice where local hosts cannot run. */
+export async function chooseProvider(
+  announce: (text: string) => void,
+  machine: Machine = thisMachine(),
+): Promise<'local' | 'docker'> {
+  if (machine.whyNotLocal !== undefined) return 'docker'
+  if (machine.isRoot) return 'local'
+  const found = await tryDocker(machine)
+  if ('inventory' in found) return 'docker'
+  if (isInstalled(found.docker)) await confirmLocalHosts(found.docker, announce)
+  return 'local'
+}
+
+const isInstalled = (docker: Failure | undefined): docker is Failure =>
+  docker !== undefined && docker.code !== 'tool-missing'
+
+const describeUnusableDocker = ({ message, cause, next }: Failure): string =>
+  `Docker is installed, but cannot be used: ${cause ?? message}\n${next ? `${next}\n` : ''}`
+
+/** A stopped daemon takes seconds to fix, and a lab keeps its provider. So a user at a terminal decides. */
+async function confirmLocalHosts(docker: Failure, announce: (text: string) => void, yes = false): Promise<void> {
+  announce(describeUnusableDocker(docker))
+  if (yes || !hasTerminal()) return
+  const next = 'Fix Docker as described above, and run the same command again.'
+  if (!(await ask('Use local hosts instead? Their first start can take much longer. (yes/no) ', next)))
+    throw usageError(notChosen(next))
+}
+
 const listLabsWithHosts = (): readonly string[] =>
   foldersIn(labsFolder()).filter(lab => existsSync(join(stateFolder(lab), 'hosts')))
 
-async function findDockerInventory(machine: Machine): Promise<{ inventory: string } | { obstacle: string }> {
+type DockerChoice = { readonly inventory: string } | { readonly obstacle: string; readonly docker?: Failure }
+
+async function findDockerInventory(machine: Machine): Promise<DockerChoice> {
   if (machine.platform === 'win32') return { obstacle: windowsAdvice }
   const labs = listLabsWithHosts()
   if (labs.length > 0) return { obstacle: `You have a lab already (${labs.join(', ')}): give its --inventory.` }
+  return tryDocker(machine)
+}
+
+async function tryDocker(machine: Machine): Promise<DockerChoice> {
   try {
     return { inventory: (await machine.dockerMemory()) < recommendedMemory ? 'small' : 'docker' }
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
     const { message, cause, next = '' } = error.failure
-    return { obstacle: `Docker cannot be used either: ${cause ?? message}\n${next}` }
+    return { obstacle: `Docker cannot be used either: ${cause ?? message}\n${next}`, docker: error.failure }
   }
 }
 

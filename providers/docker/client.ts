@@ -48,6 +48,10 @@ const common = {
   extraSearchPaths: ['/usr/local/bin', '/opt/homebrew/bin', '/opt/podman/bin', '/snap/bin'],
   errorAdvice: [
     {
+      when: /could not be found in this WSL/i,
+      next: 'Start Docker Desktop, and enable this distribution under Settings, Resources, WSL integration.',
+    },
+    {
       when: /permission denied.*(docker|podman).*sock|dial unix.*permission denied/i,
       next:
         'You have no access to the daemon socket. ' +

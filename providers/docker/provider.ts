@@ -265,10 +265,14 @@ function findEngineBlocker({ tool: { name } }: DockerClient, engine: Engine): Fa
   if (engine.cgroup !== '2')
     return failure(
       `it uses cgroup v${engine.cgroup}, and hosts need cgroup v2`,
-      'Boot the Docker host with systemd.unified_cgroup_hierarchy=1 on the kernel command line, or update it.',
+      isWsl(engine)
+        ? 'In PowerShell, run `wsl --update` and `wsl --shutdown`. Then start Docker again.'
+        : 'Boot the Docker host with systemd.unified_cgroup_hierarchy=1 on the kernel command line, or update it.',
     )
   return undefined
 }
+
+const isWsl = ({ kernel }: Engine): boolean => /microsoft/i.test(kernel)
 
 const mirrorUnreachable = ({ file }: LabHosts): Failure => ({
   code: 'mirror-not-reached',
@@ -320,9 +324,9 @@ function findSizeBlockers(
 function adviseResize({ tool }: DockerClient, engine: Engine, neededMemory: number, neededCpus: number): string {
   const gib = Math.ceil(Math.max(neededMemory / 2 ** 30 + 1, engine.memory / 2 ** 30))
   const cpus = Math.max(neededCpus, engine.cpus)
-  if (/microsoft/i.test(engine.kernel))
+  if (isWsl(engine))
     return `Or set memory=${gib}GB and processors=${cpus} under [wsl2] in %UserProfile%\\.wslconfig, then: wsl --shutdown`
-  if (engine.system === 'Docker Desktop')
+  if (engine.system.startsWith('Docker Desktop'))
     return `Or give Docker Desktop ${gib} GB and ${cpus} CPUs (Settings, Resources).`
   if (engine.hostname.startsWith('colima')) return `Or: colima stop && colima start --memory ${gib} --cpu ${cpus}`
   if (tool.name === 'podman' && process.platform !== 'linux')
