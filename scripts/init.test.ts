@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse } from 'yaml'
 import { stateFolder } from '../engine/play/folders.ts'
+import { quote } from '../engine/shell/quote.ts'
 import { labLayout } from '../engine/state/layout.ts'
 import { writeProgram } from '../engine/testing/files.ts'
 import { needs } from '../engine/testing/needs.ts'
@@ -12,12 +13,14 @@ import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/test
 import { emptyImage, type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
 import { writeLabRecord } from '../lab/identity/record.ts'
 import { runInProcess } from '../lab/testing/in-process.ts'
+import recorded from '../providers/docker/fixtures/recorded.json' with { type: 'json' }
 import { initProgram } from './init-program.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
 
 beforeEach(() => {
   vi.stubEnv('XDG_STATE_HOME', join(useEmptyCache(), 'state'))
+  vi.stubEnv('DOCKER_HOST', `unix://${writeFolder()}/no-daemon`)
   vi.spyOn(console, 'log').mockReturnValue()
   vi.spyOn(console, 'error').mockReturnValue()
   vi.spyOn(process.stderr, 'write').mockReturnValue(true)
@@ -185,8 +188,8 @@ describe('without --from', () => {
   function runWithDockerAs(uid: number): void {
     vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(uid)
     const programs = writeFolder()
-    writeProgram(programs, 'docker', 'exit 1')
-    vi.stubEnv('PATH', `${process.env.PATH}:${programs}`)
+    writeProgram(programs, 'docker', `printf %s ${quote(JSON.stringify(recorded.info))}`)
+    vi.stubEnv('PATH', `${programs}:${process.env.PATH}`)
   }
 
   it.each([
