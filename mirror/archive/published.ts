@@ -9,11 +9,12 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { MirrorArchive } from '../../engine/inventory/lab.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { BuildOptions } from '../build-step.ts'
+import { type Download, type DownloadLimits, downloadFile, printableUrl } from '../download.ts'
 import type { MirrorStep } from '../step.ts'
 import { keyOf } from '../step-key.ts'
 import { lockStep } from '../step-lock.ts'
-import { buildAdvice, type DownloadLimits, downloadArchive, printableUrl } from './download.ts'
 import type { Manifest } from './format.ts'
+import { manifestName } from './format.ts'
 import { type Destination, importArchive } from './import.ts'
 
 type Contents = Pick<Manifest, 'steps' | 'images'>
@@ -85,7 +86,7 @@ async function fetchVerified(
   if (existsSync(complete)) return complete
   const abandoned = (await readdir(folder)).filter(name => !name.startsWith(sha256) && !name.endsWith('.json'))
   for (const name of abandoned) await rm(join(folder, name))
-  await downloadArchive(archive, partial, options, limits)
+  await downloadFile(describeDownload(archive, partial), options, limits)
   const found = await hashOfFile(partial, 'sha256', 'hex')
   if (found !== sha256) {
     await rm(partial)
@@ -128,3 +129,22 @@ const wrongChecksum = (published: MirrorArchive, found: string): AndamioError =>
     cause: `its SHA-256 is ${found}, so it is incomplete or a different file`,
     next: `${isUrl(published.archive) ? 'Run the same command again' : 'Copy the file again'}. If that fails too, ask its publisher for the current file and its SHA-256. ${buildAdvice}`,
   })
+
+const buildAdvice = 'To build the mirror instead, remove `mirror` from the inventory.'
+
+const describeDownload = (url: string, file: string): Download => ({
+  url,
+  file,
+  what: 'mirror archive',
+  task: 'Downloading the mirror',
+  // A tar file begins with the name of its first member.
+  magic: manifestName,
+  code: 'mirror-archive-unreadable',
+  advice: {
+    network: `Check the network and its login page, if it has one, and run the same command again: the download resumes. ${buildAdvice}`,
+    login:
+      'If this network has a login page, log in with a browser and run the same command again. ' +
+      'Otherwise, set mirror.archive in the inventory to the direct URL of the file, not of a download page.',
+    refused: `Correct mirror.archive in the inventory: it must not need a login. ${buildAdvice}`,
+  },
+})

@@ -1,14 +1,14 @@
+// Large downloads, with progress and resumption.
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
 import pRetry, { AbortError } from 'p-retry'
-import { httpStream } from '../../engine/connection/http-get.ts'
-import { explainRequestError, isConfigurationError } from '../../engine/connection/proxy.ts'
-import { AndamioError } from '../../engine/errors.ts'
-import { megabytes } from '../../engine/report/text.ts'
-import { freeBytesAt } from '../../engine/state/free-space.ts'
-import type { BuildOptions } from '../build-step.ts'
-import { manifestName } from './format.ts'
+import { httpStream } from '../engine/connection/http-get.ts'
+import { explainRequestError, isConfigurationError } from '../engine/connection/proxy.ts'
+import { AndamioError } from '../engine/errors.ts'
+import { megabytes } from '../engine/report/text.ts'
+import { freeBytesAt } from '../engine/state/free-space.ts'
+import type { BuildOptions } from './build-step.ts'
 
 /** There is no overall timeout: a download over a slow connection takes long but still makes progress. */
 const defaultLimits = {
@@ -22,41 +22,55 @@ const defaultLimits = {
 
 export type DownloadLimits = typeof defaultLimits
 
+export interface Download {
+  readonly url: string
+  /** May hold the first bytes already. */
+  readonly file: string
+  /** The kind of file, for messages: `mirror archive`. */
+  readonly what: string
+  /** The title of its progress line. */
+  readonly task: string
+  /** The first bytes of such a file, as Latin-1. They tell it from a login page. */
+  readonly magic: string
+  readonly authorization?: string | undefined
+  readonly maxBytes?: number
+  /** The error's code, and its advice for each kind of failure. */
+  readonly code: string
+  readonly advice?: Readonly<Record<'network' | 'login' | 'refused', string>>
+}
+
 /** Returns the URL without its credentials and query, which may hold a signature. */
 export function printableUrl(url: string): string {
   const { origin, pathname } = new URL(url)
   return origin + pathname
 }
 
-/**
- * Downloads a mirror archive, or resumes a partial download in `file`. Received data is kept on failure.
- * Throws `mirror-archive-unreadable` and `disk-full`.
- */
-export async function downloadArchive(
-  url: string,
-  file: string,
-  { emit, signal }: BuildOptions,
+/** Downloads a file, or the rest of it. Received data is kept on failure. Throws `download.code` and `disk-full`. */
+export async function downloadFile(
+  download: Download,
+  { emit, signal }: Pick<BuildOptions, 'emit' | 'signal'>,
   limits = defaultLimits,
 ): Promise<void> {
+  const { url, file, task, advice } = download
   const began = performance.now()
   const report = (fields: object) =>
-    emit({ type: 'progress', task: 'Downloading the mirror', seconds: (performance.now() - began) / 1000, ...fields })
+    emit({ type: 'progress', task, seconds: (performance.now() - began) / 1000, ...fields })
   report({ detail: printableUrl(url) })
   let largestSize = await sizeOf(file)
   /** Returns false if it failed after new bytes had arrived, which resets the attempt counter. */
   const attempt = async (): Promise<boolean> => {
     try {
-      await downloadRest(url, file, signal, limits.silenceSeconds, report)
+      await downloadRest(download, signal, limits.silenceSeconds, report)
       return true
     } catch (error) {
       signal.throwIfAborted()
       if (error instanceof AndamioError) throw new AbortError(error)
       const { code = '', message } = error as NodeJS.ErrnoException
-      if (['ENOSPC', 'EDQUOT'].includes(code)) throw new AbortError(diskFull(file, message))
+      if (['ENOSPC', 'EDQUOT'].includes(code)) throw new AbortError(diskFull(download, message))
       if (isConfigurationError(error))
-        throw new AbortError(downloadError(url, message, explainRequestError(error).next))
+        throw new AbortError(downloadError(download, message, explainRequestError(error).next))
       const size = await sizeOf(file)
-      if (size <= largestSize) throw downloadError(url, message || code, resumeAdvice)
+      if (size <= largestSize) throw downloadError(download, message || code, advice?.network)
       largestSize = size
       report({ detail: `trying again: ${message || code}` })
       return false
@@ -78,12 +92,12 @@ export async function downloadArchive(
 
 /** One request. Throws an `AndamioError` if a retry would fail in the same way. */
 async function downloadRest(
-  url: string,
-  file: string,
+  download: Download,
   signal: AbortSignal,
   silenceSeconds: number,
   report: (fields: object) => void,
 ): Promise<void> {
+  const { url, file, authorization, maxBytes = Number.POSITIVE_INFINITY } = download
   const existingBytes = await sizeOf(file)
   const stalled = new AbortController()
   const idleTimer = setTimeout(() => stalled.abort(), silenceSeconds * 1000)
@@ -91,16 +105,19 @@ async function downloadRest(
   let output: FileHandle | undefined
   try {
     const range = existingBytes > 0 ? `bytes=${existingBytes}-` : undefined
-    response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), { range })
+    response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), { range, authorization })
     // 416: the file is already complete.
     if (existingBytes > 0 && response.statusCode === 416) return
-    const start = findStart(url, response, existingBytes)
+    const start = findStart(download, response, existingBytes)
     const length = Number(response.headers['content-length'] ?? 0)
-    await requireFreeSpace(file, start + length - existingBytes)
+    await requireFreeSpace(download, start + length - existingBytes)
     const count = createProgressCounter(start, length, report)
+    let size = start
     for await (const chunk of response as AsyncIterable<Buffer>) {
       // A captive portal's login page must not overwrite the partial download.
-      if (!output && start === 0 && !isArchiveStart(chunk)) throw notAnArchive(url, response)
+      if (size === 0) checkMagic(download, chunk, response)
+      size += chunk.length
+      if (size > maxBytes) throw downloadError(download, `the response is larger than ${megabytes(maxBytes)}`)
       output ??= await open(file, start === 0 ? 'w' : 'a')
       await output.appendFile(chunk)
       count(chunk.length)
@@ -116,19 +133,29 @@ async function downloadRest(
   }
 }
 
-/** Position of the response's first byte in the archive. A server may ignore the range, and send everything. */
-function findStart(url: string, { statusCode: status = 0, headers }: IncomingMessage, existingBytes: number): number {
+/** Position of the response's first byte in the file. A server may ignore the range, and send everything. */
+function findStart(
+  download: Download,
+  { statusCode: status = 0, headers }: IncomingMessage,
+  existingBytes: number,
+): number {
   if (status === 200) return 0
   if (status === 206 && headers['content-range']?.startsWith(`bytes ${existingBytes}-`)) return existingBytes
   const cause = `HTTP status ${status}`
-  if (status === 511) throw downloadError(url, cause, loginAdvice)
+  if (status === 511) throw downloadError(download, cause, download.advice?.login)
   if (status >= 500 || status === 408 || status === 429) throw new Error(cause)
-  throw downloadError(url, cause, `Correct mirror.archive in the inventory: it must not need a login. ${buildAdvice}`)
+  throw downloadError(download, cause, download.advice?.refused)
 }
 
-/** A tar file begins with the name of its first member. */
-const isArchiveStart = (chunk: Buffer): boolean =>
-  manifestName.startsWith(chunk.toString('latin1', 0, manifestName.length))
+function checkMagic(download: Download, firstChunk: Buffer, { headers }: IncomingMessage): void {
+  const { magic, what, advice } = download
+  if (magic.startsWith(firstChunk.toString('latin1', 0, magic.length))) return
+  throw downloadError(
+    download,
+    `the response is ${headers['content-type'] ?? 'something else'}, not a ${what}`,
+    advice?.login,
+  )
+}
 
 /** Returns a function that takes the size of each chunk, and reports at most once a second. */
 function createProgressCounter(
@@ -149,43 +176,30 @@ function createProgressCounter(
   }
 }
 
-const sizeOf = (file: string): Promise<number> =>
+export const sizeOf = (file: string): Promise<number> =>
   stat(file).then(
     ({ size }) => size,
     () => 0,
   )
 
-async function requireFreeSpace(file: string, bytes: number): Promise<void> {
-  const free = await freeBytesAt(file)
-  if (bytes > free) throw diskFull(file, `it needs ${megabytes(bytes)}, and ${megabytes(free)} are free`)
+async function requireFreeSpace(download: Download, bytes: number): Promise<void> {
+  const free = await freeBytesAt(download.file)
+  if (bytes > free) throw diskFull(download, `it needs ${megabytes(bytes)}, and ${megabytes(free)} are free`)
 }
 
-export const buildAdvice = 'To compile the mirror instead, remove `mirror` from the inventory.'
-const resumeAdvice = `Check the network and its login page, if it has one, and run the same command again: the download resumes. ${buildAdvice}`
-const loginAdvice =
-  'If this network has a login page, log in with a browser and run the same command again. ' +
-  'Otherwise, set mirror.archive in the inventory to the direct URL of the file, not of a download page.'
-
-const downloadError = (url: string, cause: string, next: string): AndamioError =>
+const downloadError = ({ code, what, url }: Download, cause: string, next?: string): AndamioError =>
   new AndamioError({
-    code: 'mirror-archive-unreadable',
-    message: 'Cannot download the mirror archive',
+    code,
+    message: `Cannot download the ${what}`,
     place: printableUrl(url),
     cause,
-    next,
+    ...(next && { next }),
   })
 
-const notAnArchive = (url: string, { headers }: IncomingMessage): AndamioError =>
-  downloadError(
-    url,
-    `the response is ${headers['content-type'] ?? 'something else'}, not a mirror archive`,
-    loginAdvice,
-  )
-
-const diskFull = (file: string, cause: string): AndamioError =>
+const diskFull = ({ what, file }: Download, cause: string): AndamioError =>
   new AndamioError({
     code: 'disk-full',
-    message: 'The mirror archive does not fit on this disk',
+    message: `The ${what} does not fit on this disk`,
     place: dirname(file),
     cause,
     next: 'Free some space there, and run the same command again: the download resumes.',
