@@ -2,6 +2,7 @@
 import { rename, rm, symlink } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { AndamioError } from '../engine/errors.ts'
+import { goEnvironment } from '../kube/images/go-program.ts'
 import type { GoVariables } from '../kube/images/program.ts'
 import { tryTool } from '../kube/images/tool.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
@@ -73,8 +74,15 @@ async function readInstalledVersion(): Promise<string> {
   return stdout.trim()
 }
 
+/** The modules and the build cache of Debian's Go. A Go of the user's own keeps its usual caches. */
+export const goCachesIn = (cacheFolder: string): string => join(cacheFolder, 'go')
+
 /** Sets GOROOT too: the user's own would select the compiler of another Go installation. */
-const goVariablesFor = (folder: string): GoVariables => ({
+const goVariablesFor = (folder: string, cacheFolder: string): GoVariables => ({
+  GOPATH: goCachesIn(cacheFolder),
+  GOMODCACHE: join(goCachesIn(cacheFolder), 'modules'),
+  GOCACHE: join(goCachesIn(cacheFolder), 'builds'),
+  GOFLAGS: goEnvironment.GOFLAGS,
   GOROOT: join(folder, 'go'),
   PATH: [join(folder, 'go/bin'), process.env.PATH].join(delimiter),
 })
@@ -82,13 +90,15 @@ const goVariablesFor = (folder: string): GoVariables => ({
 /** Returns the environment variables for an installed or cached Go that is new enough. Changes nothing. */
 export async function findGo(cacheFolder: string): Promise<GoVariables | undefined> {
   if (isNewEnough(await readInstalledVersion())) return {}
-  return (await isBuilt(cacheFolder, debianGo)) ? goVariablesFor(await folderOf(cacheFolder, debianGo)) : undefined
+  return (await isBuilt(cacheFolder, debianGo))
+    ? goVariablesFor(await folderOf(cacheFolder, debianGo), cacheFolder)
+    : undefined
 }
 
 /** Downloads Debian's Go into the cache. Throws `go-missing` or `go-too-old` if that fails. */
 export async function fetchGo(options: BuildOptions, step = debianGo): Promise<GoVariables> {
   try {
-    return goVariablesFor(await buildStep(step, options))
+    return goVariablesFor(await buildStep(step, options), options.cacheFolder)
   } catch (error) {
     if (!(error instanceof AndamioError) || options.signal.aborted) throw error
     const installed = await readInstalledVersion()

@@ -14,8 +14,8 @@ export const goTags = ['netgo', 'osusergo']
  * with the same flags.
  */
 export const goEnvironment = {
-  // The linker drops debug information, so the compiler need not write it.
-  GOFLAGS: `-tags=${goTags.join(',')} -gcflags=all=-dwarf=false`,
+  // The linker drops debug information, so the compiler need not write it. Modules stay writable, for `rm -r`.
+  GOFLAGS: `-tags=${goTags.join(',')} -gcflags=all=-dwarf=false -modcacherw`,
   // Compiler and linker trade memory for time.
   GOGC: '400',
   GOMEMLIMIT: '2GiB',
