@@ -12,6 +12,7 @@ import { checkMachine, requireRoot } from './debian.ts'
 import { debianGo, fetchGo, findGo } from './go-toolchain.ts'
 import { findMicromamba } from './micromamba.ts'
 import { trackBuild } from './progress.ts'
+import { downloadReleases } from './releases/downloads.ts'
 import type { MirrorStep } from './step.ts'
 import { isBuilt } from './step-key.ts'
 import { mirrorSteps } from './steps.ts'
@@ -37,14 +38,17 @@ export async function findMissingWithDependencies(
 }
 
 /**
- * Builds the missing steps only. Can be killed at any point and called again. Lists the Debian packages that these
- * steps need, and installs them. Downloads Go if they need it.
+ * Downloads or builds the missing steps, and returns those that it built. Can be killed at any point and called again.
+ * Installs the Debian packages and fetches the Go that the builds need.
  */
-export async function buildMirror(options: BuildOptions, requested = mirrorSteps): Promise<void> {
-  const steps = await findMissingWithDependencies(options.cacheFolder, requested)
-  if (steps.length === 0) return
+export async function buildMirror(options: BuildOptions, requested = mirrorSteps): Promise<readonly MirrorStep[]> {
+  const missing = await findMissingWithDependencies(options.cacheFolder, requested)
+  if (missing.length === 0) return []
   await checkMachine()
-  checkCacheFolder(options.cacheFolder, steps)
+  checkCacheFolder(options.cacheFolder, missing)
+  await downloadReleases(missing, options)
+  const steps = await stepsToBuild(options.cacheFolder, missing)
+  if (steps.length === 0) return []
   await preparePackages(steps, options)
   const env = steps.some(({ usesGo }) => usesGo) ? await provideGo(options) : {}
   // Fails early: the steps that use micromamba come last, and a network may block its download.
@@ -58,6 +62,7 @@ export async function buildMirror(options: BuildOptions, requested = mirrorSteps
   try {
     await buildSteps(steps, { ...options, env, emit: progress.emit })
     progress.end('ok')
+    return steps
   } catch (error) {
     progress.end('failed')
     throw error

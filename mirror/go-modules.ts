@@ -1,6 +1,7 @@
 import { basename } from 'node:path'
 import { versions } from '../kube/versions.ts'
 import { goStep } from './go-step.ts'
+import { releaseOf } from './releases/catalog.ts'
 import type { MirrorStep } from './step.ts'
 
 /** The default version is in the folder without a suffix. */
@@ -18,6 +19,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
   ])
   return goStep({
     name: folderFor('kubernetes', version),
+    release: releaseOf('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
     coldSeconds: 400,
     linkerVariables: versionVariables,
@@ -36,6 +38,7 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
 export const etcdProgramsOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('etcd', version),
+    release: releaseOf('etcd', version),
     summary: `etcd ${version} from its Go modules`,
     // Built in Kubernetes' module, so that gRPC and etcd's client are already in Go's build cache.
     ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 8 } : { coldSeconds: 36 }),
@@ -49,6 +52,7 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
 export const corednsProgramOf = (version: string): MirrorStep =>
   goStep({
     name: folderFor('coredns', version),
+    release: releaseOf('coredns', version),
     summary: `CoreDNS ${version} with the plugins of a cluster's DNS`,
     coldSeconds: 14,
     programs: [{ name: 'coredns', package: '.' }],
@@ -63,6 +67,7 @@ const containerd = 'github.com/containerd/containerd/v2'
 
 export const containerdPrograms = goStep({
   name: 'containerd',
+  release: releaseOf('containerd', versions.containerd.version),
   summary: `containerd ${versions.containerd.version} from its Go module`,
   coldSeconds: 52,
   programs: ['containerd', 'containerd-shim-runc-v2', 'ctr'].map(name => ({
@@ -79,6 +84,7 @@ export const containerdPrograms = goStep({
 
 export const runcProgram = goStep({
   name: 'runc',
+  release: releaseOf('runc', versions.runc.version),
   summary: `runc ${versions.runc.version} from its Go module`,
   coldSeconds: 12,
   programs: [{ name: 'runc', package: 'github.com/opencontainers/runc' }],
@@ -90,6 +96,7 @@ const plugins = 'github.com/containernetworking/plugins/plugins'
 
 export const cniPluginPrograms = goStep({
   name: 'cni-plugins',
+  release: releaseOf('cniPlugins', versions.cniPlugins.version),
   summary: `CNI plugins ${versions.cniPlugins.version} from their Go module`,
   coldSeconds: 8,
   programs: [
@@ -111,6 +118,7 @@ export const flannelCniProgram = goStep({
 
 export const flannelProgram = goStep({
   name: 'flannel',
+  release: releaseOf('flannel', versions.flannel.version),
   summary: `Flannel ${versions.flannel.version} from its Go module`,
   coldSeconds: 15,
   programs: [{ name: 'flanneld', package: 'github.com/flannel-io/flannel' }],
@@ -124,6 +132,7 @@ const criToolsVersion = '1.36.0'
 /** Built only for a lab with `manualCluster: true`. */
 export const crictlProgram = goStep({
   name: 'cri-tools',
+  release: releaseOf('crictl', criToolsVersion),
   summary: `crictl ${criToolsVersion} from its Go module`,
   coldSeconds: 30,
   programs: [{ name: 'crictl', package: 'sigs.k8s.io/cri-tools/cmd/crictl' }],

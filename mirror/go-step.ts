@@ -1,8 +1,9 @@
-import { readdir, readFile, rename } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { availableParallelism, totalmem } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { goEnvironment, goTags } from '../kube/images/go-program.ts'
+import type { Release } from './releases/catalog.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
 interface GoProgram {
@@ -20,6 +21,7 @@ interface GoModule {
   readonly sources?: string
   readonly summary: string
   readonly programs: readonly GoProgram[]
+  readonly release?: Release
   /** Passed to the linker's -X, as `package.variable=value`. */
   readonly linkerVariables?: readonly string[]
   /** Build tags that omit features no lab can use. Not in the cache key: programs built without them work too. */
@@ -54,6 +56,7 @@ export function goStep(module: GoModule): MirrorStep {
     needs: [],
     debianPackages: cgo?.debianPackages ?? [],
     usesGo: true,
+    ...(module.release && { release: { ...module.release, programs: programs.map(one => one.name) } }),
     coldSeconds: module.coldSeconds,
     inputs: async () => {
       const files = (await readdir(pathOf(sources))).sort()
@@ -71,7 +74,11 @@ export function goStep(module: GoModule): MirrorStep {
 
 /** One `go build` for all programs, because each call loads and hashes every package again. */
 async function compile(work: StepWork, { programs, cgo }: GoModule, cwd: string, flags: string[]): Promise<void> {
-  const env = { ...goEnvironment, GOTOOLCHAIN: 'local', CGO_ENABLED: cgo ? '1' : '0' }
+  // /tmp may be in memory, and an interrupted Go leaves its files behind.
+  const GOTMPDIR = join(work.scratch, 'tmp')
+  await rm(GOTMPDIR, { recursive: true, force: true })
+  await mkdir(GOTMPDIR)
+  const env = { ...goEnvironment, GOTMPDIR, GOTOOLCHAIN: 'local', CGO_ENABLED: cgo ? '1' : '0' }
   const mains = programs.map(program => program.package)
   const go = (verb: string, args: readonly string[], onLine: (line: string) => void) =>
     // Linking a large program prints nothing.

@@ -1,4 +1,5 @@
 import type { CommandOptions } from './command.ts'
+import type { ReleasedPrograms } from './releases/catalog.ts'
 
 /**
  * One part of the mirror: a folder of files, built once for each set of inputs and never changed afterwards. Its path
@@ -16,6 +17,8 @@ export interface MirrorStep {
   readonly debianPackages: readonly string[]
   /** Whether `build` runs `go`. */
   readonly usesGo?: boolean
+  /** The same programs from their makers. `build` runs only if they cannot be downloaded. */
+  readonly release?: ReleasedPrograms
   /** Whether `build` runs `micromamba`. */
   readonly usesMicromamba?: boolean
   /** Set if the step's tools (make, apt) cannot handle paths with spaces or characters like `:` and `$`. */

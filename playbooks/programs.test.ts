@@ -40,6 +40,7 @@ function node(more: Record<string, string>, ...args: readonly string[]): Promise
     ...more,
     PATH: dirname(process.execPath),
     // From vitest.setup.ts: an installed docker must not reach its service.
+    ANDAMIO_DOWNLOADS: 'off',
     DOCKER_HOST: process.env.DOCKER_HOST,
     CONTAINER_HOST: process.env.CONTAINER_HOST,
     HOME: home,

@@ -72,7 +72,8 @@ export async function inspectImage(
   return { architectures: [...new Set(linux.map(entry => entry.architecture))], ...limit }
 }
 
-async function authorize(
+/** Answers the challenge of a 401, and returns the Authorization header for pulls. */
+export async function authorize(
   { headers }: HttpResponse,
   repository: string,
   { login, ca }: PullSettings,

@@ -40,7 +40,7 @@ async function onTerminal(playbook: string, question: string, type: string) {
   const { PATH, DOCKER_HOST, CONTAINER_HOST } = process.env
   const child = spawn('script', ['-qefc', command.map(quote).join(' '), '/dev/null'], {
     cwd: project,
-    env: { PATH, DOCKER_HOST, CONTAINER_HOST, ...env(), SHELL: '/bin/sh', TERM: 'dumb' },
+    env: { PATH, DOCKER_HOST, CONTAINER_HOST, ANDAMIO_DOWNLOADS: 'off', ...env(), SHELL: '/bin/sh', TERM: 'dumb' },
     timeout: 60_000,
     stdio: ['pipe', 'pipe', 'inherit'],
   })

@@ -34,6 +34,7 @@ import { kernel } from '../../mirror/kernel.ts'
 import { extraStepsForVersion } from '../../mirror/kubernetes-versions.ts'
 import { findRestorableSteps, linkStepsIntoLab, restoreStepsToCache } from '../../mirror/lab-links.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
+import { describeOrigins, findOrigins, withoutDownloads } from '../../mirror/releases/downloads.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../mirror/steps.ts'
@@ -117,8 +118,11 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
     await throwIfBlocked(run)
     await checkMachine()
   }
-  const text = describeBuildTime(run.lab, missing, availableParallelism(), !hasHosts(run))
-  if (run.options.traits?.buildsLab) run.emit({ type: 'notice', level: 'info', text })
+  if (!run.options.traits?.buildsLab) return
+  const origins = await findOrigins(missing, run.signal)
+  const toBuild = withoutDownloads(missing, origins)
+  const time = toBuild.length > 0 ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run))] : []
+  run.emit({ type: 'notice', level: 'info', text: [...time, ...describeOrigins(origins)].join(' ') })
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
@@ -274,9 +278,8 @@ function mirrorResource(
         await importPublished(archive, destination, options).catch(continueWithoutArchive)
         await announceBuild(run, steps)
       }
-      const compilesKubernetes = (await stepsToBuild(cacheFolder(), steps)).includes(kubernetesPrograms)
-      await buildMirror(options, steps)
-      if (compilesKubernetes) await prepareForApps(run)
+      const compiled = await buildMirror(options, steps)
+      if (compiled.includes(kubernetesPrograms)) await prepareForApps(run)
     },
   }
 }

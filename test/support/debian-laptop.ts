@@ -23,6 +23,7 @@ export function useDebianLaptop() {
   const asRoot = () => [
     ...['nsenter', '--all', '--target', readPid(), 'env', '-i', 'PATH=/usr/sbin:/usr/bin', 'LANG=C.UTF-8'],
     ...['NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt', 'AWS_EC2_METADATA_DISABLED=true'],
+    'ANDAMIO_DOWNLOADS=off',
   ]
   const asUser = () => [
     ...[...asRoot(), 'setpriv', '--reuid', uid, '--regid', uid, '--clear-groups', 'env', '--chdir', checkout],

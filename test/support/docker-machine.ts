@@ -87,6 +87,7 @@ export async function dockerMachine(
     XDG_STATE_HOME: join(folder, 'state'),
     XDG_CONFIG_HOME: join(folder, 'config'),
     AWS_EC2_METADATA_DISABLED: 'true',
+    ANDAMIO_DOWNLOADS: 'off',
   }
   const run = (playbook: string, ...args: readonly string[]) =>
     runPlaybook(playbook, ['--inventory', inventory, ...args], env)

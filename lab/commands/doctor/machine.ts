@@ -18,6 +18,7 @@ import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
 import { findRestorableSteps } from '../../../mirror/lab-links.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
+import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/releases/downloads.ts'
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
 import { checkImageBuilder } from '../../steps/image-builder.ts'
@@ -85,7 +86,12 @@ export const machineChecks: readonly Check[] = [
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
       expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
       if (archive) return `it will be ${describeImport(archive)}`
-      return `${missing.length} of ${steps.length} parts must still be built, which takes ${expectedTime(missing)}`
+      const origins = await findOrigins(missing, run.signal)
+      const time = expectedTime(withoutDownloads(missing, origins))
+      return [
+        `${missing.length} of ${steps.length} parts must still be built, which takes ${time}.`,
+        ...describeOrigins(origins),
+      ].join(' ')
     },
   },
   {

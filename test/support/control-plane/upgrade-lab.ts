@@ -50,7 +50,7 @@ const objects = [
 ]
 
 /** Before an upgrade, so that the compiler takes no CPU from the service. */
-export const compile = (version: string): Promise<void> =>
+export const compile = (version: string): Promise<unknown> =>
   buildMirror(
     { cacheFolder: cacheFolder(), emit: () => undefined, signal: new AbortController().signal },
     extraStepsForVersion(version),

@@ -1,0 +1,109 @@
+// Decides which parts of the mirror are downloaded, and downloads them. A part that fails here is compiled instead.
+import { areDownloadsOff } from '../../engine/connection/downloads-setting.ts'
+import { withTimeout } from '../../engine/connection/failures.ts'
+import { explainRequestError } from '../../engine/connection/proxy.ts'
+import { AndamioError } from '../../engine/errors.ts'
+import type { Emit } from '../../engine/report/events.ts'
+import { counted, megabytes } from '../../engine/report/text.ts'
+import { type BuildOptions, buildStep } from '../build-step.ts'
+import type { MirrorStep, StepWork } from '../step.ts'
+import { nameOf, type ReleasedPrograms, readPins } from './catalog.ts'
+import { fetchRelease, releaseLimits } from './fetch.ts'
+import { locateRelease, type ReleaseFile } from './locate.ts'
+
+/** Where a part that has a release comes from: these files, or the compiler, for this reason. */
+export type Origin = { readonly step: MirrorStep; readonly release: ReleasedPrograms } & (
+  | { readonly files: readonly ReleaseFile[] }
+  | { readonly reason: string }
+)
+
+/** The announcement and the build share one answer, so a silent network costs its timeout once. */
+const origins = new WeakMap<ReleasedPrograms, Promise<Origin>>()
+
+/** Asks the makers' servers for the releases of these steps. Changes nothing. */
+export function findOrigins(
+  steps: readonly MirrorStep[],
+  signal: AbortSignal,
+  limits = releaseLimits,
+): Promise<readonly Origin[]> {
+  return Promise.all(
+    steps.flatMap(step => {
+      const { release } = step
+      if (!release) return []
+      const origin = origins.get(release) ?? findOrigin(step, release, signal, limits.locateSeconds)
+      origins.set(release, origin)
+      return origin
+    }),
+  )
+}
+
+const turnedOff = 'ANDAMIO_DOWNLOADS is off'
+
+async function findOrigin(
+  step: MirrorStep,
+  release: ReleasedPrograms,
+  signal: AbortSignal,
+  seconds: number,
+): Promise<Origin> {
+  if (areDownloadsOff()) return { step, release, reason: turnedOff }
+  const deadline = withTimeout(signal, seconds * 1000)
+  try {
+    const pin = release.checksum ?? readPins()[nameOf(release)]?.checksum
+    return { step, release, files: (await locateRelease(release, pin, deadline)).files }
+  } catch (error) {
+    signal.throwIfAborted()
+    const cause = deadline.aborted ? `no response within ${seconds} s` : explainRequestError(error).cause
+    return { step, release, reason: `${new URL(release.url).host}: ${cause}` }
+  }
+}
+
+/** The steps that are left to build after these downloads. */
+export const withoutDownloads = (steps: readonly MirrorStep[], origins: readonly Origin[]): readonly MirrorStep[] =>
+  steps.filter(step => !origins.some(origin => origin.step === step && 'files' in origin))
+
+/** Sentences that say what is downloaded, and why anything else is compiled. */
+export function describeOrigins(origins: readonly Origin[]): readonly string[] {
+  const downloads = origins.filter(origin => 'files' in origin)
+  const compiled = origins.filter(origin => 'reason' in origin)
+  const list = (some: readonly Origin[]) => [...new Set(some.map(({ release }) => release.product))].join(', ')
+  const bytes = downloads.flatMap(({ files }) => files).reduce((sum, file) => sum + file.bytes, 0)
+  const reasons = [...new Set(compiled.map(({ reason }) => reason))].join('; ')
+  const advice =
+    reasons === turnedOff ? '' : ' A download is much quicker: check the connection (docs/guides/network.md).'
+  return [
+    ...(downloads.length > 0
+      ? [`To download from their makers${bytes ? ` (${megabytes(bytes)})` : ''}: ${list(downloads)}.`]
+      : []),
+    ...(compiled.length > 0 ? [`To compile: ${list(compiled)} (${reasons}).${advice}`] : []),
+  ]
+}
+
+/** Downloads those of the steps that have a usable release. Throws only if the run is interrupted or the disk full. */
+export async function downloadReleases(
+  steps: readonly MirrorStep[],
+  options: BuildOptions,
+  limits = releaseLimits,
+): Promise<void> {
+  const { emit, signal } = options
+  const downloads = (await findOrigins(steps, signal, limits)).filter(origin => 'files' in origin)
+  const sizes: number[] = []
+  // A registry's token expires within minutes, so images come first.
+  const rank = ({ release }: Origin): number => (release.format === 'image' ? 0 : 1)
+  for (const { step, release, files } of downloads.sort((one, other) => rank(one) - rank(other))) {
+    // All files of a release share the progress line of their step.
+    const report: Emit = event => event.type === 'progress' && !event.ended && emit({ ...event, task: step.name })
+    const build = async (work: StepWork): Promise<void> =>
+      void sizes.push(await fetchRelease(release, files, work, { ...options, emit: report, limits }))
+    try {
+      await buildStep({ ...step, summary: `${nameOf(release)} from its makers`, build }, options)
+    } catch (error) {
+      const failure = error instanceof AndamioError ? error.failure : undefined
+      if (signal.aborted || failure?.code === 'disk-full') throw error
+      const text = `${release.url} is not used: ${failure?.cause ?? (error as Error).message}. ${nameOf(release)} is compiled instead.`
+      emit({ type: 'notice', level: 'warning', text })
+    }
+  }
+  const bytes = sizes.reduce((sum, size) => sum + size, 0)
+  const text = `Downloaded and verified ${counted(sizes.length, 'release')}, ${megabytes(bytes)}.`
+  if (sizes.length > 0) emit({ type: 'notice', level: 'info', text, data: { downloadedBytes: bytes } })
+}

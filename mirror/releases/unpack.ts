@@ -1,0 +1,69 @@
+// Takes the programs out of a verified release, and lets each prove itself on this machine.
+import { existsSync } from 'node:fs'
+import { chmod, copyFile, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { runProgram } from '../../engine/process/run.ts'
+import { clip, oneLine } from '../../engine/report/text.ts'
+import type { ReleasedPrograms } from './catalog.ts'
+
+export const findMissingPrograms = ({ programs }: ReleasedPrograms, out: string): readonly string[] =>
+  programs.filter(name => !existsSync(join(out, name)))
+
+/** Adds the programs that `out` lacks and this file has. Takes regular files only. */
+export async function unpackPrograms(release: ReleasedPrograms, file: string, out: string): Promise<void> {
+  const { format, folder = '' } = release
+  const missing = findMissingPrograms(release, out)
+  if (format === 'program') return copyFile(file, join(out, ...missing))
+  const { extract, ReadEntry } = await import('tar')
+  await extract({
+    file,
+    cwd: out,
+    strict: true,
+    preserveOwner: false,
+    // A larger read is inflated at once, and would raise the peak memory use.
+    maxReadSize: 256 * 1024,
+    filter(path, entry) {
+      const name = missing.find(one => folder + one === path.replace(/^\.\//, ''))
+      if (!name || !(entry instanceof ReadEntry) || entry.type !== 'File') return false
+      entry.path = name
+      return true
+    },
+  })
+}
+
+/** Throws unless every program is there, runs, and prints exactly the release's version. */
+export async function checkPrograms(release: ReleasedPrograms, out: string, signal: AbortSignal): Promise<void> {
+  const { programs, version, folder = '', versionArguments, mayBeDynamic } = release
+  const [missing] = findMissingPrograms(release, out)
+  if (missing) throw new Error(`the release has no file ${folder}${missing}`)
+  const exactVersion = new RegExp(`(^|\\s)v?${version.replaceAll('.', '\\.')}(\\s|$)`)
+  for (const name of programs) {
+    const program = join(out, name)
+    await chmod(program, 0o755)
+    const lines: string[] = []
+    // Without the user's variables: etcd and the CNI plugins take their options from them.
+    const options = { env: {}, cwd: out, signal, silenceSeconds: 60, onLine: (line: string) => lines.push(line) }
+    const { code, startError } = await runProgram(program, versionArguments?.[name] ?? ['--version'], options)
+    const printed = oneLine(lines.join('\n'))
+    if (code !== 0)
+      throw new Error(
+        `${name} does not run here: ${startError?.message ?? (clip(printed, 160) || `exit status ${code}`)}`,
+      )
+    // CoreDNS prints `CoreDNS-1.14.2`.
+    if (!exactVersion.test(printed.replace(/^\w+-/, '')))
+      throw new Error(`${name} prints "${clip(printed, 80)}", not version ${version}`)
+    if (!mayBeDynamic?.includes(name) && (await isDynamic(program))) throw new Error(`${name} is not linked statically`)
+  }
+}
+
+/** Whether a 64-bit ELF file has a PT_INTERP program header, which names its dynamic loader. See elf(5). */
+async function isDynamic(program: string): Promise<boolean> {
+  const file = await open(program)
+  const { buffer } = await file.read().finally(() => file.close())
+  if (buffer.toString('latin1', 0, 4) !== elfMagic) return false
+  const [start, size, length] = [buffer.readUInt32LE(0x20), buffer.readUInt16LE(0x36), buffer.readUInt16LE(0x38)]
+  const interpreter = 3
+  return Array.from({ length }, (_, index) => buffer.readUInt32LE(start + index * size)).includes(interpreter)
+}
+
+export const elfMagic = '\x7fELF'
