@@ -7,6 +7,7 @@ await command('kubeconfig', {
   extraOptions: [
     { flags: '--merge', help: 'add a context to ~/.kube/config or $KUBECONFIG, and make it current' },
     { flags: '--out <file>', help: "where to; never over a kubeconfig that is not this lab's" },
+    { flags: '--reset', help: 'reset the contexts, users and namespace of the command kubectl' },
   ],
   examples: [
     '--merge                  for kubectl, Helm and k9s; down removes the context',
@@ -15,5 +16,8 @@ await command('kubeconfig', {
   ],
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
-  steps: ({ kubeconfig }, { values, extra }) => [kubeconfig(values.out, { merge: extra.merge === true })],
+  steps: ({ kubeconfig, resetKubectl }, { values: { out }, extra: { merge, reset } }) => [
+    ...(reset ? [resetKubectl()] : []),
+    ...(!reset || merge || out ? [kubeconfig(out, { merge: merge === true })] : []),
+  ],
 })

@@ -3,7 +3,7 @@
 import { command } from './lib/playbook.mjs'
 
 await command('kubectl', {
-  details: "Uses this machine's kubectl if it has one, or else the control plane's.",
+  details: 'Contexts, users and the namespace are kept for each lab; kubeconfig --reset resets them.',
   uses: ['inventory'],
   rest: { name: 'argument', help: 'passed to kubectl, including flags', flags: true },
   examples: [

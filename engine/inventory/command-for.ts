@@ -32,6 +32,13 @@ export function flagsOf(options: LabSelection): string[] {
   ]
 }
 
+const commandFlags = new Map<string, readonly string[]>()
+
+/** Adds flags to every suggestion of a command, so that it does not depend on settings that the user has stored. */
+export function setCommandFlags(playbook: string, flags: readonly string[]): void {
+  commandFlags.set(playbook, flags)
+}
+
 /**
  * Returns a command for this lab, to be copied into a shell: `npx zx playbooks/up.mjs --inventory my.yaml`. Without the
  * inventory it would work on another lab. Every command that andamio suggests for a lab comes from here.
@@ -44,7 +51,7 @@ export function commandFor(
   const { source, ...withoutSource } = asked
   // Only `up` has `--source`.
   const args = flagsOf(playbook === 'up' ? asked : withoutSource)
-  return [calledAs(playbook), ...[...args, ...extraArgs].map(quote)].join(' ')
+  return [calledAs(playbook), ...[...args, ...(commandFlags.get(playbook) ?? []), ...extraArgs].map(quote)].join(' ')
 }
 
 /** A line of advice with the command that restores what is lost. Volumes that are intact are newer than any backup. */

@@ -1,10 +1,12 @@
 // Identifies the lab of a run, and updates that lab's record.
-import { commandFor, flagsOf, type LabSelection } from '../../engine/inventory/command-for.ts'
+import { commandFor, flagsOf, type LabSelection, setCommandFlags } from '../../engine/inventory/command-for.ts'
+import { stateFolder } from '../../engine/play/folders.ts'
 import { hosts } from '../../engine/play/hosts.ts'
 import type { LocateContext, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/step.ts'
 import type { Build } from '../../engine/play/unfinished-run.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
+import { KubectlSettings } from '../../kube/kubectl-settings.ts'
 import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
 
 /** For a lab whose state folder is lost: returns a temporary state folder. */
@@ -65,6 +67,8 @@ export async function locateLab(search: LocateContext, purpose: LocateOptions): 
     dockerAt: folder => search.providerOf({ ...lab, provider: 'docker', settings: {} }, folder),
     mode: locks ? 'exact' : needsLab ? 'tolerant' : 'offline',
   })
+  const kubectl = new KubectlSettings(lab.name, stateFolder(identity.key))
+  setCommandFlags('kubectl', (await kubectl.readState()) === 'default' ? [] : kubectl.adminFlags)
   const warnings = needsLab ? [...ignored, ...wrongLabWarnings(identity, lab)] : []
   // Inside a project, `down --yes` is meant for the project's lab.
   const removesAnother = removesLab && !identity.isNew && ignored.length > 0

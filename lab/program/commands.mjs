@@ -2,6 +2,8 @@
 // The commands of `andamio`, in the order of its help. Dispatch, help and the bundle's entries derive from this list;
 // flags stay in each command's file. Plain JavaScript, because `--help` reads it before TypeScript is loaded.
 
+/** @import { ExitCode } from '../../engine/errors.ts' */
+/** @import { Options } from '../../engine/play/options.ts' */
 /** @import { Traits } from './about.ts' */
 
 /**
@@ -10,6 +12,8 @@
  * @property {string} summary
  * @property {Traits} [traits]
  * @property {() => Promise<object>} [load] Of playbooks/NAME.mjs: the module whose exports join its words.
+ * @property {() => Promise<{ tryShortcut(options: Options): Promise<ExitCode | undefined> }>} [shortcut] May do the
+ *   command's work before the lab is loaded.
  * @property {string} [program] Of scripts/NAME.mjs, which needs no lab: its main file.
  */
 
@@ -51,11 +55,12 @@ export const commands = {
       () => import('../commands/ssh-config/ssh-config.ts'),
     ),
     exec: playbook('run a command on many hosts', () => import('../commands/exec/exec.ts')),
-    kubectl: playbook(
-      'run kubectl on the cluster; it need not be installed',
-      () => import('../commands/kubectl/kubectl.ts'),
-      { ignoresApps: true },
-    ),
+    kubectl: {
+      summary: 'run kubectl on the cluster; it need not be installed',
+      load: () => import('../commands/kubectl/kubectl.ts'),
+      shortcut: () => import('../commands/kubectl/shortcut.ts'),
+      traits: { ignoresApps: true },
+    },
     kubeconfig: playbook('fetch the kubeconfig, or --merge it into yours', () => import('../steps/login.ts'), {
       ignoresApps: true,
     }),

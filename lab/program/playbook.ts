@@ -24,8 +24,11 @@ export async function statusOf(
   const report = (work: () => Promise<ExitCode>) => reportErrors(work, environment, isJson)
   return report(async () => {
     const { applyDefaultInventory } = await import('../inventory/default-inventory.ts')
-    const { traits } = commandsByName.get(name) ?? {}
+    const { traits, shortcut } = commandsByName.get(name) ?? {}
     const options = await applyDefaultInventory(optionsOf(name, read, about), read, environment.stderr, traits)
+    // A user's own playbook may have the name of a command.
+    const status = 'isShipped' in about ? await (await shortcut?.())?.tryShortcut(options) : undefined
+    if (status !== undefined) return status
     if (about.editLoop) checkEditLoop(options)
     const { runPlaybook } = await import('./run-playbook.ts')
     if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, environment)

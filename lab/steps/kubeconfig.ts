@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDueForRenewal, parseCertificate } from '../../engine/pki/renewal.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
@@ -11,6 +12,7 @@ import { apiPort, fetchAdminConf } from '../../kube/api/cluster.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import { readCertificate, readServer, serverOf, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { assertEditable, MergedContext } from '../../kube/kubeconfig-merge.ts'
+import { KubectlSettings } from '../../kube/kubectl-settings.ts'
 import { withApiAt } from './login.ts'
 import { adviseOnCluster } from './manual-cluster.ts'
 
@@ -30,6 +32,9 @@ export const updateKubeconfig = (): Step =>
   defineStep({
     title,
     async perform(run: Run): Promise<void> {
+      // After an upgrade, `andamio kubectl` needs another version of the program.
+      if (!run.options.check)
+        await rm(new KubectlSettings(run.lab.name, run.stateFolder).connectionFile, { force: true })
       const path = join(run.stateFolder, 'kubeconfig')
       const server = await readServer(path, run.lab.name)
       if (run.isPartial || server === undefined) return

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { findProxy } from '../../engine/connection/proxy.ts'
 import { sshArguments } from '../../engine/connection/ssh-options.ts'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
-import { commandFor } from '../../engine/inventory/command-for.ts'
+import { commandFor, setCommandFlags } from '../../engine/inventory/command-for.ts'
 import { loopback, type SocketAddress } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { adviseUp } from '../../engine/play/run-parts.ts'
@@ -18,6 +18,7 @@ import { didYouMean } from '../../engine/suggest.ts'
 import { apiPort, cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import { noCluster, readServer, writeKubeconfig } from '../../kube/kubeconfig.ts'
 import { MergedContext } from '../../kube/kubeconfig-merge.ts'
+import { KubectlSettings } from '../../kube/kubectl-settings.ts'
 import { adviseOnCluster } from './manual-cluster.ts'
 
 /** Exit status of ssh if it could not connect or log in. */
@@ -68,7 +69,7 @@ export async function runSsh(
 }
 
 /** Returns the exit status as a shell would. */
-export async function exitStatusOf(child: ChildProcess): Promise<number> {
+async function exitStatusOf(child: ChildProcess): Promise<number> {
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
   return code ?? 128 + (signal ? constants.signals[signal] : 0)
 }
@@ -120,6 +121,21 @@ export function kubeconfig(file: string | undefined, { merge = false } = {}): St
     },
   })
 }
+
+/** Needs no cluster. */
+export const resetKubectl = (): Step =>
+  defineStep({
+    title: 'Reset the settings of kubectl',
+    async perform(run: Run): Promise<void> {
+      const kept = new KubectlSettings(run.lab.name, run.stateFolder).reset()
+      setCommandFlags('kubectl', [])
+      const lines = [
+        `${commandFor(run.lab, 'kubectl')} now runs as the administrator, in the namespace default`,
+        ...(kept ? [`Your contexts and users were moved to ${kept}`] : []),
+      ]
+      run.emit({ type: 'notice', level: 'info', text: lines.join('\n') })
+    },
+  })
 
 async function mergeContext(run: Run): Promise<readonly string[]> {
   const { file, name, previous } = await new MergedContext(run.lab.name, run.stateFolder).add()

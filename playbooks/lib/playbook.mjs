@@ -43,5 +43,7 @@ export async function playbook(name, about, steps) {
  * @param {Name} name
  * @param {import('../../lab/program/words.ts').CommandPlaybook<Name>} definition
  */
-export const command = (name, { details, steps, ...about }) =>
-  playbook(name, { ...about, summary: describeCommand(name, details) }, /** @type {any} */ (steps))
+export function command(name, { details, steps, ...rest }) {
+  const about = { ...rest, summary: describeCommand(name, details), isShipped: true }
+  return playbook(name, about, /** @type {any} */ (steps))
+}

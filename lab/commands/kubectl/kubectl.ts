@@ -1,21 +1,23 @@
-import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { AndamioError, type ExitCode, usageError } from '../../../engine/errors.ts'
+import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import type { SocketAddress } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { type AdminAccess, adminConfPath, fetchAdminConf, pickControlPlane } from '../../../kube/api/cluster.ts'
-import { noCluster, writeKubeconfig } from '../../../kube/kubeconfig.ts'
-import { findProgram } from '../../../providers/shared/call-tool.ts'
-import { exitStatusOf, runSsh, withApiAt } from '../../steps/login.ts'
+import { type AdminAccess, adminConfPath, fetchAdminConf, serverName } from '../../../kube/api/cluster.ts'
+import { noCluster } from '../../../kube/kubeconfig.ts'
+import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
+import { runSsh } from '../../steps/login.ts'
 import { adviseOnCluster } from '../../steps/manual-cluster.ts'
+import { type Call, callKubectl, findInstalledKubectl, ignoresSettings } from './call.ts'
+import { installKubectl } from './install.ts'
+import { rememberConnection } from './shortcut.ts'
 
-/** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
+/** Runs kubectl on the lab's cluster and exits with its status. The control plane's kubectl is the last resort. */
 export function kubectl(args: readonly string[]): Step {
   return defineStep({
     title: 'Run kubectl',
@@ -23,35 +25,53 @@ export function kubectl(args: readonly string[]): Step {
       const found = await fetchAdminConf(run.reach())
       if (found.is !== 'present')
         throw noCluster(run.lab.name, adviseOnCluster(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
-      const program = await findProgram('kubectl', [])
-      // A Windows program in WSL2 reads neither this system's paths nor its environment.
-      if (program && !program.endsWith('.exe')) await runLocally(run, program, args, found.state)
-      else await runOnControlPlane(run, args, found.state.host)
+      const { host } = found.state
+      const settings = new KubectlSettings(run.lab.name, run.stateFolder)
+      const program = (await findInstalledKubectl()) ?? (await installVersionOf(run, host).catch((why: Error) => why))
+      run.signal.throwIfAborted()
+      if (typeof program === 'string')
+        return runLocally(run, { program, args, settings, asked: run.lab.asked ?? {} }, found.state)
+      const cause = `kubectl is not installed here, and could not be downloaded: ${program.message}`
+      const isAdmin = ignoresSettings(settings, args)
+      if (!isAdmin && (await settings.readState()) !== 'default') throw settingsNeedKubectl(run, cause)
+      const remoteArgs = isAdmin ? args.slice(settings.adminFlags.length) : args
+      refuseLocalCommand(run, remoteArgs, cause)
+      await runOnControlPlane(run, remoteArgs, host)
     },
   })
 }
 
-async function runLocally(
-  run: Run,
-  program: string,
-  args: readonly string[],
-  { host, conf }: AdminAccess,
-): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-kubectl-'))
-  try {
-    const api = await run.ports.expose(host, conf.port)
-    const NO_PROXY = [api.host, process.env.NO_PROXY || process.env.no_proxy].join(',')
-    const env = { ...process.env, KUBECONFIG: join(folder, 'kubeconfig'), KUBECACHEDIR: folder, NO_PROXY }
-    await writeKubeconfig(withApiAt(run.reach(), api), env.KUBECONFIG, adviseOnCluster(run, 'Build it'))
-    const status = await exitStatusOf(spawn(program, args, { env, stdio: 'inherit', signal: run.signal }))
-    if (status !== 0) throw new RunStopped(status as ExitCode)
-  } finally {
-    await rm(folder, { recursive: true, force: true })
-  }
+async function installVersionOf(run: Run, host: string): Promise<string> {
+  const answer = await run.reach().readOn(host, 'dpkg-query --show kubeadm')
+  const [version] = (answer.is === 'present' && /\d+\.\d+\.\d+/.exec(answer.state)) || []
+  if (version === undefined) throw new Error(`${host} does not report its version of Kubernetes`)
+  return installKubectl(version, run.signal)
 }
 
+async function runLocally(run: Run, request: Omit<Call, 'api'>, { host, conf }: AdminAccess): Promise<void> {
+  const { ca, cert, key, port } = conf
+  const isDirect = await run.ports.isDirect(host, port)
+  const address = await (isDirect ? run.ports.expose(host, port) : openTunnel(run, host, port))
+  const call = { ...request, api: { ...address, servername: serverName, ca, cert, key } }
+  // With another AWS account or Docker daemon, the same inventory means another lab.
+  if (isDirect && !run.provider.place) await rememberConnection(run.lab.file, call)
+  const status = await callKubectl(call)
+  if (status !== 0) throw new RunStopped(status)
+}
+
+/** Prefers the same local port each time, because kubectl keeps its discovery cache by the server's address. */
+const openTunnel = ({ ports }: Run, host: string, port: number): Promise<SocketAddress> =>
+  ports.forward(19443, host, port).catch(() => ports.expose(host, port))
+
+const settingsNeedKubectl = (run: Run, cause: string): AndamioError =>
+  usageError({
+    code: 'kubectl-needed',
+    message: 'Your context and namespace need kubectl on this machine',
+    cause,
+    next: `Install kubectl, or go back to the lab's own context: ${commandFor(run.lab, 'kubeconfig', '--reset')}`,
+  })
+
 async function runOnControlPlane(run: Run, given: readonly string[], host: string): Promise<void> {
-  refuseLocalCommand(run, given)
   const folder = `/run/andamio-kubectl-${randomUUID()}`
   const { args, files } = await relocateFiles(given, folder)
   const { connection } = await run.session(host)
@@ -90,7 +110,7 @@ const subcommandOf = (args: readonly string[]): string | undefined =>
   )
 
 /** Rejects subcommands that would use the control plane's ports and files instead of this machine's. */
-function refuseLocalCommand(run: Run, args: readonly string[]): void {
+function refuseLocalCommand(run: Run, args: readonly string[], cause: string): void {
   const forward = commandFor(run.lab, 'forward', 'LOCAL:NAMESPACE/SERVICE:PORT')
   const alternatives = new Map([
     ['port-forward', forward],
@@ -103,7 +123,7 @@ function refuseLocalCommand(run: Run, args: readonly string[]): void {
   throw usageError({
     code: 'kubectl-needed',
     message: `kubectl ${subcommand} needs kubectl on this machine`,
-    cause: `kubectl is not installed here, so the command would run on ${pickControlPlane(run)}`,
+    cause,
     next: `Install kubectl, or use: ${alternatives.get(subcommand)}`,
   })
 }

@@ -1,0 +1,56 @@
+// A kubectl of the cluster's version, for a machine that has none. It never comes from a host, which is not trusted.
+import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { areDownloadsOff } from '../../../engine/connection/downloads-setting.ts'
+import { httpGet } from '../../../engine/connection/http-get.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { foldersIn } from '../../../engine/state/layout.ts'
+import { tryTool } from '../../../kube/images/tool.ts'
+import { sha256Of } from '../../../kube/manifest/read/download.ts'
+import { cacheFile } from '../../../kube/manifest/read/renderers.ts'
+import { minorOf } from '../../../kube/versions.ts'
+
+/** Offline, each command waits this long before it uses the control plane's kubectl. */
+const answerSeconds = 5
+
+/** Returns the program's path in the cache. Throws if neither the mirror nor `server` has it. */
+export const installKubectl = (version: string, signal: AbortSignal, server = 'https://dl.k8s.io'): Promise<string> =>
+  cacheFile(
+    `kubectl/${version}/kubectl`,
+    async scratch =>
+      (await unpackFromMirror(version, scratch)) ?? download(`${server}/release/v${version}`, scratch, signal),
+  )
+
+/** Any build of the mirror's repository will do, also one from an archive. */
+async function unpackFromMirror(version: string, scratch: string): Promise<string | undefined> {
+  const mirror = join(cacheFolder(), 'mirror')
+  const path = `pkgs.k8s.io/core:/stable:/v${minorOf(version)}/deb/amd64/kubectl_${version}-1.1_amd64.deb`
+  const deb = foldersIn(mirror)
+    .filter(name => /^apt(-\d+)*$/.test(name))
+    .flatMap(name => foldersIn(join(mirror, name)).map(key => join(mirror, name, key, path)))
+    .find(existsSync)
+  if (!deb) return undefined
+  const { code } = await tryTool('dpkg-deb', ['--extract', deb, scratch], { timeoutSeconds: 120 })
+  return code === 0 ? join(scratch, 'usr/bin/kubectl') : undefined
+}
+
+/** The layout is that of https://kubernetes.io/docs/tasks/tools/. */
+async function download(release: string, scratch: string, signal: AbortSignal): Promise<string> {
+  if (areDownloadsOff()) throw new Error('ANDAMIO_DOWNLOADS is off')
+  const url = `${release}/bin/${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}/kubectl`
+  const checksum = String(await fetchFile(`${url}.sha256`, AbortSignal.timeout(answerSeconds * 1000))).trim()
+  if (!/^[0-9a-f]{64}$/.test(checksum)) throw new Error(`${url}.sha256 is not a checksum`)
+  process.stderr.write(`Downloading ${url} (about 60 MB, once)\n`)
+  const content = await fetchFile(url, signal)
+  if (sha256Of(content) !== checksum) throw new Error(`${url} does not have its published checksum`)
+  const program = join(scratch, 'kubectl')
+  await writeFile(program, content, { mode: 0o755, flush: true })
+  return program
+}
+
+async function fetchFile(url: string, signal: AbortSignal): Promise<Buffer> {
+  const { ok, status, body } = await httpGet(url, signal)
+  if (!ok) throw new Error(`${url}: HTTP status ${status}`)
+  return body
+}

@@ -1,0 +1,62 @@
+// Repeats the last direct connection without loading the lab or logging in to a host, which take far longer than kubectl.
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { get } from 'node:https'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { ExitCode } from '../../../engine/errors.ts'
+import { writePrivateFile } from '../../../engine/pki/authority.ts'
+import { labsFolder, stateFolder } from '../../../engine/play/folders.ts'
+import type { Options } from '../../../engine/play/options.ts'
+import { readJson } from '../../../engine/state/atomic.ts'
+import { hashOf } from '../../../engine/state/hash.ts'
+import { foldersIn } from '../../../engine/state/layout.ts'
+import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
+import { type ApiAccess, type Call, callKubectl, findInstalledKubectl } from './call.ts'
+
+interface Connection extends Pick<Call, 'api' | 'program'> {
+  readonly fingerprint: string
+}
+
+const builtinFolder = fileURLToPath(new URL('../../../inventory', import.meta.url))
+
+/** Changes with any edit of the inventory, and differs in a copy of the state folder. Undefined for a pipe. */
+const fingerprintOf = (inventory: string, { folder }: KubectlSettings): string | undefined =>
+  statSync(inventory, { throwIfNoEntry: false })?.isFile()
+    ? hashOf([folder, realpathSync(inventory), readFileSync(inventory, 'latin1')])
+    : undefined
+
+/** Only for a lab that its inventory alone identifies. */
+export async function rememberConnection(inventory: string, { api, program, settings }: Call): Promise<void> {
+  const fingerprint = fingerprintOf(inventory, settings)
+  if (fingerprint) await writePrivateFile(settings.connectionFile, JSON.stringify({ fingerprint, api, program }))
+}
+
+type Request = Pick<Options, 'inventory' | 'isDefaultInventory' | 'ignoredInventory' | 'rest'>
+
+/** Returns kubectl's exit status, or undefined if the playbook must find the cluster. */
+export async function tryShortcut({ inventory, rest: args, ...options }: Request): Promise<ExitCode | undefined> {
+  // The playbook warns of that.
+  if (options.ignoredInventory) return undefined
+  const file = /^[\w-]+$/.test(inventory) ? join(builtinFolder, `${inventory}.yaml`) : inventory
+  const found = await findConnection(file).catch(() => undefined)
+  const asked = { inventory: options.isDefaultInventory ? undefined : inventory }
+  return found && callKubectl({ ...found, args, asked })
+}
+
+async function findConnection(inventory: string): Promise<Omit<Call, 'args' | 'asked'> | undefined> {
+  for (const key of foldersIn(labsFolder())) {
+    const settings = new KubectlSettings(key.replace(/\..*/, ''), stateFolder(key))
+    const last = existsSync(settings.connectionFile) && readJson<Connection>(settings.connectionFile)
+    if (!last || last.fingerprint !== fingerprintOf(inventory, settings)) continue
+    const program = (await findInstalledKubectl()) ?? last.program
+    if (existsSync(program) && (await isReady(last.api))) return { program, settings, api: last.api }
+  }
+  return undefined
+}
+
+/** False also if the server has another CA by now, or rejects the certificate. */
+const isReady = (api: ApiAccess): Promise<boolean> =>
+  new Promise(resolve => {
+    const options = { ...api, path: '/readyz/etcd', agent: false, signal: AbortSignal.timeout(2000) }
+    get(options, response => resolve(response.resume().statusCode === 200)).on('error', () => resolve(false))
+  })
