@@ -3,12 +3,12 @@ import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { dirname } from 'node:path'
 import pRetry, { AbortError } from 'p-retry'
-import { httpStream } from '../engine/connection/http-get.ts'
-import { explainRequestError, isConfigurationError } from '../engine/connection/proxy.ts'
-import { AndamioError } from '../engine/errors.ts'
-import { megabytes } from '../engine/report/text.ts'
-import { freeBytesAt } from '../engine/state/free-space.ts'
-import type { BuildOptions } from './build-step.ts'
+import { AndamioError } from '../errors.ts'
+import type { Emit } from '../report/events.ts'
+import { megabytes } from '../report/text.ts'
+import { freeBytesAt } from '../state/free-space.ts'
+import { httpStream } from './http-get.ts'
+import { explainRequestError, isConfigurationError } from './proxy.ts'
 
 /** There is no overall timeout: a download over a slow connection takes long but still makes progress. */
 const defaultLimits = {
@@ -48,7 +48,7 @@ export function printableUrl(url: string): string {
 /** Downloads a file, or the rest of it. Received data is kept on failure. Throws `download.code` and `disk-full`. */
 export async function downloadFile(
   download: Download,
-  { emit, signal }: Pick<BuildOptions, 'emit' | 'signal'>,
+  { emit, signal }: { readonly emit: Emit; readonly signal: AbortSignal },
   limits = defaultLimits,
 ): Promise<void> {
   const { url, file, task, advice } = download
