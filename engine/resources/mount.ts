@@ -1,4 +1,4 @@
-import { type Eventual, Late } from '../resource/late.ts'
+import { type Eventual, known, Late } from '../resource/late.ts'
 import type { Absent, Present, Resource } from '../resource/resource.ts'
 import { compare, removal } from './content.ts'
 import { partBlocker, partText, partWarnings, removalBlocker, rootFile } from './file-part.ts'
@@ -7,7 +7,7 @@ import { type Mounted, type UnitState, unitProbe } from './systemd-probe.ts'
 import { applyUnit, type UnitSpec, unitChanges, unitRemoval } from './unit.ts'
 
 export interface MountOptions {
-  /** `/dev/sdb1`, or `10.0.0.5:/srv/share`. */
+  /** `/dev/sdb1`, `10.0.0.5:/srv/share`, or a path with `type: 'none', options: ['bind']`. */
   readonly what: Eventual<string>
   readonly where: string
   readonly type: string
@@ -43,12 +43,13 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
   const unit = mountUnit(where)
   const file = rootFile(`/etc/systemd/system/${unit}`, what instanceof Late ? what.map(text) : text(what))
   const desired: UnitSpec = { unit, inputs: [], enabled: true, running: true, file }
+  const isBind = options.includes('bind') || options.includes('rbind')
   /** Reported only if something else is mounted there; without any mount, `running` differs. */
   const diffSource = (mounted: Mounted) => compare({ source: what }, { source: mounted.source })
   return {
     kind: 'mount',
     id: where,
-    probe: unitProbe({ unit, inputs: [], file: file.path, where }),
+    probe: unitProbe({ unit, inputs: [], file: file.path, where, bindOf: isBind ? known(what) : undefined }),
     diff: (current, will) => [
       ...unitChanges(desired, current, will),
       ...(current.is === 'present' && current.state.mounted ? diffSource(current.state.mounted) : []),

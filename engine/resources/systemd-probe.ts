@@ -31,10 +31,12 @@ interface UnitProbeOptions {
   readonly file?: string
   /** Path of a mount unit. */
   readonly where?: string
+  /** Source of a bind mount. The kernel's table has only its device, so the two paths are compared. */
+  readonly bindOf?: string | undefined
 }
 
-/** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, never by stat. */
-export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): HostProbe<UnitState> {
+/** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, because stat may hang. */
+export function unitProbe({ unit, inputs, file, where, bindOf }: UnitProbeOptions): HostProbe<UnitState> {
   const watchedPaths = file ? [...inputs, file] : inputs
   return {
     of: 'host',
@@ -44,6 +46,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): Host
       ...watchedPaths.flatMap(path => [`input ${path}`, `marker ${unit}`]),
       ...(file ? [`file ${file}`] : []),
       ...(where ? [`where ${where}`] : []),
+      ...(bindOf ? [`bind ${bindOf} ${where}`] : []),
     ],
     script: unitScript,
     parse: output => {
@@ -63,7 +66,7 @@ export function unitProbe({ unit, inputs, file, where }: UnitProbeOptions): Host
           ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
-        mounted: where ? readMount(section(output, 'mounts'), where) : null,
+        mounted: where ? readMount(section(output, 'mounts'), where, bindOf) : null,
       })
     },
   }
@@ -117,6 +120,7 @@ done`,
     inputs.length > 0 ? checksumScript(inputs) : '',
     heading('mounts'),
     mounts.length > 0 ? sh`grep -F ${mounts.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
+    ...keysOfKind('bind', keys).map(pair => sh`set -- ${pair.split(' ')}; [ ! "$1" -ef "$2" ] || echo "bind $1 $2"`),
     ':',
   ].join('\n')
 }
@@ -179,10 +183,11 @@ function readUnit(output: string, unit: string): Properties {
 }
 
 /** Fields of /proc/self/mountinfo: `id parent major:minor root WHERE options tags... - TYPE SOURCE options`. */
-function readMount(output: string, where: string): Mounted | null {
+function readMount(output: string, where: string, bindOf: string | undefined): Mounted | null {
   const line = output.split('\n').findLast(line => line.split(' ')[4] === where)
   const [type, source] = line?.split(' - ')[1]?.split(' ') ?? []
-  return type && source ? { type, source } : null
+  const isBound = bindOf !== undefined && output.split('\n').includes(`bind ${bindOf} ${where}`)
+  return type && source ? { type, source: isBound ? bindOf : source } : null
 }
 
 /**
