@@ -111,7 +111,9 @@ export type AnyRole = Role<any>
 const roleKeys = ['name', 'summary', 'vars', 'needs', 'sources', 'resources']
 
 /** A role as it is written: its list may be nested and have conditions. */
-export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'vars' | 'resources'> {
+export interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'summary' | 'vars' | 'resources'> {
+  /** One sentence for `--help` and the docs. */
+  readonly summary?: string
   /** Defaults, and thereby types; an inventory may set these variables and no others. */
   readonly vars?: V
   resources(vars: Resolved<V>, view: RoleView): ResourceList
