@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import { Option } from 'commander'
 import { parse, stringify } from 'yaml'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../engine/errors.ts'
@@ -18,6 +19,7 @@ import { loadRole } from '../engine/play/load-role.ts'
 import type { AnyRole } from '../engine/play/role.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
+import { everyRun } from '../engine/resource/resource.ts'
 import { requireUsableEngine } from '../providers/docker/provider.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -166,7 +168,8 @@ async function runPlaybook(
   )
 }
 
-type Outcomes = readonly Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within' | 'ignored'>[]
+type Outcomes = readonly (Pick<ResourceEnd, 'kind' | 'id' | 'outcome' | 'within' | 'ignored'> &
+  Partial<Pick<ResourceEnd, 'changes'>>)[]
 
 /** Returns a summary. Throws `role-test-failed` if the check was wrong, or the second run changed something. */
 export function compareRuns(role: string, check: Outcomes, run: Outcomes, again: Outcomes): string {
@@ -180,6 +183,9 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
   // The check cannot know that an attempt will fail, nor which of its steps are then skipped.
   const hasIgnored = run.some(({ ignored }) => ignored)
   const reached = new Set(run.filter(({ ignored }) => !ignored).map(nameOf))
+  // What follows a command with `always` may change because of it, as the copy of a dump does.
+  const routine = again.findIndex(({ changes }) => isDeepStrictEqual(changes, everyRun.diff()))
+  const stable = routine < 0 ? again : again.slice(0, routine)
   const problems = [
     ...[...changed]
       .filter(name => !predicted.has(name) && !unknown.has(name))
@@ -187,7 +193,7 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
     ...[...predicted]
       .filter(name => !changed.has(name) && (!hasIgnored || reached.has(name)))
       .map(name => `listed by --check, but did not change: ${name}`),
-    ...filterByOutcome(again, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
+    ...filterByOutcome(stable, 'changed').map(end => `changed again in the second run: ${nameOf(end)}`),
   ]
   if (problems.length > 0)
     throw new AndamioError({
@@ -196,5 +202,5 @@ export function compareRuns(role: string, check: Outcomes, run: Outcomes, again:
       cause: problems.join('\n'),
       next: 'List what a command modifies in its `alters` option, and keep times and random values out of content.',
     })
-  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${filterByOutcome(check, 'unknown').length} as unknown; the second run changed nothing${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
+  return `${role} passed: ${counted(changed.size, 'change')}; --check listed ${predicted.size}, and ${filterByOutcome(check, 'unknown').length} as unknown; the second run changed nothing${routine < 0 ? '' : ' before its first command with always'}${hasIgnored ? '; an attempt failed and was ignored' : ''}.`
 }

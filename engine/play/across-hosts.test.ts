@@ -246,6 +246,40 @@ describe('around', () => {
     expect((await run(rollout('1'))).changed).toEqual(['lb ready a'])
   })
 
+  it('plays a drained host first, and touches no other if it fails again', async () => {
+    installed('2', 'bad')
+    writeFileSync(at('b.state'), 'drain')
+    const { changed, notices } = await run(rollout('bad again'))
+    expect(changed).toEqual(['b b'])
+    expect(notices).toContainEqual(expect.stringContaining('left 1 host untouched: a'))
+    const { changed: repaired } = await run(rollout('1'))
+    expect(repaired.filter(change => change !== 'b health')).toEqual(['b b', 'lb ready b', ...stepsOf('a')])
+  })
+
+  it('finds a drained host whose around is within a read', async () => {
+    writeFileSync(at('b.state'), 'drain')
+    const deploy = on(
+      'web',
+      ({ host }) => [read({ id: 'v', script: 'echo 1' }, v => drained(host, [release(host, v)]))],
+      1,
+    )
+    expect((await run(deploy)).changed).toEqual(['b b', 'lb ready b', ...stepsOf('a')])
+  })
+
+  it('keeps the order if no host is in service yet', async () => {
+    for (const host of ['a', 'b']) writeFileSync(at(`${host}.state`), 'drain')
+    expect((await run(rollout('1'))).changed[0]).toBe('a a')
+  })
+
+  it('counts a drained host outside --limit against the batch, and warns if that leaves no room', async () => {
+    writeFileSync(at('c.state'), 'drain')
+    const deploy = (serial: number) => on('web', ({ host }) => drained(host, [release(host, `${serial}`)]), serial)
+    const world = { names: ['lb', 'a', 'b', 'c'], limit: ['a', 'b'], lost: 'c' }
+    const { changed } = await run(deploy(2), world)
+    expect([changed.slice(0, 3), changed.slice(3)].sort()).toEqual([stepsOf('a'), stepsOf('b')])
+    expect((await run(deploy(1), world)).notices).toContainEqual(expect.stringContaining('outside --limit: c'))
+  })
+
   it('changes nothing if the other host is lost, also within an attempt', async () => {
     const deploy = on('a', ({ host }) =>
       drained(host, [attempt([release(host, '1')], { rescue: [release(host, '0')] })]),

@@ -53,8 +53,23 @@ test.each([
   expect(await root().sh('cat /etc/t/release')).toBe('good')
 })
 
-test('a done that reads a secret gets a warning', async () => {
-  const env = { PW: new Secret('hunter22'), PW2: new Secret('hunter33') }
-  const { warnings } = await run(() => [command({ id: 'c', env, run: ':', done: 'test -z "$PW2"', reason: '' })])
-  expect(warnings).toEqual([expect.stringContaining('$PW2 is empty in done')])
+test('a rescued health check does not hold back the next good release', async () => {
+  const health = () => command({ id: 'c', run: 'false', done: 'grep -q good /etc/t/release', reason: '' })
+  for (const content of ['bad', 'good again'])
+    await run(() => [attempt([release(content), health()], { rescue: [release('good')] })])
+  expect(await root().sh('cat /etc/t/release')).toBe('good again')
+})
+
+test('guards and waits get secrets, also as another user, and no event shows one', async () => {
+  const env = { PW: new Secret("hunter'22") }
+  const [common, isSet] = [{ env, user: 'nobody', run: 'false' }, '[ $(printf %s "$PW" | wc -c) = 9 ]']
+  const declare = () => [
+    command({ ...common, id: 'done', done: isSet, reason: '' }),
+    waitFor({ id: 'wait', env, script: isSet, limitSeconds: 0, next }),
+    command({ ...common, id: 'get', get: 'echo "it is $PW"', want: 1 }),
+  ]
+  const { outcomes, events } = await run(declare, { check: true })
+  expect(outcomes).toBe('ok ok would-change')
+  expect(JSON.stringify(events)).toContain('it is ***')
+  expect(JSON.stringify(events)).not.toContain('hunter')
 })

@@ -83,6 +83,41 @@ test('a result that was made by hand after a failure stays', async () => {
   expect((await run([step])).outcomes).toBe('ok')
 })
 
+test('builds again if something else has changed its result, but not after a later step has', async () => {
+  const steps = [build(), local('Sign', { cwd, creates: 'signed' }, $ => $`echo signed | tee signed >>dist`)]
+  expect([(await run(steps)).outcomes, (await run(steps)).outcomes]).toEqual(['changed changed', 'ok ok'])
+  writeFiles(cwd, { dist: 'onesigned\n' })
+  expect((await run(steps)).outcomes).toBe('ok ok')
+  writeFiles(cwd, { dist: 'debug' })
+  expect((await run(steps)).outcomes).toBe('changed ok')
+})
+
+test('its planned change depends on its sources, and not on a secret', async () => {
+  const plan = async (token: string) => {
+    const step = local('Build', { cwd, sources: ['src'], env: { TOKEN: new Secret(token) } }, $ => $`true`)
+    return (await run([step], { check: true })).ends[0]?.changes
+  }
+  const first = await plan('hunter22')
+  expect(await plan('hunter33')).toEqual(first)
+  writeFiles(cwd, { 'src/a/page': 'two' })
+  expect(await plan('hunter22')).not.toEqual(first)
+})
+
+test('a failed step whose done is true stops the run', async () => {
+  const step = local('Tag', { cwd, done: () => existsSync(join(cwd, 'tag')) }, $ => $`touch tag; false`)
+  await run([step])
+  expect((await run([step])).ends[0]?.failure?.code).toBe('command-in-doubt')
+})
+
+test('always runs every time', async () => {
+  const steps = [local('Test', { cwd, always: true }, $ => $`printf x >>dist`), upload()]
+  expect([(await run(steps)).exit, (await run(steps)).exit, readFileSync(join(cwd, 'copy'), 'utf8')]).toEqual([
+    0,
+    0,
+    'xx',
+  ])
+})
+
 test('its result may lie within its sources', async () => {
   const step = local('Build', { cwd, sources: ['src'], creates: 'src/out' }, $ => $`cp src/a/page src/out`)
   expect([(await run([step])).outcomes, (await run([step])).outcomes]).toEqual(['changed', 'ok'])

@@ -87,10 +87,8 @@ describe('a command', () => {
     expect(() => command({ id: 'c', run: 'true' } as never)).toThrow('needs creates, done or freshAfter')
   })
 
-  it('adopts the marker of an earlier release, and runs again when its text changes', async () => {
+  it('runs again when its text changes', async () => {
     await run(log('one'))
-    await root().sh('rm /var/lib/andamio/ran/*.definition')
-    expect(await cycle(log('one'))).toEqual(['ok', 'ok', 'ok'])
     expect(await cycle(log('two'))).toEqual(['would-change', 'changed', 'ok'])
     expect(await cat('log')).toBe('one\ntwo')
   })

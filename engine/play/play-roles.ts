@@ -18,7 +18,7 @@ import { HostAroundHooks } from './around-hooks.ts'
 import { declaredAt, PlaybookError, playbookFailure, reportRoleWarnings } from './playbook-error.ts'
 import type { PrefetchedState } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
-import { evaluateRoles, mergeDuplicates, type RoleResource, validateFreshAfter } from './role-evaluation.ts'
+import { evaluateRoles, prepareList, type RoleResource, validateFreshAfter } from './role-evaluation.ts'
 import type { Run } from './run.ts'
 import { exitOf, failureOf, isUnreachable, RunStopped } from './stop.ts'
 
@@ -45,7 +45,7 @@ export async function readRoles(
 ): Promise<PrefetchedState> {
   // Hosts are slowest, so their scripts go first: `queryHost` sends them after one turn of the event loop.
   if (!isHost) await setImmediate().then(() => setImmediate())
-  const wanted = mergeDuplicates(await evaluateRoles(run, target, roles))
+  const wanted = prepareList(run, target, await evaluateRoles(run, target, roles))
   const resources = wanted.map(({ resource }) => resource)
   return { wanted, answers: await probeAfterFirstBoot(run, target, resources, await sourcesOf(run, target, isHost)) }
 }
@@ -60,6 +60,8 @@ interface ListOptions {
   readonly surrounds?: boolean
   /** Whether several hosts play this role, without `serial`. */
   readonly isUnbatched?: (role: string) => boolean
+  /** Awaited before the first change of a list with `around`. True if other hosts may have gone first. */
+  readonly awaitTurn?: () => Promise<boolean>
 }
 
 /** Converges a list of resources on one target and reports each resource, and the failure that ended the list. */
@@ -69,21 +71,30 @@ export async function playList(
   target: string,
   isHost: boolean,
   makeList: () => Promise<readonly RoleResource[]>,
-  { surrounds = false, isUnbatched }: ListOptions = {},
+  { surrounds = false, isUnbatched, awaitTurn }: ListOptions = {},
 ): Promise<void> {
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
+  let turn: 'not needed' | 'needed' | 'taken' = 'not needed'
   const roleOf = new Map<AnyResource, string>()
   const parentOf = new Map<AnyResource, AnyResource>()
   const eventFields = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
   function validateResource(resource: AnyResource, role: string): void {
     refuseUnknownHosts(run, resource)
     refuseSharedFetch(run, target, resource)
+    if (!surrounds) reportSharedRecord(run, target, { role, resource })
     if (resource.around && isUnbatched?.(role)) refuseDrainOfAll(target, resource)
+    if (resource.around && turn === 'not needed') turn = 'needed'
+  }
+  async function takeTurn(resource: AnyResource): Promise<boolean> {
+    if (turn !== 'needed' || isCondition(resource) || !awaitTurn) return false
+    turn = 'taken'
+    return awaitTurn()
   }
   try {
     const prefetched = surrounds ? undefined : await run.ahead.take(play, target)
-    for (const { resource, role } of prefetched?.wanted ?? mergeDuplicates(await makeList())) roleOf.set(resource, role)
+    for (const { resource, role } of prefetched?.wanted ?? prepareList(run, target, await makeList()))
+      roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     reportRoleWarnings(run)
     validateFreshAfter(list)
@@ -118,7 +129,7 @@ export async function playList(
         onExpand: (parent, children) => {
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: inheritBlocks(parent, child) }))
-          const admitted = mergeDuplicates(wanted).map(({ resource }) => resource)
+          const admitted = prepareList(run, target, wanted).map(({ resource }) => resource)
           reportRoleWarnings(run)
           validateFreshAfter(admitted, [...roleOf.keys()])
           for (const child of admitted) {
@@ -135,10 +146,11 @@ export async function playList(
               ...withAncestors(resource, parentOf),
               { kind: 'role', id: roleOf.get(resource) ?? '' },
             ])
+          const hasWaited = await takeTurn(resource)
           // Resources on this machine are guarded by its local lock, and may be created before any host.
-          if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return false
+          if (!run.lease || (resource.probe.of === 'api' && resource.probe.target === operator)) return hasWaited
           await run.lease.permit()
-          const isStale = probedAt < run.lease.acquiredAt
+          const isStale = hasWaited || probedAt < run.lease.acquiredAt
           probedAt = performance.now()
           return isStale
         },
@@ -170,6 +182,8 @@ export async function playList(
           if (verdict.outcome === 'unknown' && (resource.kind === 'role' || resource.readsFrom))
             run.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
           run.values.record(target, resource, verdict.outcome)
+          if (resource.kind === 'fetch' && run.options.check && verdict.outcome !== 'ok')
+            run.skippedFetch ??= 'this play'
           if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
@@ -213,6 +227,15 @@ export async function playList(
       : eventFields({ kind: 'play', id: play }, '')
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
   }
+}
+
+/** Only warns: a playbook may mean to install one version and then another. */
+function reportSharedRecord(run: Run, host: string, { role, resource }: RoleResource): void {
+  if (resource.kind !== 'command' || !resource.watches || resource.attempt) return
+  const [key, definition] = [JSON.stringify([host, role, resource.id]), JSON.stringify(resource.wish)]
+  const text = `The role ${role} has two commands with the id "${resource.id}", so both run every time. Give each its own id.`
+  if ((run.commandDefinitions.get(key) ?? definition) !== definition && !run.reminders.includes(text)) run.remind(text)
+  run.commandDefinitions.set(key, definition)
 }
 
 const earlyChanges = (answers: ReadonlyMap<AnyResource, Answer<Json>>): readonly Change[] =>

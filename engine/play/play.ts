@@ -1,4 +1,3 @@
-import pLimit from 'p-limit'
 import { percentage, type Serial } from '../inventory/lab.ts'
 import { counted, formatNameRanges } from '../report/text.ts'
 import type { ApiTarget } from '../resource/probe.ts'
@@ -7,6 +6,7 @@ import { playList, playRoles, readRoles } from './play-roles.ts'
 import { callerLocation, PlaybookError } from './playbook-error.ts'
 import type { AnyRole, Role, Var } from './role.ts'
 import type { RoleResource } from './role-evaluation.ts'
+import { type Batches, batchSize, type PlayHost, Rollout } from './rollout.ts'
 import type { Run } from './run.ts'
 import { defineStep, findExcludedApiHost, type Need, type Step, withPlay } from './step.ts'
 import { stopIfFailed } from './stop.ts'
@@ -37,7 +37,8 @@ export function play(title: string, options: PlayOptions): Step {
     plays: [title],
     readAhead(run: Run): void {
       const isHost = typeof on === 'string'
-      const [targets = []] = isHost ? splitIntoBatches(run.hostsIn(on), serial ?? run.options.forks) : [[on.name]]
+      const all = isHost ? run.hostsIn(on) : [on.name]
+      const targets = all.slice(0, batchSize(serial ?? run.options.forks, 0, all.length))
       for (const target of targets) run.ahead.start(title, target, () => readRoles(run, target, isHost, roles))
     },
     async perform(run: Run): Promise<void> {
@@ -62,11 +63,16 @@ export function play(title: string, options: PlayOptions): Step {
         run.emit({ type: 'notice', level: 'warning', text })
       }
       const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
-      const sizes = splitIntoBatches(targets, serial ?? run.options.forks).map(({ length }) => length)
-      const batches = { serial: serial ?? undefined, forks: Math.max(1, ...sizes) }
+      const sizes = [serial ?? run.options.forks].flat().map(size => batchSize(size, 0, targets.length))
+      const batches = {
+        serial: serial ?? undefined,
+        forks: Math.max(...sizes),
+        on: typeof on === 'string' ? [on] : [],
+        roles: played,
+      }
       const isUnbatched = () => batches.serial === undefined && targets.length > 1
-      await playInBatches(run, title, targets, batches, target =>
-        playRoles(run, title, target, typeof on === 'string', played, { isUnbatched }),
+      await playInBatches(run, title, targets, batches, (target, awaitTurn) =>
+        playRoles(run, title, target, typeof on === 'string', played, { isUnbatched, awaitTurn }),
       )
     },
   }
@@ -76,35 +82,22 @@ export function play(title: string, options: PlayOptions): Step {
 export const groupShadowsHost = ({ lab }: Run, name: string): boolean =>
   lab.groups.get(name)?.length === 0 && lab.hosts.some(host => host.name === name)
 
-export interface Batches {
-  /** By default all hosts are in one batch. */
-  readonly serial?: Serial | undefined
-  /** Hosts of a batch that are worked on at once. */
-  readonly forks: number
-}
-
 /** Reports `work` on all targets as one play. A batch starts when the one before it has succeeded on all its hosts. */
 export async function playInBatches(
   run: Run,
   title: string,
   targets: readonly string[],
-  { serial = '100%', forks }: Batches,
-  work: (target: string) => Promise<void>,
+  batches: Batches,
+  work: PlayHost,
 ): Promise<void> {
-  const limit = pLimit(forks)
-  const playOn = (target: string) =>
-    run.inTurn(target, async () => {
-      // The host may have failed in a parallel play that this one depends on. `doctor` continues after a failure.
-      if (!run.failures.has(target) || run.options.check) await limit(() => work(target))
-    })
-  // Check mode changes nothing, so it needs no batches.
-  const remaining = run.options.check ? [targets] : splitIntoBatches(targets, serial)
+  const rollout = new Rollout(run, targets, batches, work)
   run.values.beginPlay()
-  await withPlay(run, title, targets, async () => {
-    do await Promise.all(remaining.shift()?.map(playOn) ?? [])
-    while (remaining.length > 0 && !endsRollout(run))
-  })
-  const waiting = remaining.flat()
+  await withPlay(run, title, targets, () => rollout.play())
+  if (run.skippedFetch === 'this play') {
+    run.skippedFetch = 'earlier play'
+    run.ahead.discard()
+  }
+  const waiting = targets.filter(target => rollout.untouched.has(target))
   if (waiting.length > 0) {
     const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${formatNameRanges(waiting)}`
     run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
@@ -123,21 +116,8 @@ async function reportOutdatedValues(run: Run, title: string): Promise<void> {
   }
 }
 
-/** As in Ansible, a percentage refers to all hosts and is rounded down, to at least one host. */
-function splitIntoBatches(targets: readonly string[], serial: Serial): (readonly string[])[] {
-  const sizes = [serial]
-    .flat()
-    .map(size => (typeof size === 'number' ? size : Math.floor((Number.parseInt(size, 10) * targets.length) / 100)))
-  const [waiting, batches] = [[...targets], [] as string[][]]
-  while (waiting.length > 0) batches.push(waiting.splice(0, (sizes[batches.length] ?? sizes.at(-1)) || 1))
-  return batches
-}
-
 const isBatchSize = (size: unknown): boolean =>
   typeof size === 'string' ? percentage.test(size) : typeof size === 'number' && size >= 1 && Math.floor(size) === size
-
-const endsRollout = ({ signal, lease, failures }: Run): boolean =>
-  signal.aborted || lease?.refused !== undefined || failures.size > 0
 
 /** Plays resources that belong to no host, and stops the run if one fails. */
 export async function playResources(

@@ -6,7 +6,14 @@ import { formatNameRanges } from '../report/text.ts'
 import { groupShadowsHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import type { AnyRole } from './role.ts'
-import { evaluateRoles, mergeDuplicates, type RoleResource, validateRole } from './role-evaluation.ts'
+import {
+  evaluateRoles,
+  isMissingFile,
+  listDeclared,
+  mergeDuplicates,
+  type RoleResource,
+  validateRole,
+} from './role-evaluation.ts'
 import type { Run } from './run.ts'
 import { defineStep, type Step } from './step.ts'
 import { failureOf } from './stop.ts'
@@ -34,7 +41,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     reportSplitRollouts(run, selected)
     // Check mode needs no separate plays. In a single list, a resource knows what earlier ones would create.
     const split = splitIntoPlays(title, selected)
-    const isOneList = run.options.check && !(await needsOtherHosts(run, split.slice(1)))
+    const isOneList = run.options.check && !(await needsSeparatePlays(run, split))
     const plays = isOneList ? [{ title, entries: selected }] : split
     const remaining = [...plays]
     const otherStage = all.filter(entry => isSelected(run, entry) && !assignments.includes(entry))
@@ -46,17 +53,29 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
   },
 })
 
-/** Whether a role uses another host: check mode must then know what the earlier plays would change there. */
-async function needsOtherHosts(run: Run, plays: readonly Play[]): Promise<boolean> {
+/** Whether a role uses another host, or may use a fetched file: check mode must then know what earlier plays change. */
+const needsSeparatePlays = async (run: Run, plays: readonly Play[]): Promise<boolean> =>
+  (await evaluatePlays(run, plays.slice(1))).some(({ resource }) => resource.readsFrom || resource.around) ||
+  (await evaluatePlays(run, plays.slice(0, -1))).some(isFetch)
+
+const isFetch = ({ resource }: RoleResource): boolean => resource.kind === 'fetch'
+
+/** Whether a role of the playbook fetches a file, which others may read although it does not exist yet. */
+const fetchesFiles = (run: Run): boolean =>
+  run.lab.selected.some(host =>
+    run.playbook.steps.some(step => listDeclared(run, host, step.rolesOn?.(run, host) ?? []).some(isFetch)),
+  )
+
+async function evaluatePlays(run: Run, plays: readonly Play[]): Promise<readonly RoleResource[]> {
   const rolesOf = rolesByHost(
     run,
     plays.flatMap(({ entries }) => entries),
   )
   // The play itself reports a role that fails.
   const lists = await pLimit(run.options.forks).map(rolesOf, ([host, roles]) =>
-    evaluateRoles(run, host, roles).catch(() => []),
+    evaluateRoles(run, host, roles).catch(() => listDeclared(run, host, roles)),
   )
-  return lists.flat().some(({ resource }) => resource.readsFrom || resource.around)
+  return lists.flat()
 }
 
 /** Validates the roles before the first step, so that a mistake fails the run early, not after the slow steps. */
@@ -66,7 +85,8 @@ export const validateRoles = (assignments: readonly Assignment[]): Step =>
     offline: true,
     async perform(run: Run): Promise<void> {
       const selected = assignments.filter(entry => isSelected(run, entry))
-      for (const [host, roles] of rolesByHost(run, selected)) for (const role of roles) validateRole(run, host, role)
+      for (const [host, roles] of rolesByHost(run, selected))
+        for (const role of roles) validateRole(run, host, role, () => fetchesFiles(run))
     },
   })
 
@@ -138,7 +158,13 @@ async function performPlay(
   const rolesOf = rolesByHost(run, entries)
   if (rolesOf.size === 0) return
   const [laterRolesOf, otherRolesOf] = [rolesByHost(run, later), rolesByHost(run, otherStage)]
-  const batches = { serial: entries[0]?.serial, forks: run.options.forks }
+  const batches = {
+    serial: entries[0]?.serial,
+    forks: run.options.forks,
+    on: entries.flatMap(({ on }) => on),
+    // Entries with `serial` share a play only if they have the same hosts.
+    roles: [...rolesOf.values()][0] ?? [],
+  }
   const unbatched = [
     ...rolesByHost(
       run,
@@ -149,8 +175,13 @@ async function performPlay(
   async function listFor(host: string): Promise<readonly RoleResource[]> {
     const wanted = await evaluateRoles(run, host, rolesOf.get(host) ?? [])
     // Two plays that disagree about a resource would undo each other in every run.
-    if (laterRolesOf.has(host))
-      mergeDuplicates([...wanted, ...(await evaluateRoles(run, host, laterRolesOf.get(host) ?? []))])
+    if (laterRolesOf.has(host)) {
+      const following = await evaluateRoles(run, host, laterRolesOf.get(host) ?? []).catch(error => {
+        if (isMissingFile(error) && fetchesFiles(run)) return []
+        throw error
+      })
+      mergeDuplicates([...wanted, ...following])
+    }
     if (otherRolesOf.has(host)) {
       // A role of the later stage may need the cluster. If it fails here, that stage does the comparison.
       const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
@@ -160,8 +191,8 @@ async function performPlay(
     }
     return joinAcrossPlays(run, host, wanted, all)
   }
-  await playInBatches(run, title, [...rolesOf.keys()], batches, host =>
-    playList(run, title, host, true, () => listFor(host), { isUnbatched }),
+  await playInBatches(run, title, [...rolesOf.keys()], batches, (host, awaitTurn) =>
+    playList(run, title, host, true, () => listFor(host), { isUnbatched, awaitTurn }),
   )
 }
 

@@ -2,7 +2,7 @@ import { AndamioError, usageError } from '../errors.ts'
 import type { Json } from '../report/events.ts'
 import { Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { type AnyResource, absent, flatResources, type Ref, unknown } from '../resource/resource.ts'
+import { type AnyResource, absent, flatResources, type Ref, remainingChanges, unknown } from '../resource/resource.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { type AnyRole, type RoleView, resolveVars } from './role.ts'
 import type { Run } from './run.ts'
@@ -39,9 +39,49 @@ export async function evaluateRoles(
   ]
 }
 
+/** Returns what roles declare, as far as that is known without contacting a host. A role's own play reports its error. */
+export const listDeclared = (run: Run, target: string, roles: readonly AnyRole[]): readonly RoleResource[] =>
+  roles.flatMap(role => {
+    try {
+      return evaluateOnce(run, target, [role]).wanted
+    } catch {
+      return []
+    }
+  })
+
+/** Merges a list, and adapts its resources to their roles and to the kind of run. */
+export function prepareList(run: Run, target: string, wanted: readonly RoleResource[]): readonly RoleResource[] {
+  let all: readonly RoleResource[] | undefined
+  function listAll(): readonly RoleResource[] {
+    all ??= [
+      ...wanted,
+      ...run.playbook.steps.flatMap(step => listDeclared(run, target, step.rolesOn?.(run, target) ?? [])),
+    ]
+    return all
+  }
+  // A step that runs every time is no drift, and neither is the absence of its temporary file.
+  const skipsRoutine = run.playbook.tells === 'drift' && wanted.some(({ resource }) => resource.always)
+  const rescued = new Set(wanted.flatMap(({ resource: { attempt } }) => (attempt?.isFallback ? attempt.block : [])))
+  return mergeDuplicates(wanted).map(({ role, resource }): RoleResource => {
+    if (skipsRoutine && resource.isSettled)
+      return { role, resource: { ...resource, diff: current => remainingChanges(resource, current) } }
+    const hasRescue = resource.attempt?.isFallback === false && rescued.has(resource.attempt.block)
+    const probe = resource.site && resource.probeFor?.({ role, hasRescue, listAll })
+    return { role, resource: probe ? { ...resource, probe } : resource }
+  })
+}
+
+/** In check mode: what would have changed files on this machine by now. Saved plans contain this text. */
+export const findSkippedWriter = ({ skippedLocal, skippedFetch }: Run): string | undefined =>
+  skippedLocal ? `the local step ${skippedLocal}` : skippedFetch === 'earlier play' ? 'an earlier fetchFile' : undefined
+
+export const isMissingFile = (error: unknown): boolean =>
+  (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
+
 function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
   /** Hosts whose facts a role read before they were known. */
   const missed: { readonly host: string; readonly role: string }[] = []
+  const skipped = findSkippedWriter(run)
   let currentRole: string | undefined
   const view = run.view(target, host => {
     if (currentRole !== undefined) missed.push({ host, role: currentRole })
@@ -59,7 +99,7 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
     } catch (error) {
       // The role ran with a missing fact, so ignore its error.
       if (missed.length > before) return []
-      if (run.skippedLocal && (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') return []
+      if (skipped && isMissingFile(error)) return []
       throw error
     } finally {
       currentRole = undefined
@@ -68,11 +108,9 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
   const listed = (part: 'sources' | 'resources') =>
     roles.flatMap(role => {
       const list = declaredBy(role, part)
-      // We cannot know whether a user's role reads files that a skipped local step would write.
-      const isUnsure = run.skippedLocal && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
-      const placeholders = isUnsure
-        ? [placeholderFor(role.name, `it may use files that the local step ${run.skippedLocal} changes`)]
-        : []
+      // We cannot know whether a user's role reads files that a skipped step would write.
+      const isUnsure = skipped && part === 'resources' && (list.length === 0 || list.some(({ site }) => site))
+      const placeholders = isUnsure ? [placeholderFor(role.name, `it may use files that ${skipped} changes`)] : []
       return [...list.map(resource => ({ resource, role: role.name })), ...placeholders]
     })
   return { wanted: [...listed('sources'), ...listed('resources')], missed }
@@ -80,9 +118,9 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
 
 /**
  * Evaluates a role before any host is created, and throws (exit 64) for a mistake in it. An error after the role has
- * read a late value proves nothing, and is left to the play.
+ * read a late value proves nothing, and is left to the play. So is a missing file, if `mayBeFetched`.
  */
-export function validateRole(run: Run, host: string, role: AnyRole): void {
+export function validateRole(run: Run, host: string, role: AnyRole, mayBeFetched: () => boolean): void {
   let hasReadLate = false
   const late = (what: string) =>
     new Late<never>(what, () => {
@@ -107,7 +145,7 @@ export function validateRole(run: Run, host: string, role: AnyRole): void {
       role.name,
     )
   } catch (error) {
-    if (!hasReadLate) throw usageError(failureOf(error))
+    if (!hasReadLate && !(isMissingFile(error) && mayBeFetched())) throw usageError(failureOf(error))
   }
 }
 

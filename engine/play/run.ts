@@ -22,7 +22,7 @@ import { type Backups, type ConsentPrompt, LossGate } from './loss-gate.ts'
 import { PlaybookError } from './playbook-error.ts'
 import { loopback, Ports } from './ports.ts'
 import { ReadAhead } from './read-ahead.ts'
-import { inventoryVarsOf, type RoleView, resolveVars } from './role.ts'
+import { type AnyRole, inventoryVarsOf, type RoleView, resolveVars } from './role.ts'
 import {
   adviseUp,
   type InProgress,
@@ -73,9 +73,18 @@ export class Run implements RunCore {
   )
   /** The host from which each local file is fetched. */
   readonly fetchedFrom = new Map<string, string>()
+  /** The definition of each command with `freshAfter` that was played, by its host, role and id. */
+  readonly commandDefinitions = new Map<string, string>()
   found: ReadonlyMap<string, Found> = new Map()
   /** In check mode: the last local step that would have run. Roles may read files that it has not written. */
   skippedLocal: string | undefined
+  /** In check mode: whether a `fetchFile` may have changed its copy, and in which play. */
+  skippedFetch: 'this play' | 'earlier play' | undefined
+  /** The playbook that is performed. */
+  playbook: {
+    readonly steps: readonly { readonly rolesOn?: ((run: Run, target: string) => readonly AnyRole[]) | undefined }[]
+    readonly tells?: string | undefined
+  } = { steps: [] }
 
   readonly #connect: RunDependencies['connect']
   readonly #hosts = new Map<string, Promise<HostSession>>()

@@ -14,6 +14,7 @@ import {
   isCondition,
   type Present,
   type Ref,
+  remainingChanges,
   type WillChange,
 } from './resource.ts'
 import { hasUndetectedChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
@@ -95,11 +96,10 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
   const refused = refusal(resource, now, pending, noEarlierChanges)
   if (refused) return refused
   await context.consent?.(pending)
-  const output =
-    (await resource.apply((await context.writerFor(resource)) as never, now, undetectedChanges)) || undefined
+  const output = (await resource.apply(await context.writerFor(resource), now, undetectedChanges)) || undefined
   const after = await context.probeAgain(resource)
   if (after.is === 'unknown') throw stateUnknown(resource, after.why)
-  const remaining = resource.diff(after, noEarlierChanges)
+  const remaining = remainingChanges(resource, after)
   if (remaining.length > 0) throw notConverged(resource, remaining, output)
   const warnings = resource.warnings?.(now, pending)
   // The condition held at the start and holds again, e.g. a health check after a restart, so nothing changed.
@@ -493,7 +493,7 @@ async function findDiffs(list: readonly AnyResource[], target: ListTarget): Prom
   const differing = new Map<AnyResource, Diff>()
   for (const [resource, answer] of await target.ask(list)) {
     if (answer.is === 'unknown') throw stateUnknown(resource, answer.why)
-    const changes: readonly Change[] = resource.diff(answer, { change: () => false })
+    const changes = remainingChanges(resource, answer)
     if (changes.length > 0) differing.set(resource, { answer, changes })
   }
   return differing

@@ -39,6 +39,15 @@ interface Dependencies<S> {
   expand?(current: Present<S> | Absent): readonly AnyResource[]
 }
 
+/** The user's role that declares a resource. */
+export interface Declarer {
+  readonly role: string
+  /** The resource is within an `attempt` that has a `rescue`. */
+  readonly hasRescue?: boolean
+  /** What all roles of the playbook declare for the same host, apart from what is within a `read`. Slow. */
+  listAll(): readonly { readonly role: string; readonly resource: AnyResource }[]
+}
+
 /** How a role has declared a resource, and how two declarations are merged. */
 interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
@@ -92,6 +101,10 @@ interface Scheduling<S, W> {
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true
+  /** It is applied in every run. */
+  readonly always?: true
+  /** Pure. Whether this state is in order once the resource was applied, although it differs. */
+  isSettled?(current: Present<S> | Absent): boolean
   /** Asks for consent to data loss before anything in the list is applied, so declining changes nothing. */
   readonly asksEarly?: true
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
@@ -122,6 +135,8 @@ export interface Resource<S extends Json = Json, W = HostWriter>
   /** Without late values: a plan contains the same id before and after the hosts are created. */
   readonly id: string
   readonly probe: Probe<S>
+  /** Replaces `probe` in a user's role, if the state depends on that role or on what others declare. */
+  probeFor?(declarer: Declarer): HostProbe<Json>
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[]
   /**
@@ -154,6 +169,17 @@ export type AnyResource = Resource<any, any>
 
 /** A wait or an assertion: it changes nothing, so no plan forbids it. */
 export const isCondition = ({ kind }: Ref): boolean => kind === 'wait' || kind === 'assertion'
+
+/** The members of a resource that is applied in every run. */
+export const everyRun = {
+  always: true,
+  isSettled: (): boolean => true,
+  diff: (): readonly Change[] => [{ attribute: 'runs', before: null, after: 'always' }],
+} as const
+
+/** What still differs in a resource that has had its turn. */
+export const remainingChanges = (resource: AnyResource, current: Present<Json> | Absent): readonly Change[] =>
+  resource.isSettled?.(current) ? [] : resource.diff(current, { change: () => false })
 
 export const lossesOf = (changes: readonly Change[]): readonly Loss[] => changes.flatMap(({ loses = [] }) => loses)
 

@@ -90,6 +90,7 @@ const checks: { readonly [N in Name]?: Spec } = {
     reason: 'string',
     get: 'string',
     want: 'any',
+    always: 'boolean',
     freshAfter: refs,
   }),
   composeProject: spec('composeProject', 0, {
@@ -168,6 +169,8 @@ const checks: { readonly [N in Name]?: Spec } = {
     owner: 'string|number',
     mode: 'string',
     fileMode: 'string',
+    prune: 'boolean',
+    keep: 'list',
   }),
   gitCheckout: spec('gitCheckout', 0, {
     repository: 'string',
@@ -233,7 +236,8 @@ const checks: { readonly [N in Name]?: Spec } = {
   userAbsent: spec('userAbsent', 1, { removeHome: 'boolean' }),
   waitFor: spec('waitFor', 0, {
     id: 'string',
-    script: 'string',
+    script: 'any',
+    env: 'any',
     limitSeconds: 'number',
     everySeconds: 'number',
     next: 'string',

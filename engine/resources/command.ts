@@ -1,17 +1,30 @@
+import { isDeepStrictEqual } from 'node:util'
+import { AndamioError } from '../errors.ts'
+import type { Change } from '../report/events.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present, type Ref, type Resource } from '../resource/resource.ts'
+import { type Answer, absent, type Declarer, everyRun, present, type Ref, type Resource } from '../resource/resource.ts'
 import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
 import { withOutputPipe } from '../shell/output-pipe.ts'
-import { quote } from '../shell/quote.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
-import { raw, sh } from '../shell/sh.ts'
+import { sh } from '../shell/sh.ts'
 import { addRoleWarning } from './call-site.ts'
+import {
+  parseRecord,
+  readLegacyScript,
+  readRecordsScript,
+  recordFile,
+  withRecord,
+  writeRecordScript,
+} from './command-records.ts'
+import { describeDoubt, type Evidence, judgeByGuard, judgeByRecords, type Verdict } from './command-verdict.ts'
 import { bytes, type Content, compare, sha256 } from './content.ts'
+import { checkEnvironment, conceal, exportPublic, exportSecrets } from './environment.ts'
 import { pathProbe } from './file.ts'
-import { checkName, checkPath } from './names.ts'
+import { checkPath } from './names.ts'
+import { isWithin } from './prerequisites.ts'
 import { hashInputsScript } from './systemd-probe.ts'
 
 interface Common {
@@ -19,11 +32,11 @@ interface Common {
   readonly id: string
   /** POSIX sh, under `set -eu`. Secrets and late values go in `env` or `stdin`. */
   readonly run: string
-  /** Account that runs the command and `done`. Default `root`. */
+  /** Account that runs the command and its guard. Default `root`. */
   readonly user?: string
   /** Working directory. Default: the home of `user`, if that is given. */
   readonly cwd?: string
-  /** Environment variables. Secrets appear in no command line or log, and `done` does not get them. */
+  /** Environment variables, also of `done` and `get`. Secrets appear in no command line or log. */
   readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>
   /** The command's standard input. */
   readonly stdin?: Content
@@ -37,7 +50,7 @@ interface Common {
 export type CommandOptions = Common &
   (
     | {
-        /** Path that the command creates; if it exists, the command does not run. */
+        /** Path that the command creates; if it exists, the command does not run. What a failed command has left there stops the run. */
         readonly creates: string
       }
     | {
@@ -56,149 +69,250 @@ export type CommandOptions = Common &
         /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
         readonly want: Eventual<string | number | Secret>
       }
+    | {
+        /** It runs every time, like a dump or a smoke test. `--check` lists it, and `drift` does not. */
+        readonly always: true
+      }
   )
 
-type Command = Resource<string | { readonly [key: string]: string }>
+type CommandState = string | { readonly [key: string]: string }
+type Command = Resource<CommandState>
+type Behaviour = Omit<Command, 'kind' | 'id'>
 
 /**
- * A command, with a way to see that it has run. Use it only if no other resource fits. A process that it leaves behind
- * keeps running, and its output is discarded.
+ * A command, with a way to see that it has run. Use it only if no other resource fits. One that has begun and not
+ * succeeded is never taken for done. A process that it leaves behind keeps running, and its output is discarded.
  */
 export function command(options: CommandOptions): Command {
-  const { id, run, env = {}, after, alters } = options
+  const { id, run, env, after, alters } = options
   if (id === undefined || run === undefined) throw new TypeError('a command needs the options id and run')
-  for (const [name, value] of Object.entries(env)) {
-    checkName('environment variable', name, /^[A-Za-z_]\w*$/)
-    if (value === undefined || value === null) throw new TypeError(`command ${id}: env.${name} is ${value}`)
-  }
+  checkEnvironment(`command ${id}`, env)
   noteIgnoredGuards(options)
-  const common = {
+  return {
     kind: 'command',
     id,
     ...(after && { after }),
     ...(alters && { alters: flatRefs(alters) }),
-    wish: { run, digest: secretDigest(definitionOf(options) ?? '') },
-  }
-  if ('freshAfter' in options && options.freshAfter) return { ...common, ...guardByInputs(options, options.freshAfter) }
-  if (guardsOf(options)[0] === 'get' && 'get' in options)
-    return { ...common, ...guardByValue(options, options.get, options.want) }
-  return {
-    ...common,
-    probe: guardOf(options),
-    diff: current => compare({ done: true }, { done: current.is === 'present' }),
-    warnings: () => describeUnsetSecrets(options),
-    apply: on => execute(on, options, scriptOf(options)),
+    wish: wishOf(options),
+    ...behaviourOf(options),
   }
 }
 
+const wishOf = (options: Common) => ({ run: options.run, digest: secretDigest(definitionOf(options) ?? '') })
+
 /** Returns the guard options that are set, by priority. Only the first is used. */
 const guardsOf = (options: CommandOptions): readonly string[] =>
-  ['freshAfter', 'creates', 'done', 'get'].filter(name => ![undefined, null].includes(Reflect.get(options, name)))
+  ['always', 'freshAfter', 'creates', 'done', 'get'].filter(name => (Reflect.get(options, name) ?? false) !== false)
 
 function noteIgnoredGuards(options: CommandOptions): void {
   const [used, ...ignored] = guardsOf(options)
+  if (used === 'always' && ignored.length > 0)
+    throw new TypeError(`the command ${options.id} has always and ${ignored.join(' and ')}: keep one guard`)
   if (ignored.length > 0)
     addRoleWarning(`the command ${options.id} has ${used}, so it ignores ${ignored.join(' and ')}. Keep one guard.`)
 }
 
-/** Probes are logged, so they get no secrets. */
-function describeUnsetSecrets(options: CommandOptions): readonly string[] {
-  const [guard = ''] = guardsOf(options)
-  const script = guard === 'creates' ? '' : Reflect.get(options, guard)
-  return Object.entries(options.env ?? {})
-    .filter(([name, value]) => known(value) instanceof Secret && new RegExp(`\\$\\{?${name}\\b`).test(script))
-    .map(
-      ([name]) =>
-        `$${name} is empty in ${guard}, which gets no secrets. Make get print the value, and pass the secret as want.`,
-    )
-}
-
-function guardOf(options: CommandOptions): Command['probe'] {
-  if ('creates' in options && options.creates !== undefined) {
-    const probe = pathProbe(checkPath(options.creates))
-    // Only the existence of the path matters, so the type of its state is irrelevant.
-    return probe as Command['probe'] & typeof probe
-  }
-  if ('done' in options && options.done !== undefined) return doneProbe(options, options.done)
+function behaviourOf(options: CommandOptions): Behaviour {
+  const [guard] = guardsOf(options)
+  if (guard === 'always')
+    return {
+      ...everyRun,
+      probe: { of: 'host', keys: [], script: () => ':', parse: () => absent },
+      apply: on => execute(on, options, scriptOf(options)),
+    }
+  if (guard === 'freshAfter' && 'freshAfter' in options) return guardByInputs(options, options.freshAfter)
+  if (guard === 'creates' && 'creates' in options) return guardByPath(options, checkPath(options.creates))
+  if (guard === 'done' && 'done' in options) return guardByScript(options, options.done)
+  if (guard === 'get' && 'get' in options) return guardByValue(options, options.get, options.want)
   throw new TypeError(
-    `the command ${options.id} needs creates, done or freshAfter, or get with want, to show whether it must run (freshAfter: [] runs it once)`,
+    `the command ${options.id} needs creates, done or freshAfter, or get with want, to show whether it must run (freshAfter: [] runs it once, always: true every time)`,
   )
 }
 
-/** In a subshell, so that an `exit` in the fragment does not end the script. */
-const doneProbe = (options: Common, fragment: string): HostProbe<string> => ({
-  of: 'host',
-  keys: [],
-  script: () => `(\n${inContext(options, `set +eu\n${fragment}`)}\n) >/dev/null
-case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`,
-  parse: output => (output === 'yes' ? present('done') : absent),
-})
+/** A way to see whether a command must run. */
+interface Guard {
+  /** Names its records on the host. */
+  readonly key: string
+  /** Its records belong to this path, whichever role and id the command has. */
+  readonly creates?: string
+  script(): string
+  parse(output: string): Answer<CommandState>
+  diff(current: Answer<CommandState>): readonly Change[]
+  /** The hash of what it wants, if the command's definition does not cover that. */
+  wanted?(): string
+  /** Shell text that sets `$andamio_inputs`. If it is given, the records alone show whether the command is done. */
+  readonly hashInputs?: string
+}
 
-function guardByValue(
-  options: CommandOptions,
-  get: string,
-  want: Eventual<string | number | Secret>,
-): Omit<Command, 'kind' | 'id'> {
-  if (want === undefined || want === null) throw new TypeError(`the command ${options.id} has get, and needs want too`)
-  const comparable = (value: string | number | Secret): string => {
-    const text = (value instanceof Secret ? value.reveal() : String(value)).replace(/\n+$/, '')
-    return known(want) instanceof Secret ? secretDigest(text) : text
-  }
-  const desired = want instanceof Late ? want.map(comparable) : comparable(want)
+const diffDone = ({ is }: Answer<CommandState>): readonly Change[] =>
+  compare({ done: true }, { done: is === 'present' })
+const parseYes = (output: string): Answer<CommandState> => (output === 'yes' ? present('done') : absent)
+
+function guardByPath(options: Common, creates: string): Behaviour {
+  // The shell's own test cannot tell a missing path from an I/O error.
+  const script = () => sh`if [ -e ${creates} ] || [ -L ${creates} ]; then echo yes
+else LC_ALL=C stat -- ${creates} 2>&1 | grep -qE 'No such file|Not a directory' || { stat -- ${creates} >&2 && echo yes; }; fi`
+  const behaviour = recordAttempts(options, {
+    key: `creates\0${creates}`,
+    creates,
+    script,
+    parse: parseYes,
+    diff: diffDone,
+  })
+  const probe = pathProbe(creates)
+  const mayRemove = ({ kind, id }: Ref) => (kind === 'file' || kind === 'directory') && isWithin(creates, id)
   return {
-    probe: {
-      of: 'host',
-      keys: [],
-      // After a failure, the output is dropped: it may be a secret.
-      script: () => `value=$(\n${inContext(options, `set +eu\n${get}`)}\n) && printf %s "$value"`,
-      // A late value may turn out to be a secret.
-      parse: output => (known(want) === undefined ? absent : present(comparable(output))),
-    },
-    diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
-    warnings: () => describeUnsetSecrets(options),
-    apply: on => execute(on, options, scriptOf(options)),
+    ...behaviour,
+    // Only the existence of the path matters, so the type of its state is irrelevant.
+    probe: probe as Command['probe'] & typeof probe,
+    refuse: (current, will) => (will.earlier?.().some(mayRemove) ? undefined : behaviour.refuse?.(current, will)),
   }
 }
 
-/** For each command: the checksums of its inputs at its last success, and beside them the hash of its definition. */
-const markerFolder = '/var/lib/andamio/ran'
+const guardScriptOf = (options: Common, fragment: string): string =>
+  conceal(exportSecrets(options.env)) + inContext(options, `set +eu\n${fragment}`)
 
-function guardByInputs(options: Common, freshAfter: Refs): Omit<Command, 'kind' | 'id'> {
+function guardByScript(options: Common, done: string): Behaviour {
+  // In a subshell, so that an `exit` in the fragment does not end the script.
+  const script = () => `(\n${guardScriptOf(options, done)}\n) >/dev/null
+case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`
+  return recordAttempts(options, { key: `guard\0${options.id}`, script, parse: parseYes, diff: diffDone })
+}
+
+function guardByValue(options: Common, get: string, want: Eventual<string | number | Secret>): Behaviour {
+  if (want === undefined || want === null) throw new TypeError(`the command ${options.id} has get, and needs want too`)
+  const textOf = (value: string | number | Secret = ''): string =>
+    (value instanceof Secret ? value.reveal() : String(value)).replace(/\n+$/, '')
+  const comparable = (value: string | number | Secret): string =>
+    known(want) instanceof Secret ? secretDigest(textOf(value)) : textOf(value)
+  const desired = want instanceof Late ? want.map(comparable) : comparable(want)
+  return recordAttempts(options, {
+    key: `guard\0${options.id}`,
+    // After a failure, the output is dropped: it may be a secret.
+    script: () => `value=$(\n${guardScriptOf(options, get)}\n) && printf %s "$value"`,
+    // A late value may turn out to be a secret.
+    parse: output => (known(want) === undefined ? absent : present(comparable(output))),
+    diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
+    wanted: () => sha256(textOf(known(want))),
+  })
+}
+
+function guardByInputs(options: Common, freshAfter: Refs): Behaviour {
   const watches = flatRefs(freshAfter)
-  const inputs = inputsOf(watches)
-  const marker = `${markerFolder}/${sha256(options.id).slice('sha256:'.length, 'sha256:'.length + 16)}`
-  const definitionFile = `${marker}.definition`
-  const store = (variable: string, path: string) => sh`
-(umask 077; mkdir -p -- ${markerFolder}; printf '%s\n' "$${raw(variable)}" >${`${path}.new`})
-mv -fT -- ${`${path}.new`} ${path}`
-  const storeDefinition = store('andamio_definition', definitionFile)
+  const hashInputs = `${hashInputsScript(inputsOf(watches))}
+andamio_inputs=none; [ -z "$sums" ] || andamio_inputs=$(printf %s "$sums" | sha256sum)
+andamio_inputs=\${andamio_inputs%% *}`
+  const script = () => `${hashInputs}\necho "$andamio_inputs"\n${readLegacyScript(options.id)}`
+  const guard: Guard = { key: options.id, hashInputs, script, parse: () => absent, diff: diffDone }
+  const behaviour = recordAttempts(options, guard)
   return {
+    ...behaviour,
     after: [...watches, ...(options.after ?? [])],
     watches,
-    probe: {
-      of: 'host',
-      keys: [],
-      script: () => sh`${raw(hashInputsScript(inputs))}
-if [ ! -f ${marker} ] || [ "$sums" != "$(cat ${marker})" ]; then echo stale
-elif [ -f ${definitionFile} ]; then cat ${definitionFile}
-else echo unrecorded; fi`,
-      parse: output =>
-        output === 'unrecorded' ? present(output) : output === definitionOf(options) ? present('done') : absent,
+    probe: probeWithRecords(options, guard, declaredBy('')),
+    diff: (current, will) =>
+      behaviour.diff(current.is === 'present' && watches.some(will.change) ? absent : current, will),
+    refuse: (current, will) => (watches.some(will.change) ? undefined : behaviour.refuse?.(current, will)),
+  }
+}
+
+/** The guard's answer, and what the records add to it. */
+type Judged = Answer<CommandState> & { readonly verdict?: Verdict }
+
+const verdictOf = (answer: Judged): Verdict | undefined => answer.verdict
+const declaredBy = (role: string): Declarer => ({ role, listAll: () => [] })
+const fileOf = ({ key, creates }: Guard, role: string): string => recordFile(key, creates ? '' : role)
+
+/**
+ * Adds the host's records to a guard, for a command in a user's role. The lab's own commands need none: each satisfies
+ * its guard only by its last step, so an interrupted `up` resumes by itself.
+ */
+function recordAttempts(options: Common, guard: Guard): Behaviour {
+  const { id } = options
+  const { creates, hashInputs = '' } = guard
+  const probe: HostProbe<CommandState> = { of: 'host', keys: [], script: guard.script, parse: guard.parse }
+  return {
+    probe,
+    // A rescue deals with the failure, often by satisfying `done` or `get` in another way.
+    probeFor: declarer =>
+      declarer.hasRescue && !creates && !hashInputs ? probe : probeWithRecords(options, guard, declarer),
+    diff(current) {
+      const [state, changes] = [verdictOf(current)?.is, guard.diff(current)]
+      if (state !== 'unfinished' && state !== 'running') return changes
+      return [...changes.filter(({ attribute }) => attribute !== 'done'), ...compare({ done: true }, { done: state })]
     },
-    diff: (current, will) => compare({ done: true }, { done: current.is === 'present' && !watches.some(will.change) }),
-    // Earlier releases recorded no definition: assume that the command ran with its current definition.
+    refuse(current) {
+      const doubt = verdictOf(current)?.doubt
+      return doubt && describeDoubt(id, doubt, creates)
+    },
+    adviseOn: () =>
+      'Check that the command satisfies its guard, and that nothing undoes it later. To run it every time, replace the guard by always: true.',
     async adopt(writer, current) {
-      if (current.is === 'present' && current.state === 'unrecorded')
-        await execute(await writer(), options, storeDefinition)
+      const { adopted, obsolete = [] } = verdictOf(current) ?? {}
+      if (obsolete.length > 0) await (await writer()).run(sh`rm -f -- ${obsolete}`, { what: `record ${id}` })
+      if (!adopted) return
+      const script = writeRecordScript(fileOf(guard, adopted.role), adopted, 'succeeded')
+      await execute(await writer(), options, `${hashInputs}\n${script}`)
     },
-    // Hash the inputs first: the command may miss a change that happens while it runs.
-    apply: on =>
-      execute(
-        on,
-        options,
-        `${hashInputsScript(inputs)}\n${scriptOf(options)}${storeDefinition}${store('sums', marker)}`,
+    async apply(on, current) {
+      let verdict = verdictOf(current)
+      if (verdict?.is === 'running') {
+        verdict = await awaitEarlierRun(on, options, guard, verdict.header.role)
+        if (verdict.is === 'done') return ''
+      }
+      if (!verdict) return execute(on, options, scriptOf(options))
+      const { header, obsolete } = verdict
+      const script = withRecord(scriptOf(options), { file: fileOf(guard, header.role), header, obsolete, creates })
+      // Hash the inputs first: the command may miss a change that happens while it runs.
+      return execute(on, options, `${hashInputs}\n${script}`, guard.wanted?.())
+    },
+  }
+}
+
+/** The guard comes first: the output of a failed probe is shown, and a record has hashes of secrets. */
+const probeScript = ({ key, script }: Guard): string => `answer=$(\n${script()}\n) || exit
+${readRecordsScript(key)}
+printf 'answer\\n%s\\n.' "$answer"`
+
+const probeWithRecords = (options: Common, guard: Guard, declarer: Declarer): HostProbe<CommandState> => ({
+  of: 'host',
+  keys: [],
+  script: () => probeScript(guard),
+  parse(output): Judged {
+    const { answer, verdict, isLocked } = judge(options, guard, declarer, output)
+    const isRunning = isLocked && verdict.is === 'unfinished'
+    return { ...answer, verdict: isRunning ? { is: 'running', header: verdict.header } : verdict }
+  },
+})
+
+function judge(options: Common, guard: Guard, { role, listAll }: Declarer, output: string) {
+  const lines = output.split('\n')
+  const [head, body] = [lines.slice(0, lines.indexOf('answer')), lines.slice(lines.indexOf('answer') + 1, -1)]
+  const [inputs = guard.wanted?.(), ...legacy] = guard.hashInputs ? body : []
+  const evidence: Evidence = {
+    role,
+    file: fileOf(guard, role),
+    version: { definition: definitionOf(options), inputs },
+    records: [...head.filter(line => line !== 'locked'), ...legacy].map(parseRecord),
+    findNamesakes: () =>
+      listAll().flatMap(({ role: other, resource: { kind, id, watches, wish } }) =>
+        kind === 'command' && id === options.id && watches && other !== role
+          ? { role: other, isSame: isDeepStrictEqual(wish, wishOf(options)) }
+          : [],
       ),
   }
+  const found = guard.parse(body.join('\n'))
+  const verdict = guard.hashInputs ? judgeByRecords(evidence) : judgeByGuard(evidence, guard.diff(found).length === 0)
+  const answer = guard.hashInputs && verdict.is === 'done' ? present('done') : found
+  return { answer, verdict, isLocked: head.includes('locked') }
+}
+
+/** Probes again under the host's lock, which a command holds to its end, also after its connection was lost. */
+async function awaitEarlierRun(on: HostWriter, options: Common, guard: Guard, role: string): Promise<Verdict> {
+  const output = await on.run(`set +eu; export LC_ALL=C\n${probeScript(guard)}`, { what: `look at ${options.id}` })
+  const { verdict } = judge(options, guard, declaredBy(role), output)
+  if (verdict.doubt) throw new AndamioError(describeDoubt(options.id, verdict.doubt, guard.creates))
+  return verdict
 }
 
 /** Hash of everything that decides what the command does; undefined while a part of it is late. */
@@ -214,26 +328,20 @@ const scriptOf = (options: Common): string => withOutputPipe(inContext(options, 
 
 /** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
 function inContext({ user, cwd, env = {} }: Common, script: string): string {
-  const exports = Object.entries(env).flatMap(([name, eventual]) => {
-    const value = known(eventual)
-    return value === undefined || value instanceof Secret ? [] : `export ${name}=${quote(String(value))}`
-  })
-  const text = [...exports, ...(cwd === undefined ? [] : [sh`cd -- ${cwd} || exit 1`]), script].join('\n')
+  const text = [...exportPublic(env), ...(cwd === undefined ? [] : [sh`cd -- ${cwd} || exit 1`]), script].join('\n')
   return user === undefined ? text : asUser(user, text)
 }
 
 /**
- * Runs `script` with the secret variables and `$andamio_definition` set. Secrets, and a hash that depends on them,
+ * Runs `script` with the secret variables and those of its record set. Secrets, and hashes that may depend on them,
  * travel in the first line of the input, because scripts are logged.
  */
-async function execute(on: HostWriter, options: Common, script: string): Promise<string> {
+async function execute(on: HostWriter, options: Common, script: string, inputs = ''): Promise<string> {
   const { id: what, env = {}, stdin, timeoutSeconds = 120 } = options
-  const secrets = Object.entries(env).flatMap(([name, eventual]) => {
-    const value = eventual instanceof Late ? eventual.now() : eventual
-    return value instanceof Secret ? `export ${name}=${quote(value.reveal())}` : []
-  })
-  const variables = [`andamio_definition=${definitionOf(options)}`, ...secrets].join('\n')
-  if (secrets.length === 0 && stdin === undefined)
+  for (const value of Object.values(env)) if (value instanceof Late) value.now()
+  const secrets = exportSecrets(env)
+  const variables = [`andamio_definition=${definitionOf(options)} andamio_inputs=${inputs}`, ...secrets].join('\n')
+  if (secrets.length === 0 && stdin === undefined && !(known(Reflect.get(options, 'want')) instanceof Secret))
     return applyCarriageReturns(await on.run(`${variables}\n${script}`, { what, timeoutSeconds }))
   const input = [`${Buffer.from(variables).toString('base64')}\n`, bytes(stdin ?? '')].map(part => Buffer.from(part))
   const readVariables = 'read -r andamio_line; eval "$(echo "$andamio_line" | base64 -d)"'

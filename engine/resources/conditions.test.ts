@@ -100,14 +100,14 @@ test('waiting ends when the condition holds, and reports the current state meanw
   expect(wish.diff(await probeState(root(), wish), nothing)).toEqual([])
 })
 
-test('waiting has a limit, and an error is not a "not yet"', async () => {
+test('waiting has a limit, and only a missing program is not a "not yet"', async () => {
   const wish = (script: string) =>
     waitFor({ id: 'nothing', script, limitSeconds: 0.2, everySeconds: 0.1, next: 'Look.' })
-  const never = wish('echo still not; exit 1')
+  const never = wish('echo still not >&2; exit 7')
   await expect(never.apply(root().writer, await probeState(root(), never))).rejects.toMatchObject({
     failure: { code: 'wait-timed-out', cause: 'still not', next: 'Look.' },
   })
-  await expect(probeState(root(), wish('exit 7'))).rejects.toThrow('status 2')
+  await expect(probeState(root(), wish('no-such-program'))).rejects.toThrow('no-such-program')
 })
 
 test.each([

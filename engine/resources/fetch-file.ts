@@ -63,6 +63,8 @@ export function fetchFile({ from, into, name = basename(from) }: FetchFileOption
       current.is === 'present' && !current.state.hasSource
         ? findMissingPrerequisite('fetchFile', [{ kind: 'file', id: from }], will)
         : undefined,
+    // A later resource may remove a temporary source.
+    isSettled: current => current.is === 'present' && !current.state.hasSource && current.state.copy !== null,
     adviseOn: () => `${from} is still being written. Copy it on the host, and fetch the copy.`,
     apply: on => receive(on, from, path),
   }

@@ -3,10 +3,11 @@ import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync,
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { keepHeapSmall } from '../process/heap.mjs'
-import type { Resource } from '../resource/resource.ts'
+import type { AnyResource, Resource } from '../resource/resource.ts'
 import { directory, symlink } from './directory.ts'
 import { fileOf, pathProbe } from './file.ts'
 import type { FilePart } from './file-part.ts'
+import { folderPruned } from './folder-pruned.ts'
 import { adaptToHost, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
@@ -22,6 +23,13 @@ export interface FolderOptions extends PreserveOption {
   readonly mode?: string
   /** Mode of files. Default `0644`; `0755` for a file that is executable locally. */
   readonly fileMode?: string
+  /**
+   * Removes everything in `path` that the local folder does not have, like `rsync --delete`; a plan names each path.
+   * Mounts, and paths that other resources declare, stay. A local folder without files is refused.
+   */
+  readonly prune?: boolean
+  /** Paths within the folder that `prune` leaves alone, such as `uploads`. `*` matches anything. */
+  readonly keep?: readonly string[]
 }
 
 /** One fragment hashes all files of a play, with the longest timeout of its probes. */
@@ -29,9 +37,25 @@ const timeoutSeconds = 300
 
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
- * host's directory stay. Each file is in memory while it is sent: use `download` for large ones.
+ * host's directory stay, unless `prune` is set. Each file is in memory while it is sent: use `download` for large ones.
  */
-export function folder(options: FolderOptions): Resource<PathState>[] {
+export function folder({ prune = false, keep = [], ...options }: FolderOptions): Resource<PathState>[] {
+  const copies = copyTree(options)
+  if (!prune) return copies
+  if (copies.every(({ kind }) => kind === 'directory')) {
+    const error = new TypeError(
+      `folder: ${options.from} has no files, so prune would remove everything in ${options.path}`,
+    )
+    const next = 'Check the path in from, and the build that fills it. To remove a directory, use directoryAbsent.'
+    // As with a missing folder, a step that check mode has skipped may be the reason.
+    throw Object.assign(error, { code: 'ENOENT', next })
+  }
+  const paths = copies.map(({ id }) => id)
+  const pruned: AnyResource = folderPruned(options.path, paths, keep)
+  return [...copies, pruned]
+}
+
+function copyTree(options: FolderOptions): Resource<PathState>[] {
   const { from, fileMode, mode, ...shared } = options
   const { path, owner = 'root' } = shared
   const source = from instanceof URL ? fileURLToPath(from) : from
@@ -55,7 +79,7 @@ export function folder(options: FolderOptions): Resource<PathState>[] {
     )
   })
   const folders = entries.flatMap(({ entry, localPath, remotePath }) =>
-    entry.isDirectory() ? folder({ ...options, path: remotePath, from: localPath }) : [],
+    entry.isDirectory() ? copyTree({ ...options, path: remotePath, from: localPath }) : [],
   )
   const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
   // Files of one directory follow each other, so that they are sent together.

@@ -4,6 +4,7 @@ import type { ApiTarget, Reach } from '../resource/probe.ts'
 import {
   type AnyResource,
   flatResources,
+  isCondition,
   present,
   type Ref,
   type ResourceList,
@@ -173,7 +174,7 @@ export interface AroundOptions {
 /**
  * Acts on another host before and after these resources change, e.g. to drain a server at a load balancer. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
- * A role that uses `around` on several hosts needs `serial`.
+ * A role that uses `around` on several hosts needs `serial`; a host that is still drained then goes first.
  */
 export function around(resources: ResourceList, { on, before, afterwards }: AroundOptions): AnyResource[] {
   const listOf = (list: ResourceList) => flatResources([list], 'around')
@@ -190,6 +191,12 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
       'Check the name of the group, and its hosts in the inventory. Where there is none, list the resources without around.',
     )
   for (const list of [surround.before, surround.afterwards]) rejectRunOnceCommands(list)
+  const { afterwards: undo } = surround
+  if (undo.some(({ always }) => always) && undo.every(resource => resource.always || isCondition(resource)))
+    throw roleError(
+      'around: all commands of afterwards have always, so nothing shows which host is still drained',
+      'Guard one with done, or with get and want.',
+    )
   return listOf(resources).map(resource => ({ ...resource, around: [surround, ...(resource.around ?? [])] }))
 }
 

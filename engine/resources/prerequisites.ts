@@ -15,6 +15,7 @@ const kindsProvidingNothing = new Set([
   'authorized-keys',
   'fetch',
   'firewall',
+  'folder-pruned',
   'hostname',
   'nfs-export',
   'permissions',

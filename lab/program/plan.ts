@@ -187,8 +187,25 @@ interface AttributeChange {
  * `- cp file /etc/hosts: +mode 0644, +content (known after create)`.
  */
 export function differences(before: Compared, after: Compared): readonly string[] {
-  const [old, fresh] = [listAttributeChanges(withCurrentSecretDigests(before, after)), listAttributeChanges(after)]
+  const [old, fresh] = [
+    listAttributeChanges(withCurrentSecretDigests(before, after)),
+    listAttributeChanges(withoutAdditions(after, before)),
+  ]
   return [...listMissing(old, fresh).map(line => `- ${line}`), ...listMissing(fresh, old).map(line => `+ ${line}`)]
+}
+
+/**
+ * Leaves out what a plan of 0.6.0 does not have: the hash of a local step's sources, and the unknown roles after a
+ * fetch. The plan does not permit the changes of such a role.
+ */
+function withoutAdditions(now: Compared, plan: Compared): Compared {
+  const isSources = ({ kind, attribute }: PlannedChange) => kind === 'local' && attribute === 'sources'
+  const followsFetch = ({ why }: { readonly why: string }) => why.includes('an earlier fetchFile')
+  return {
+    ...now,
+    changes: plan.changes.some(isSources) ? now.changes : now.changes.filter(change => !isSources(change)),
+    unknown: plan.unknown.some(followsFetch) ? now.unknown : now.unknown.filter(each => !followsFetch(each)),
+  }
 }
 
 /**
@@ -228,7 +245,7 @@ function listAttributeChanges({ lab, hosts, changes, unknown }: Compared): Reado
       .filter(change => !isCondition(change))
       .map(change => ({ of: labelOf(change), how: showChange(change), exact: [change.before, change.after] })),
     // The reason is compared as text: rewording one outdates the saved plans that contain it.
-    ...unknown.map(each => ({ of: labelOf(each), how: `unknown, ${each.why}` })),
+    ...unknown.filter(each => each.kind !== 'wait').map(each => ({ of: labelOf(each), how: `unknown, ${each.why}` })),
   ]
   return new Map(parts.map(part => [JSON.stringify(part), part]))
 }

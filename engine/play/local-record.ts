@@ -1,0 +1,106 @@
+/** What this machine remembers of a local step: what it has read, what it has created, and whether it has succeeded. */
+import { createHash, type Hash } from 'node:crypto'
+import { createReadStream, existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, type Stats } from 'node:fs'
+import { lstat, mkdir, readdir, readFile, realpath, rename, writeFile } from 'node:fs/promises'
+import { dirname, join, relative } from 'node:path'
+
+export interface LocalRecord {
+  /** The hash of the inputs at the last success, or a word for a step that has not succeeded. Empty without a record. */
+  readonly inputs: string
+  /** From `describeResult`. Releases up to 0.6.0 did not record it. */
+  readonly result?: string | undefined
+}
+
+export async function readRecord(file: string): Promise<LocalRecord> {
+  const [inputs = '', result] = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n')
+  return { inputs, result }
+}
+
+/** Atomic, so that a full disk does not leave an empty record. */
+export async function writeRecord(file: string, { inputs, result }: LocalRecord): Promise<void> {
+  await mkdir(dirname(file), { recursive: true })
+  const draft = `${file}.${process.pid}`
+  await writeFile(draft, result ? `${inputs}\n${result}` : inputs, { mode: 0o600 })
+  await rename(draft, file)
+}
+
+export interface SourceHashes {
+  /** For the record: it depends on secrets, and on where the project lies. */
+  readonly inputs: string
+  /** For a plan, which others may read, and apply in another checkout. */
+  readonly portable: string
+}
+
+interface Sources {
+  readonly folder: string
+  readonly paths: readonly string[]
+  /** The step's own output, which may lie within its sources. */
+  readonly result: string | undefined
+  /** The step's code and variables, with and without secrets. */
+  readonly definition: SourceHashes
+}
+
+export async function hashSources({ folder, paths, result, definition }: Sources): Promise<SourceHashes> {
+  const inputs = createHash('sha256').update(definition.inputs)
+  const portable = createHash('sha256').update(definition.portable)
+  // Visited folders are skipped too, because symlinks may form a loop.
+  const skipped = new Set(result && existsSync(result) ? [await realpath(result)] : [])
+  async function add(path: string): Promise<void> {
+    const target = await realpath(path).catch(() => path)
+    if (skipped.has(target)) return
+    const found = await lstat(target)
+    inputs.update(`\0${path}\0${found.mode}\0`)
+    portable.update(`\0${relative(folder, path)}\0${found.mode & 0o100}\0`)
+    if (found.isFile()) await addContent(target, inputs, portable)
+    if (!found.isDirectory()) return
+    skipped.add(target)
+    for (const name of (await readdir(target)).sort()) await add(join(path, name))
+  }
+  for (const path of paths) await add(path)
+  return { inputs: inputs.digest('hex'), portable: `sha256:${portable.digest('hex')}` }
+}
+
+async function addContent(file: string, ...hashes: readonly Hash[]): Promise<void> {
+  for await (const chunk of createReadStream(file)) for (const hash of hashes) hash.update(chunk)
+}
+
+/** Two hashes of a file or folder: of its metadata, and of its content. */
+export async function describeResult(path: string): Promise<string> {
+  const entries = listTree(realpathSync(path))
+  return `${hashMetadata(entries)} ${await hashContent(entries)}`
+}
+
+/** Reads the content only if the metadata differs, because a result may be as large as node_modules. */
+export async function isSameResult(path: string, description: string): Promise<boolean> {
+  const [metadata, content] = description.split(' ')
+  const entries = listTree(realpathSync(path))
+  return metadata === hashMetadata(entries) || content === (await hashContent(entries))
+}
+
+type Entry = readonly [path: string, stats: Stats]
+
+/** Leaves out what cannot be read, as after a build in a container: no role can deploy that either. */
+function listTree(path: string): readonly Entry[] {
+  try {
+    const stats = lstatSync(path)
+    const names = stats.isDirectory() ? readdirSync(path).sort() : []
+    return [[path, stats], ...names.flatMap(name => listTree(join(path, name)))]
+  } catch {
+    return []
+  }
+}
+
+function hashMetadata(entries: readonly Entry[]): string {
+  const hash = createHash('sha256')
+  for (const [path, { ino, size, ctimeMs }] of entries) hash.update(`${path}\0${ino} ${size} ${ctimeMs}\0`)
+  return hash.digest('hex')
+}
+
+async function hashContent(entries: readonly Entry[]): Promise<string> {
+  const hash = createHash('sha256')
+  for (const [path, stats] of entries) {
+    hash.update(`\0${path}\0${stats.mode}\0${stats.isSymbolicLink() ? readlinkSync(path) : ''}`)
+    if (stats.isFile()) await addContent(path, hash).catch(() => hash.update('unreadable'))
+  }
+  return hash.digest('hex')
+}
