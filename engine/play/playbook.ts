@@ -192,6 +192,7 @@ class Execution {
 
   async performSteps(run: Run, located: LocatedLab): Promise<ExitCode> {
     const { steps, tells, build } = this.#playbook
+    run.playbook = this.#playbook
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
     // A playbook that reports findings lists a name conflict as a finding instead.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
