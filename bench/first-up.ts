@@ -5,6 +5,7 @@
  * A call measures one stage, in less than 30 minutes, and says whether another follows. The caches stay in FOLDER.
  *
  *   npm run bench:first-up -- FOLDER                    stages: mirror, lab
+ *   npm run bench:first-up -- FOLDER --downloads        the same, with a stand-in for the makers' servers
  *   npm run bench:first-up -- FOLDER --release COMMIT   that release, with this machine's Go; stages: kernel, mirror
  */
 import { execFile } from 'node:child_process'
@@ -13,7 +14,10 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { delimiter, join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
+import { crictlProgram } from '../mirror/go-modules.ts'
+import { mirrorSteps } from '../mirror/steps.ts'
 import { installRelease, runPlaybookOf } from '../test/support/release.ts'
+import { startReleaseServer } from '../test/support/release-server.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
 import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
@@ -32,7 +36,10 @@ interface Stage {
 
 const limitMinutes = 29
 
-const { values, positionals } = parseArgs({ options: { release: { type: 'string' } }, allowPositionals: true })
+const { values, positionals } = parseArgs({
+  options: { release: { type: 'string' }, downloads: { type: 'boolean' } },
+  allowPositionals: true,
+})
 const { release } = values
 if (!positionals[0]) throw new Error('missing cache folder: npm run bench:first-up -- FOLDER')
 const folder = resolve(positionals[0])
@@ -47,6 +54,9 @@ const env = {
   GOMODCACHE: join(folder, 'go-modules'),
   ...(!release && { PATH: pathWithoutGo.join(delimiter) }),
 }
+
+process.env.ANDAMIO_DOWNLOADS = 'off'
+const server = values.downloads ? await startReleaseServer() : undefined
 
 const sum = (numbers: readonly number[]): number => Math.round(numbers.reduce((total, one) => total + one, 0))
 
@@ -70,12 +80,13 @@ const isMirrorBuilt = (event: Event): boolean =>
 
 /** Runs `up`, and presses Ctrl-C when the mirror is built or the time limit is reached. */
 async function buildMirror(): Promise<Outcome> {
-  const running = startPlaybook('up', [], env, ['env', '-C', checkout])
+  const running = startPlaybook('up', [], env, [...(server?.within ?? []), 'env', '-C', checkout])
   const limit = setTimeout(() => running.kill('SIGINT'), limitMinutes * 60_000)
   const isComplete = Boolean(await running.until(isMirrorBuilt))
   clearTimeout(limit)
   if (isComplete) running.kill('SIGINT')
   const up = await running.done
+  for (const event of up.events) if (event.type === 'notice') console.log(event.text)
   if (!isComplete && up.seconds < limitMinutes * 60) requireSuccess(up)
   return { isComplete, progress: up.events.filter(event => event.type === 'progress') }
 }
@@ -120,7 +131,8 @@ async function report(stages: readonly Stage[]): Promise<void> {
   console.table(measured.parts)
   console.table(measured.timeLeft ?? [])
   console.log(`${measured.seconds} s; the mirror took ${measured.mirrorCpuSeconds} CPU seconds`)
-  console.log(`saved in ${await saveResults(release ? { firstOfRelease: measured } : { first: measured })}`)
+  const ours = server ? { firstWithDownloads: measured } : { first: measured }
+  console.log(`saved in ${await saveResults(release ? { firstOfRelease: measured } : ours)}`)
   await writePerformancePage()
 }
 
@@ -136,10 +148,12 @@ const stages = await prepareFolder()
 const findNext = () => order.find(name => !stages.some(stage => stage.name === name && stage.isComplete))
 const name = findNext()
 try {
+  if (name === 'mirror') await server?.publishSteps([...new Set([...mirrorSteps, crictlProgram])])
   if (name) stages.push(await measure(name))
   await writeFile(stagesFile, JSON.stringify(stages))
   if (name === 'lab') requireSuccess(await runPlaybookOf(checkout, 'verify', [], env))
 } finally {
+  server?.stop()
   await runPlaybookOf(checkout, 'down', ['--yes'], env)
 }
 console.table(stages, ['name', 'isComplete', 'seconds', 'cpuSeconds'])

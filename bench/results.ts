@@ -91,6 +91,7 @@ export interface Results {
   readonly labs?: readonly LabMetrics[]
   readonly first?: FirstUp
   readonly firstOfRelease?: FirstUp
+  readonly firstWithDownloads?: FirstUp
 }
 
 /** With fewer rounds, one disturbed run moves the median. */
@@ -133,6 +134,7 @@ export async function saveResults(part: {
   readonly labs?: readonly LabMetrics[]
   readonly first?: FirstUp
   readonly firstOfRelease?: FirstUp
+  readonly firstWithDownloads?: FirstUp
 }): Promise<string> {
   const date = new Date().toISOString().slice(0, 10)
   const path = join(resultsFolder, `${date}.json`)
@@ -144,6 +146,7 @@ export async function saveResults(part: {
   const labs = part.labs ?? before?.labs
   const first = part.first ?? before?.first
   const firstOfRelease = part.firstOfRelease ?? before?.firstOfRelease
+  const firstWithDownloads = part.firstWithDownloads ?? before?.firstWithDownloads
   const results: Results = {
     date,
     machine: machine(),
@@ -157,6 +160,7 @@ export async function saveResults(part: {
     cells,
     ...(scale ? { scale } : {}),
     ...(labs ? { labs } : {}),
+    ...(firstWithDownloads ? { firstWithDownloads } : {}),
     ...(first ? { first } : {}),
     ...(firstOfRelease ? { firstOfRelease } : {}),
   }

@@ -1,0 +1,96 @@
+// A stand-in for the makers' servers, on loopback and under their names. It serves programs that were compiled here, in
+// the layouts of mirror/releases/catalog.ts. Like GitHub and ghcr.io, it redirects downloads and asks for a token.
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, createReadStream, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
+import type { RequestListener } from 'node:http'
+import { createServer } from 'node:https'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { sha256 } from '../../engine/resources/content.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { write } from '../../engine/testing/files.ts'
+import { buildMirror } from '../../mirror/build-mirror.ts'
+import { nameOf, pinsFile, type ReleasedPrograms, readPins } from '../../mirror/releases/catalog.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
+import { folderOf } from '../../mirror/step-key.ts'
+import { buildOptions } from '../../mirror/testing/fixtures.ts'
+
+const address = '127.96.0.1'
+const names = ['dl.k8s.io', 'github.com', 'ghcr.io', 'files.test']
+
+/** Needs root. A command behind the prefix `within` reaches this server, and has its pins in place of the shipped ones. */
+export async function startReleaseServer() {
+  const folder = mkdtempSync(join(tmpdir(), 'andamio-releases-'))
+  const [files, texts] = [new Map<string, string>(), new Map<string, string>()]
+  const pins = { ...readPins() }
+
+  const respond: RequestListener = ({ url: path = '', method, headers }, response) => {
+    const url = `https://${headers.host}${path}`
+    const challenge = { 'www-authenticate': 'Bearer realm="https://ghcr.io/token",service="ghcr.io"' }
+    if (url.startsWith('https://ghcr.io/token?')) response.end('{"token":"anonymous"}')
+    else if (headers.host === 'ghcr.io' && headers.authorization !== 'Bearer anonymous')
+      response.writeHead(401, challenge).end()
+    else if (texts.has(url)) response.end(texts.get(url))
+    else if (files.has(url)) response.writeHead(302, { location: `https://files.test/${files.get(url)}` }).end()
+    else if (headers.host === 'files.test') {
+      const file = join(folder, basename(path))
+      response.writeHead(200, { 'content-length': statSync(file).size })
+      if (method === 'HEAD') response.end()
+      else createReadStream(file).pipe(response)
+    } else response.writeHead(404).end()
+  }
+
+  /** A release that has a shipped pin gets one of this server, and no checksum file. */
+  async function publish(release: ReleasedPrograms, pathOf: (program: string) => string): Promise<void> {
+    const { product, format, url, checksumUrl = '', programs } = release
+    const [file, tree] = [join(folder, product), join(folder, 'tree')]
+    mkdirSync(join(tree, release.folder ?? ''), { recursive: true })
+    for (const name of programs)
+      copyFileSync(pathOf(name), format === 'program' ? file : join(tree, release.folder ?? '', name))
+    if (format !== 'program') execFileSync('tar', ['-cI', 'gzip -1', '-f', file, '-C', tree, '.'])
+    rmSync(tree, { recursive: true })
+    const hex = await hashOfFile(file, 'sha256', 'hex')
+    const manifest = JSON.stringify({ layers: [{ digest: `sha256:${hex}`, size: statSync(file).size }] })
+    files.set(url.replace(/manifests\/.*/, `blobs/sha256:${hex}`), product)
+    if (format === 'image') texts.set(url, manifest)
+    const checksum = format === 'image' ? sha256(manifest) : `sha256:${hex}`
+    if (pins[nameOf(release)]) pins[nameOf(release)] = { checksum, from: 'the stand-in' }
+    else texts.set(checksumUrl, `${hex}  ${basename(url)}\n`)
+    write(join(folder, 'pins'), JSON.stringify(pins))
+  }
+
+  /** Compiles those that this machine's cache lacks. */
+  async function publishSteps(steps: readonly MirrorStep[]): Promise<void> {
+    for (const step of steps) {
+      if (!step.release) continue
+      await buildMirror(buildOptions(cacheFolder()), [step])
+      const compiled = await folderOf(cacheFolder(), step)
+      await publish(step.release, name => join(compiled, name))
+    }
+  }
+
+  const ca = await createCaCertificate('Stand-in', 1)
+  const { certificate: cert, key } = await createServerCertificate(ca, names, 1)
+  const server = createServer({ cert, key }, respond).listen(443, address)
+  await once(server, 'listening')
+  write(join(folder, 'ca'), `${ca.certificate}\n${readFileSync(process.env.NODE_EXTRA_CA_CERTS ?? '/dev/null')}`)
+  write(join(folder, 'hosts'), `${address} ${names.join(' ')}\n${readFileSync('/etc/hosts')}`)
+  write(join(folder, 'pins'), JSON.stringify(pins))
+  const enter = sh`mount --bind ${folder}/hosts /etc/hosts; mount --bind ${folder}/pins ${fileURLToPath(pinsFile)}
+ANDAMIO_DOWNLOADS=on NODE_EXTRA_CA_CERTS=${folder}/ca no_proxy=${[...names, process.env.no_proxy].join()} exec "$@"`
+  return {
+    publish,
+    publishSteps,
+    pin: (release: ReleasedPrograms): void => void Object.assign(pins, { [nameOf(release)]: {} }),
+    within: ['unshare', '--mount', 'sh', '-euc', enter, 'sh'],
+    stop(): void {
+      server.close().closeAllConnections()
+      rmSync(folder, { recursive: true })
+    },
+  }
+}
