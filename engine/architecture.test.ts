@@ -20,7 +20,7 @@ const folders: Readonly<Record<string, readonly string[]>> = {
   images: ['engine'],
 }
 /** Programs and tests that use these folders, and that no folder may import. */
-const around = ['scripts', 'test', 'bench']
+const around = ['scripts', 'test', 'bench', 'release']
 
 /** The order inside folders: each part may import those before it. No part may import the engine's `report`. */
 const orders: Readonly<Record<string, string>> = {
@@ -208,7 +208,7 @@ describe('the source tree', () => {
     const explained = [...text.matchAll(/^## ([a-z0-9-]+)$/gm)].map(([, name = '']) => name)
     const used = new Set<string>()
     for (const source of sources) {
-      if (isTest(source) || /^(test|bench|scripts(?!\/ansible))\//.test(source.path)) continue
+      if (isTest(source) || /^(test|bench|release|scripts(?!\/ansible))\//.test(source.path)) continue
       for (const [, name = ''] of code(source.text).matchAll(/\bcode: '([a-z][a-z0-9-]+)'/g)) used.add(name)
     }
     expect([...used].filter(name => !explained.includes(name))).toEqual([])

@@ -1,12 +1,11 @@
-// The rubrics are those that 0.5.0 shipped, and the example of its guide. Its `grade` wrote the results, against a real
+// The rubrics are those that a release shipped, and a teacher's own. Its `grade` wrote the results, against a real
 // API server, and collected them.
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename } from 'node:path'
 import { expect, test } from 'vitest'
 import { collectResults } from '../lab/commands/grade/collect.ts'
 import { loadRubric } from '../lab/commands/grade/rubric.ts'
-
-const fixture = (name: string): string => fileURLToPath(new URL(`fixtures/releases/d3028871/${name}`, import.meta.url))
+import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
 
 /** No cell of these files has a comma. Later releases may add columns. */
 function readRows(csv: string): readonly object[] {
@@ -17,12 +16,12 @@ function readRows(csv: string): readonly object[] {
   return rows.map(row => Object.fromEntries(head.map((column, index) => [column, row[index]])))
 }
 
-test.each([
-  'shop',
-  'file-manager',
-  'kubeadm',
-  'etcd-restore',
-])('the rubric %s of 0.5.0 loads, and its results keep their points', async name => {
+const rubrics = listReleasesWith('rubrics').flatMap(release =>
+  readdirSync(fixtureOf(release, 'rubrics')).map(file => [basename(file, '.yaml'), release] as const),
+)
+
+test.each(rubrics)('the rubric %s of %s loads, and its results keep their points', async (name, release) => {
+  const fixture = (path: string): string => fixtureOf(release, path)
   const { csv, leftOut } = await collectResults(
     fixture(`results/${name}`),
     await loadRubric(fixture(`rubrics/${name}.yaml`)),

@@ -5,14 +5,11 @@ import { expect, test } from 'vitest'
 import { writeFolder } from '../engine/testing/scratch.ts'
 import type { Steps } from '../lab/program/steps.ts'
 import { runInProcess } from '../lab/testing/in-process.ts'
+import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
 
 // Each release saved its plan in /tmp/course, with a key for its digests that was made for this test.
-test.each([
-  '3b60f18',
-  '118efce7',
-  'd3028871',
-])('a plan of %s is applied, unless its secret has changed', async release => {
-  const fixture = (name: string) => new URL(`fixtures/releases/${release}/${name}`, import.meta.url)
+test.each(listReleasesWith('plan.json'))('a plan of %s is applied, unless its secret has changed', async release => {
+  const fixture = (name: string) => fixtureOf(release, name)
   const folder = writeFolder()
   const at = (name: string) => join(folder, name)
   await cp(fixture('plan.key'), at('state/andamio-plans/key'))

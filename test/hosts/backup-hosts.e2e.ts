@@ -1,6 +1,6 @@
 /**
- * Backup, restore and the snapshot timer on native hosts, with real etcd and kubeadm. These hosts cannot run a kubelet:
- * etcd is a unit, and a stand-in for `ctr` runs the programs of its image. test/lab/backup.e2e.ts has a cluster.
+ * Backup, restore and the snapshot timer on native hosts, with real etcd and kubeadm.
+ * test/lab/backup.e2e.ts has a cluster.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -10,31 +10,27 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { present } from '../../engine/resource/resource.ts'
-import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { scheduledSnapshotFolder } from '../../kube/backup/snapshot.ts'
 import { copyPaths, maxPauseSeconds } from '../../kube/backup/volume-copy.ts'
 import { etcdctlScript, saveSnapshot } from '../../kube/control-plane/etcd.ts'
-import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
-import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
+import { encryptionFlag } from '../../kube/kubeadm/config.ts'
 import type { NodesWriter } from '../../kube/nodes/target.ts'
-import { images, versions } from '../../kube/versions.ts'
 import { newestBackup } from '../../lab/commands/backup/history.ts'
 import { readTimer } from '../../lab/commands/verify/production/state.ts'
+import { fixtureOf, listBackups } from '../../lab/testing/releases.ts'
+import { clusterUid, configOf, defineEtcdHost, lostClusterUid, ourKeyFile } from '../support/etcd-host.ts'
 import { figure } from '../support/log.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
-import { findPrograms } from '../support/real-control-plane.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
-const programs = ['etcd', 'etcdctl', 'etcdutl', 'kubeadm'].map(await findPrograms())
 const { hosts, sshConfig, folder, remove } = await startNativeHosts(['cp', 'nfs'])
 afterAll(remove)
 const [cp, nfs] = hosts as readonly [NativeHost, NativeHost]
 const at = (name: string): string => join(folder, name)
 const env = { XDG_STATE_HOME: at('state'), XDG_CONFIG_HOME: at('config') }
 const [archive, stateFolder] = [at('own.tar.age'), at('state/andamio/own')]
-const ourKeyFile = nodePaths().encryption
 
 /** `restore` ends where kubeadm would start the cluster. */
 const playbooks = {
@@ -58,9 +54,8 @@ function expectRefusal(result: PlaybookResult, code: string, words = ''): void {
   expect(JSON.stringify(result.end?.failure)).toContain(words)
 }
 
-const etcdctl = (args: string) => cp.sh(`${etcdctlScript}\netcdctl ${args}`)
+const { prepare, etcdctl, revision, rotateKey, startEtcd, writeManifest } = defineEtcdHost(cp, sshConfig)
 const day = () => etcdctl('get day --print-value-only')
-const revision = async () => Number(/"Revision" : (\d+)/.exec(await etcdctl('endpoint status -w fields'))?.[1])
 const files = () => nfs.sh('cd /mnt/nfs-share; find . -type f -exec cksum {} + | sort')
 const list = async (path: string) => (await cp.sh(sh`ls -A ${path}`)).split('\n')
 const automatic = async (prefix: string) => (await list('/var/backups/andamio')).filter(name => name.startsWith(prefix))
@@ -75,47 +70,13 @@ const playbook = (steps: string) => `import { playbook } from '${project}playboo
 const extraOptions = ['file', 'key', 'snapshot'].map(name => ({ flags: '--' + name + ' <name>', help: name }))
 await playbook('part', { summary: 'A part of restore or up.', extraOptions }, (words, { values }) => { ${steps} })`
 
-const ctr = `#!/bin/sh
-case "$3 $4" in
-  'images list') echo ${images.etcd} ;;
-  'run --rm') shift 8; exec "$@" ;;
-  'tasks list') if pidof -q etcd; then echo etcd; fi ;;
-  'tasks delete') systemctl stop etcd ;;
-  *) exit 64 ;;
-esac`
-
-const writeManifest = (keyFile: string) =>
-  cp.sh(sh`mkdir -p /etc/kubernetes/manifests
-echo ${`    - --${encryptionFlag}=${keyFile}\n    image: ${images.apiServer}`} >/etc/kubernetes/manifests/kube-apiserver.yaml`)
-
-const quotaBytes = 2_000_000
 const putFiller = 'head -c 150000 /dev/zero | base64 | etcdctl put filler'
-const issue = (certificate: string) => sh`kubeadm init phase certs ${certificate} --config /root/kubeadm.yaml`
-
-async function startEtcd(): Promise<void> {
-  await writeManifest(ourKeyFile)
-  await cp.sh(`${issue('etcd-server')}; ${issue('etcd-healthcheck-client')}; cd /etc/kubernetes
-systemd-run --unit etcd --service-type notify --same-dir etcd --name cp --data-dir /var/lib/etcd \
-  --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379 --client-cert-auth \
-  --cert-file pki/etcd/server.crt --key-file pki/etcd/server.key --trusted-ca-file pki/etcd/ca.crt \
-  --quota-backend-bytes ${quotaBytes}`)
-}
 
 async function restore(...args: string[]): Promise<PlaybookResult> {
   const result = await succeed('restore', '--yes', ...args)
   await startEtcd()
   await rm(join(stateFolder, 'unfinished-restore'))
   return result
-}
-
-const configOf = (name: string): string =>
-  encryptionConfig([{ name, secret: new Secret(Buffer.alloc(32, name).toString('base64')) }]).trim()
-
-/** Leaves etcd as a rotation does. support/api/backup-objects.ts has the bytes of a real API server. */
-async function rotateKey(name: string, file = ourKeyFile): Promise<void> {
-  await cp.sh(sh`mkdir -p "$(dirname ${file})"; echo ${configOf(name)} >${file}`)
-  await etcdctl(`put /registry/secrets/default/db k8s:enc:secretbox:v1:${name}:ciphertext`)
-  await etcdctl(`compaction --physical ${await revision()}; etcdctl defrag`)
 }
 
 /** Takes the snapshot that precedes a change of the control plane, and returns its name. */
@@ -128,26 +89,13 @@ async function snapshotBeforeChange(): Promise<string> {
   return (await automatic('before-change')).at(-1) ?? ''
 }
 
-const [clusterUid, lostClusterUid] = ['11111111', '22222222'].map(start => `${start}-0000-4000-8000-000000000000`)
-
 beforeAll(async () => {
   await writeInventory()
   const steps = `const steps = words.restore({ ...values, file: values.file ?? '${archive}' })`
   await writeFile(playbooks.restore, playbook(`${steps}; return [steps.begin, steps.beforeControlPlane]`))
   const timer = "return [words.play('Timer', { on: 'control-plane', roles: [words.roles.etcdSnapshots] })]"
   await writeFile(playbooks.timer, playbook(timer))
-  execFileSync('scp', ['-qF', sshConfig, ...programs, 'root@cp:/usr/local/bin'])
-  const kubeadm = [
-    { kind: 'InitConfiguration', localAPIEndpoint: { advertiseAddress: cp.address } },
-    { kind: 'ClusterConfiguration', kubernetesVersion: versions.kubernetes.version, encryptionAlgorithm: 'ECDSA-P256' },
-  ].map(part => stringify({ apiVersion: 'kubeadm.k8s.io/v1beta4', ...part }))
-  await cp.sh(sh`echo ${ctr} >/usr/local/bin/ctr; chmod +x /usr/local/bin/ctr
-echo ${kubeadm.join('---\n')} >/root/kubeadm.yaml`)
-  await cp.sh(issue('all'))
-  await startEtcd()
-  await etcdctl(`put ca -- "$(cat /etc/kubernetes/pki/ca.crt)"; etcdctl put day monday
-etcdctl put /registry/namespaces/kube-system ${clusterUid}`)
-  await rotateKey('key1')
+  await prepare()
   await nfs.sh(`mkdir -p /mnt/nfs-share/small; cd /mnt/nfs-share
 head -c 20M /dev/urandom >large; seq 2000 | split -l 1 -a 3 - small/`)
 })
@@ -334,14 +282,11 @@ for name in ${ours.join(' ')}; do mkdir $name; echo ${clusterUid} >$name/etcd.db
   })
 })
 
-for (const { release, chapter, replaced } of [
-  { release: '3b60f18', chapter: 1, replaced: 'with 2,001 files' },
-  { release: '118efce7', chapter: 2, replaced: 'with 2 files' },
-  { release: 'd3028871', chapter: 3, replaced: 'with 1 file' },
-])
+for (const { release, chapter, kubernetesVersion } of listBackups())
   step(`a backup of the release ${release} is restored over another cluster`, async () => {
-    const fixture = (name: string): string => join(project, 'playbooks/fixtures/releases', release, name)
-    await writeInventory({ vars: { kubernetes: { version: '1.36.3' } } })
+    const fixture = (name: string): string => fixtureOf(release, name)
+    const replaced = ['with 2,001 files', 'with 2 files'][chapter - 1] ?? 'with 1 file'
+    await writeInventory({ vars: { kubernetes: { version: kubernetesVersion } } })
     await writeFile(at('release.key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
     await etcdctl('put day sunday')
     await cp.sh('rm -f /srv/volumes/db/rows')

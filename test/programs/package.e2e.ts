@@ -12,6 +12,7 @@ import { runForText, type TextResult } from '../../engine/process/testing/childr
 import type { Change, Event, ResourceEnd } from '../../engine/report/events.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
+import { listReleasesWith } from '../../lab/testing/releases.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
 import { figure, say } from '../support/log.ts'
@@ -133,8 +134,10 @@ for (const [name, address] of [
   })
 }
 
-step('its resources accept all that those of 0.3.0 to 0.5.0 accept', async () => {
-  for (const release of ['3b60f18', '118efce7', 'd3028871'])
+step('its resources accept all that those of earlier releases accept', async () => {
+  // Types and saved plans began with the same release.
+  const releases = listReleasesWith('plan.json')
+  for (const release of releases)
     await writeFile(
       join(installed, `${release}.d.mts`),
       await succeeds(project, ['git', 'show', `${release}:playbooks/lib/index.d.mts`]),
@@ -142,11 +145,8 @@ step('its resources accept all that those of 0.3.0 to 0.5.0 accept', async () =>
   await writeFile(
     join(installed, 'compatible.ts'),
     `import { resources } from 'andamio'
-import type * as third from './3b60f18.mjs'
-import type * as fourth from './118efce7.mjs'
-import type * as fifth from './d3028871.mjs'
 type Calls<All> = { [Name in keyof All]: All[Name] extends (...args: infer Args) => unknown ? (...args: Args) => unknown : unknown }
-export const calls: Calls<typeof third.resources> & Calls<typeof fourth.resources> & Calls<typeof fifth.resources> = resources`,
+export const calls: ${releases.map(release => `Calls<typeof import('./${release}.mjs').resources>`).join(' & ')} = resources`,
   )
   const flags = [
     '--noEmit',

@@ -38,16 +38,22 @@ export interface Result {
 }
 
 /** A line of the results file. */
-interface RecordedRun extends Omit<Result, 'args' | 'seconds'> {
+export interface RecordedRun extends Omit<Result, 'args' | 'seconds'> {
   /** The test's name with its arguments. */
   readonly call: string
   readonly minutes: number
   readonly cpus: string
 }
 
-const resultsFile = join(project, 'docs/test-results.jsonl')
+const resultsFile = 'docs/test-results.jsonl'
 const page = join(project, 'docs/testing.md')
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: project, encoding: 'utf8' }).trim()
+
+export const readResults = (checkout = project): readonly RecordedRun[] =>
+  readFileSync(join(checkout, resultsFile), 'utf8')
+    .trim()
+    .split('\n')
+    .map(line => JSON.parse(line))
 
 export const describeCommit = (): string =>
   git('rev-parse', '--short=8', 'HEAD') + (git('status', '--porcelain', '--', ':!docs') === '' ? '' : ' with edits')
@@ -63,13 +69,9 @@ export function recordResult(file: TestFile, { commit, args, seconds, ...counts 
     cpus: `${cpus().length} × ${cpus()[0]?.model.replace(/\(R\)| Processor/g, '')}`,
   }
   const isWhole = counts.passed > 0 && counts.skipped === 0
-  const kept = readFileSync(resultsFile, 'utf8')
-    .trim()
-    .split('\n')
-    .map((line): RecordedRun => JSON.parse(line))
-    .filter(run => run.call !== call && !(isWhole && run.call.startsWith(`${call} -t `)))
+  const kept = readResults().filter(run => run.call !== call && !(isWhole && run.call.startsWith(`${call} -t `)))
   const runs = testFiles.flatMap(({ name }) => [...kept, latest].filter(run => run.call.split(' ')[0] === name))
-  writeFileSync(resultsFile, runs.map(run => `${JSON.stringify(run)}\n`).join(''))
+  writeFileSync(join(project, resultsFile), runs.map(run => `${JSON.stringify(run)}\n`).join(''))
   updateReleaseSet(latest)
 }
 

@@ -2,7 +2,6 @@
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { Parser } from 'tar'
 import { expect, it } from 'vitest'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
@@ -10,20 +9,20 @@ import { controlPlaneSection, readBackup, readSection } from '../../../kube/back
 import { readKey } from '../../../kube/backup/key.ts'
 import { encryptionKeyNames } from '../../../kube/backup/stored-snapshots.ts'
 import { sharedFiles } from '../../../kube/control-plane/shared-files.ts'
+import { fixtureOf, listBackups } from '../../testing/releases.ts'
 import { archiveSectionOf } from './common.ts'
 
-it.each([
-  { release: '3b60f18', chapter: 1 },
-  { release: '118efce7', chapter: 2 },
-  { release: 'd3028871', chapter: 3 },
-])('a backup of the release $release opens whole', async ({ release, chapter }) => {
-  const fixture = (name: string): string =>
-    fileURLToPath(new URL(`../../../playbooks/fixtures/releases/${release}/${name}`, import.meta.url))
+it.each(listBackups())('a backup of the release $release opens whole', async ({
+  release,
+  chapter,
+  kubernetesVersion,
+}) => {
+  const fixture = (name: string): string => fixtureOf(release, name)
   // git does not keep the mode that a key must have.
   const folder = writeFolder()
   await writeFile(join(folder, 'key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
   const backup = await readBackup(fixture('backup.tar.age'), await readKey(join(folder, 'key')))
-  expect(backup).toMatchObject({ lab: 'own', kubernetesVersion: '1.36.3' })
+  expect(backup).toMatchObject({ lab: 'own', kubernetesVersion })
 
   const entries: Promise<[string, Buffer]>[] = []
   const parser = new Parser({

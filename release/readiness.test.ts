@@ -1,0 +1,51 @@
+import { execFileSync } from 'node:child_process'
+import { beforeEach, expect, test } from 'vitest'
+import { type Files, writeFiles } from '../engine/testing/files.ts'
+import { suiteNeeds } from '../engine/testing/needs.ts'
+import { useEmptyFolder } from '../engine/testing/scratch.ts'
+import { checkReadiness, fixturesFolder } from './readiness.ts'
+
+suiteNeeds('git')
+const cwd = useEmptyFolder()
+
+function commit(files: Files): string {
+  writeFiles(cwd, files)
+  const script =
+    'git init -qb main; git add .; git -c user.name=test -c user.email= commit -qm test; git rev-parse HEAD'
+  return execFileSync('sh', ['-ec', script], { cwd, env: { PATH: process.env.PATH }, stdio: 'pipe' })
+    .toString()
+    .slice(0, 8)
+}
+const versioned = (version: string) => ({
+  'package.json': JSON.stringify({ version }),
+  'CHANGELOG.md': `## ${version}`,
+})
+const result = (differing = {}) => ({
+  'docs/test-results.jsonl': JSON.stringify({ call: 'lab root', commit: tested, isSuccess: true, ...differing }),
+})
+
+let [released, tested] = ['', '']
+beforeEach(() => {
+  released = commit({ ...versioned('1.0.0'), 'release/tests.txt': 'lab root\n' })
+  tested = commit({ ...versioned('1.1.0'), [`${fixturesFolder}/${released}/surface.json`]: '{}' })
+  commit(result())
+})
+
+test('accepts a tested commit, and names the results from before a fix', () => {
+  expect(checkReadiness(cwd)).toMatchObject({ version: '1.1.0', blockers: [], earlier: [] })
+  const fix = commit({ 'engine/fix.ts': '' })
+  expect(checkReadiness(cwd)).toMatchObject({ commit: fix, blockers: [], earlier: [{ call: 'lab root' }] })
+})
+
+test.each<[string, () => unknown]>([
+  ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
+  ['a section "## 1.1.0"', () => commit({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],
+  ['1.0.0 is released already', () => commit(versioned('1.0.0'))],
+  ['has failed', () => commit(result({ isSuccess: false }))],
+  ['has no result', () => commit(result({ call: 'lab root -t one' }))],
+  ['no commit of this release', () => commit(result({ commit: released }))],
+  ['with edits', () => commit(result({ commit: `${tested} with edits` }))],
+])('refuses: %s', (reason, spoil) => {
+  spoil()
+  expect(checkReadiness(cwd).blockers).toEqual([expect.stringContaining(reason)])
+})
