@@ -58,7 +58,7 @@ function commandFor(called, { summary, uses, extraOptions, args, rest }) {
 /** @param {SharedFlag} name */
 function optionFor(name) {
   const { flags, help } = sharedFlags[name]
-  const option = valued(new Option(flags, name === 'inventory' ? describeInventories() : help))
+  const option = valued(new Option(flags, name === 'inventory' ? `${help} (${describeInventories()})` : help))
   if (name === 'source') option.choices(['mirror', 'upstream'])
   if (name === 'limit' || name === 'only' || name === 'skip')
     option.argParser((value, /** @type {string | undefined} */ before) =>
@@ -73,7 +73,7 @@ function optionFor(name) {
 function describeInventories() {
   const files = readdirSync(new URL('../../inventory', import.meta.url))
   const names = files.flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
-  return `which hosts: a YAML file, or one of ${names.join(', ')} (default: ./andamio.yaml, else docker or local)`
+  return `${names.join(', ')}; default: ./andamio.yaml, else docker or local`
 }
 
 /** @param {Option} option */
