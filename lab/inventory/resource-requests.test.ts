@@ -35,7 +35,7 @@ test.each([
   const fitsOn = (provider: 'ec2' | 'local' | 'docker', size: InventoryHost['size']) =>
     findResourceShortage({ provider, hosts: twoWorkers(size), file: '' }, objects) === undefined
   expect([fitsOn('local', { memory: '2G' }), fitsOn('ec2', { type: 't3.small' })]).toEqual([fits, fits])
-  expect([fitsOn('docker', { memory: '2G' }), fitsOn('ec2', { type: 'r9.large' })]).toEqual([true, true])
+  expect([fitsOn('docker', { memory: '2G' }), fitsOn('ec2', { type: 'r9.large' })]).toEqual([fits, true])
 })
 
 const oneHost = (cpus: number) => [{ name: 'cp', groups: ['control-plane', 'workers'], size: { cpus }, vars: {} }]
@@ -96,7 +96,7 @@ test.each([
   ['local', deployment(4, '1Gi', {}, '500m'), { memory: '3G', cpus: 2 }],
   ['local', deployment(1, '1Ti'), {}],
   ['ec2', deployment(4, '1Gi'), { type: 't3.medium' }],
-  ['docker', deployment(4, '1Gi'), {}],
+  ['docker', deployment(4, '1Gi', {}, '500m'), { memory: '3G' }],
 ] as const)('workers are sized for the pods: %s %#', (provider, object, size) => {
   const hosts = twoWorkers(provider === 'ec2' ? { type: 't3.small' } : { memory: '2G', cpus: 1 })
   expect(findWorkerSize({ provider, hosts }, [object])).toEqual(size)

@@ -95,8 +95,11 @@ const shortages = [
 
 type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 
-/** A kubelet in a container reports the memory and the CPUs of the whole machine. */
-const hasSizedWorkers = ({ provider, hosts }: Lab): boolean => provider !== 'docker' && hosts.some(isWorker)
+/** A kubelet in a container offers its memory limit, but the CPUs of the whole machine. */
+const planNodesAt = (provider: Lab['provider'], hosts: readonly InventoryHost[]): readonly SizedNode[] =>
+  planNodes(hosts).map(node =>
+    provider === 'docker' ? { ...node, free: { ...node.free, cpu: Number.POSITIVE_INFINITY } } : node,
+  )
 
 /**
  * Returns a failure if the pods cannot all be scheduled. With `onlyIfCertain` false, also if that only happens in some
@@ -107,9 +110,9 @@ export function findResourceShortage(
   objects: readonly AnyObject[],
   onlyIfCertain = true,
 ): Failure | undefined {
-  if (!hasSizedWorkers(lab)) return undefined
+  if (!lab.hosts.some(isWorker)) return undefined
   const demands = listDemands(objects)
-  const nodes = planNodes(lab.hosts).map(node => (onlyIfCertain ? node : withMargin(node)))
+  const nodes = planNodesAt(lab.provider, lab.hosts).map(node => (onlyIfCertain ? node : withMargin(node)))
   const workers = nodes.filter(node => lab.hosts.some(host => host.name === node.name && isWorker(host)))
   const formatFreeResources = (resources: Resources) => workers.map(({ free }) => show(free, resources)).join(', ')
   function adviseOnWorkers(more: string): string {
@@ -164,10 +167,10 @@ export const fitsOnNodes = (demands: readonly Demand[], nodes: readonly SizedNod
 
 /** The fields that each worker needs for these pods. Empty if they fit already, or if no size helps. */
 export function findWorkerSize(lab: Lab, objects: readonly AnyObject[]): WorkerSize {
-  if (!hasSizedWorkers(lab)) return {}
+  if (!lab.hosts.some(isWorker)) return {}
   const demands = listDemands(objects)
   return findSmallestSize(lab, (hosts, resource) => {
-    const nodes = planNodes(hosts).map(node => withMargin(node, platformMargin))
+    const nodes = planNodesAt(lab.provider, hosts).map(node => withMargin(node, platformMargin))
     return fitsOnNodes(demands, nodes, [resource])
   })
 }

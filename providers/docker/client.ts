@@ -145,6 +145,8 @@ export const mtuOption = 'com.docker.network.driver.mtu'
 export interface NetworkInfo {
   readonly name: string
   readonly subnets: readonly string[]
+  /** IPv4; only Docker reports it. */
+  readonly gateway?: string | undefined
   /** Set if Docker was configured with one. */
   readonly mtu?: string | undefined
   readonly lab?: string
@@ -167,7 +169,8 @@ export class DockerClient {
     this.#lab = lab
     this.tool = tool
     this.#signal = signal
-    this.#call = call
+    // Hosts must have the daemon's own architecture, which is the default: Kubernetes does not run under emulation.
+    this.#call = (tool, options) => call(tool, { ...options, env: { DOCKER_DEFAULT_PLATFORM: '' } })
     this.#fetchContainers = singleFlight(() => retryListing(() => this.#containers()))
   }
 
@@ -376,11 +379,14 @@ const networkSchema = z
         Name: z.string(),
         Labels: networkLabels,
         Options: networkLabels,
-        IPAM: z.object({ Config: z.array(z.object({ Subnet: z.string().optional() })).nullable() }),
+        IPAM: z.object({
+          Config: z.array(z.object({ Subnet: z.string().optional(), Gateway: z.string().optional() })).nullable(),
+        }),
       })
       .transform(({ Name, Labels, Options, IPAM }) => ({
         name: Name,
         given: Labels,
+        gateway: IPAM.Config?.find(({ Gateway }) => Gateway?.includes('.'))?.Gateway,
         mtu: Options?.[mtuOption],
         subnets: (IPAM.Config ?? []).map(({ Subnet }) => Subnet ?? ''),
       })),
@@ -393,11 +399,10 @@ const networkSchema = z
       .transform(({ name, labels: given, subnets }) => ({
         name,
         given,
-        mtu: undefined,
         subnets: (subnets ?? []).map(({ subnet }) => subnet),
       })),
   ])
-  .transform(({ name, given, mtu, subnets }): NetworkInfo => {
+  .transform(({ name, given, subnets, ...details }): NetworkInfo => {
     const { [labels.lab]: lab, [labels.owner]: owner } = given ?? {}
-    return { name, mtu, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
+    return { name, ...details, subnets: subnets.filter(Boolean), ...(lab ? { lab } : {}), ...(owner ? { owner } : {}) }
   })

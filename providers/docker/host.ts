@@ -2,6 +2,7 @@ import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
 import { waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { loopback } from '../../engine/play/ports.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -10,7 +11,7 @@ import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { assignAddresses, readRecord, writeRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import { type Container, type DockerClient, labelArguments, nameOf, ownerOf } from './client.ts'
-import { type ContainerAccess, nameOfNetwork } from './network.ts'
+import { type ContainerAccess, isGatewayOf, nameOfNetwork } from './network.ts'
 
 /** Default user of the hosts' image. */
 const loginUser = 'debian'
@@ -165,8 +166,9 @@ export function findHost(
   access: ContainerAccess | Error,
 ): Found {
   const owner = ownerOf(layout)
-  const address = readRecord(layout.network)?.addresses[host]
-  if (owner === undefined || address === undefined) return { is: 'absent' }
+  const network = readRecord(layout.network)
+  const address = network?.addresses[host]
+  if (owner === undefined || network === undefined || address === undefined) return { is: 'absent' }
   if (list instanceof Error) return { is: 'unknown', why: list.message }
   if (access instanceof Error) return { is: 'unknown', why: access.message }
   const container = list.find(one => one.host === host && one.owner === owner)
@@ -175,13 +177,14 @@ export function findHost(
   if (container.state !== 'running') return { is: 'stopped', address, why: `its container is ${container.state}` }
   const login = { user: loginUser, identityFiles: [layout.loginKey] }
   const hostLayout = layout.host(host)
-  if (access.by === 'address')
+  const port = container.ports.get(22)
+  // Up to 0.6.0, such containers got no ports.
+  if (access.by === 'address-or-port' && (port === undefined || isGatewayOf(network.subnet)))
     return { is: 'running', address, endpoint: labEndpoint(host, hostLayout, address, login) }
   if (access.by === 'jump')
     return { is: 'running', address, endpoint: labEndpoint(host, hostLayout, address, { ...login, jump: access.jump }) }
-  const port = container.ports.get(22)
   if (port === undefined) return { is: 'unknown', why: 'its SSH port is not published on the Docker host' }
-  const endpoint = { ...labEndpoint(host, hostLayout, access.address, login), port }
+  const endpoint = { ...labEndpoint(host, hostLayout, access.by === 'port' ? access.address : loopback, login), port }
   return { is: 'running', address, endpoint, published: container.ports }
 }
 
@@ -208,9 +211,9 @@ async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
   const addresses = assignAddresses(record.subnet, [{ name: host }], record.addresses)
   writeRecord(layout.network, { ...record, addresses })
   const access = await spec.access()
-  const bind = access.by === 'port' ? access.bind : '127.0.0.1'
+  const bind = access.by === 'port' ? access.bind : loopback
   const published = [
-    ...(access.by === 'port' ? [22, ...spec.ports].map(port => `${bind}::${port}`) : []),
+    ...(access.by === 'jump' ? [] : [22, ...spec.ports].map(port => `${bind}::${port}`)),
     ...spec.publish.map(ports => `${bind}:${ports}`),
   ]
   const labelOptions = labelArguments(lab, layout, host)
@@ -219,6 +222,8 @@ async function create(spec: HostSpec, layout: LabLayout): Promise<void> {
     ...['create', '--name', name, '--hostname', host, ...labelOptions],
     // With a terminal, `docker logs` shows how systemd boots.
     ...['--privileged', '--cgroupns', 'private', '--tty'],
+    // For a daemon that shuts down, which would kill the host after 10 s.
+    ...['--stop-timeout', String(shutdownSeconds)],
     ...['--network', nameOfNetwork(lab), '--ip', addresses[host] ?? ''],
     ...['--volume', `${name}:/var`, '--volume', '/lib/modules:/lib/modules:ro'],
     ...(memory ? ['--memory', memory, '--memory-swap', memory] : []),

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import type { DockerClient } from './client.ts'
@@ -16,6 +17,11 @@ export function hostImage(): string {
   const hash = createHash('sha256')
   for (const name of readdirSync(folder).sort()) hash.update(`${name}\0`).update(readFileSync(join(folder, name)))
   return `${repository}:${hash.digest('hex').slice(0, 12)}`
+}
+
+function noneWithoutDocker(error: unknown): readonly string[] {
+  if (error instanceof AndamioError && error.failure.code === 'tool-missing') return []
+  throw error
 }
 
 type ImageState = { readonly image: string }
@@ -33,7 +39,9 @@ export function dockerImage(
     kind: 'docker-image',
     id: image,
     probe: onOperator(async () =>
-      !(await isNeeded()) || (await client.images(image)).length > 0 ? present({ image }) : absent,
+      !(await isNeeded()) || (await client.images(image).catch(noneWithoutDocker)).length > 0
+        ? present({ image })
+        : absent,
     ),
     diff: current =>
       current.is === 'present' ? [] : [{ attribute: 'image', before: null, after: custom ? 'pulled' : 'built' }],
@@ -56,7 +64,7 @@ export function noDockerImage(client: DockerClient, lab: string): Resource<reado
     kind: 'docker-image',
     id: repository,
     probe: onOperator(async () => {
-      const images = await listUnused()
+      const images = await listUnused().catch(noneWithoutDocker)
       return images.length > 0 ? present(images) : absent
     }),
     diff: current =>

@@ -1,5 +1,5 @@
-import { isIPv4 } from 'node:net'
-import { networkInterfaces, userInfo } from 'node:os'
+import { createServer, isIPv4 } from 'node:net'
+import { networkInterfaces, release, userInfo } from 'node:os'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { SshConfig } from '../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
@@ -8,6 +8,7 @@ import { loopback } from '../../engine/play/ports.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import {
+  addressIn,
   diffSubnet,
   findSubnetConflict,
   freeSubnet,
@@ -17,12 +18,12 @@ import {
   subnetsOfOtherLabs,
   writeRecord,
 } from '../../engine/state/subnet.ts'
-import { type DockerClient, labelArguments, mtuOption, ownerOf } from './client.ts'
+import { type DockerClient, type Engine, labelArguments, mtuOption, ownerOf } from './client.ts'
 
 /** How this machine reaches the containers. */
 export type ContainerAccess =
-  /** At their own addresses. */
-  | { readonly by: 'address' }
+  /** At their own addresses if this machine is their gateway, and otherwise at ports that are published on loopback. */
+  | { readonly by: 'address-or-port' }
   /**
    * At published ports. They listen on `bind`, and this machine connects to `address`. `operator` is this machine's own
    * IP address, if it is in the same subnet.
@@ -32,8 +33,8 @@ export type ContainerAccess =
   | { readonly by: 'jump'; readonly jump: readonly SshEndpoint[] }
 
 /**
- * Decides from `DOCKER_HOST` or the Docker context. Container addresses are reachable on native Linux, but not on
- * macOS, Windows or with Docker Desktop, which run containers in a VM.
+ * Decides from `DOCKER_HOST` or the Docker context. On Linux, a local socket may lead to this machine or to a VM, so the
+ * choice is left until the containers run.
  */
 export async function chooseAccess(
   client: DockerClient,
@@ -54,9 +55,25 @@ export async function chooseAccess(
     const own = listInterfaces().find(({ cidr }) => isIPv4(address) && overlaps(cidr, address))
     return { by: 'port', address, bind: '0.0.0.0', ...(own ? { operator: own.address } : {}) }
   }
-  const inVm = platform !== 'linux' || (await client.engine()).system === 'Docker Desktop'
-  return inVm ? { by: 'port', address: loopback, bind: loopback } : { by: 'address' }
+  return platform === 'linux' ? { by: 'address-or-port' } : { by: 'port', address: loopback, bind: loopback }
 }
+
+/** Whether the bridge of this subnet is on this machine. A bridge is listed only while one of its containers runs. */
+export const isGatewayOf = (subnet: string): boolean =>
+  listInterfaces().some(({ address }) => address === addressIn(subnet, 1))
+
+/** Predicts `isGatewayOf` before a container runs. All of WSL shares one kernel, so it also tries Docker's own bridge. */
+export async function isDaemonHere(client: DockerClient, { kernel }: Engine): Promise<boolean> {
+  if (kernel !== release()) return false
+  const gateway = (await client.networks()).find(({ name }) => name === 'bridge')?.gateway
+  return gateway === undefined || canListenOn(gateway)
+}
+
+const canListenOn = (address: string): Promise<boolean> =>
+  new Promise(resolve => {
+    const server = createServer().on('error', () => resolve(false))
+    server.listen(0, address, () => server.close(() => resolve(true)))
+  })
 
 export const nameOfNetwork = (lab: string): string => `andamio-${lab}`
 

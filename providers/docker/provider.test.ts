@@ -4,12 +4,16 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { listen } from '../../engine/connection/testing/http.ts'
 import { labLayout } from '../../engine/state/layout.ts'
+import { writeRecord } from '../../engine/state/subnet.ts'
+import { writeProgram } from '../../engine/testing/files.ts'
+import { needs } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import type { CallTool } from '../shared/call-tool.ts'
 import { createTestContext } from '../testing/context.ts'
 import { convergePlan } from '../testing/converge-plan.ts'
 import { DockerClient, docker, podman } from './client.ts'
 import recorded from './fixtures/recorded.json' with { type: 'json' }
+import virtualMachines from './fixtures/virtual-machines.json' with { type: 'json' }
 import { hostImage } from './image.ts'
 import { chooseAccess } from './network.ts'
 import { type DockerOptions, dockerProvider } from './provider.ts'
@@ -182,7 +186,7 @@ it('does not call docker before anything was created', async () => {
 })
 
 it.each([
-  ['unix:///var/run/docker.sock', 'linux', { by: 'address' }],
+  ['unix:///var/run/docker.sock', 'linux', { by: 'address-or-port' }],
   ['unix:///Users/me/.docker/run/docker.sock', 'darwin', { by: 'port', address: '127.0.0.1', bind: '127.0.0.1' }],
   ['npipe:////./pipe/docker_engine', 'win32', { by: 'port', address: '127.0.0.1', bind: '127.0.0.1' }],
   ['tcp://192.0.2.7:2375', 'linux', { by: 'port', address: '192.0.2.7', bind: '0.0.0.0' }],
@@ -190,6 +194,47 @@ it.each([
 ])('reaches containers at %s from %s', async (place, platform, way) => {
   standIn.place = place
   expect(await chooseAccess(client(), platform)).toMatchObject(way)
+})
+
+describe.runIf(needs('linux'))('behind a Unix socket', () => {
+  const find = async () => (await (await provider()).find()).get('cp')
+  beforeEach(() => {
+    standIn.place = 'unix:///var/run/docker.sock'
+  })
+
+  it.each(
+    virtualMachines.engines,
+  )('containers in $OperatingSystem are reached by ports, and get no mirror', async info => {
+    standIn.info = { ...recorded.info, ...info }
+    await convergePlan((await provider()).create())
+    expect(await find()).toMatchObject({ endpoint: { address: '127.0.0.1', port: standIn.sshPort } })
+    expect(standIn.containers.get('andamio-test-cp')?.args).toContain('127.0.0.1::22')
+    const context = createTestContext('docker', { cp: size }, {}, state)
+    const mirrored = await dockerProvider({ ...context, lab: { ...context.lab, source: 'mirror' } }, {}, client())
+    expect(await mirrored.findBlockers?.()).toMatchObject([{ code: 'mirror-not-reached' }])
+  })
+
+  it('containers whose gateway is this machine are reached at their addresses', async () => {
+    await convergePlan((await provider()).create())
+    writeRecord(labLayout(state).network, { subnet: '127.0.0.0/24', addresses: { cp: '127.0.0.10' } })
+    expect(await find()).toMatchObject({ endpoint: { address: '127.0.0.10', port: 22 } })
+  })
+
+  it('a container without ports stays, with advice if its network is elsewhere', async () => {
+    await convergePlan((await provider()).create())
+    Object.assign(standIn.containers.get('andamio-test-cp') ?? {}, { args: [] })
+    const lab = await provider()
+    expect((await lab.find()).get('cp')).toMatchObject({ endpoint: { port: 22 } })
+    expect(await convergePlan(lab.create())).toEqual([])
+    expect(await lab.unappliedDifferences?.()).toEqual([expect.stringContaining('publish no SSH port')])
+  })
+})
+
+it("docker does not see the user's default platform", async () => {
+  writeProgram(state, 'docker', 'echo "[$DOCKER_DEFAULT_PLATFORM]"')
+  vi.stubEnv('PATH', state)
+  vi.stubEnv('DOCKER_DEFAULT_PLATFORM', 'linux/amd64')
+  expect(await new DockerClient('test').execute(['create'])).toBe('[]\n')
 })
 
 describe('refuses', () => {

@@ -23,7 +23,14 @@ import {
 import { DockerClient, docker, type Engine, nameOf, ownerFile, ownerOf, podman } from './client.ts'
 import { containerOf, dockerHost, findHost, noDockerHost, stoppedDockerHost } from './host.ts'
 import { dockerImage, hostImage, noDockerImage } from './image.ts'
-import { type ContainerAccess, chooseAccess, dockerNetwork, noDockerNetwork } from './network.ts'
+import {
+  type ContainerAccess,
+  chooseAccess,
+  dockerNetwork,
+  isDaemonHere,
+  isGatewayOf,
+  noDockerNetwork,
+} from './network.ts'
 import { findProxyVariables, proxyFiles } from './proxy.ts'
 
 /** What the roles of each group need of their hosts. */
@@ -100,7 +107,7 @@ export async function dockerProvider(
       const owner = ownerOf(layout)
       if (owner === undefined) return []
       const owned = (await client.containers()).filter(one => one.owner === owner)
-      return hosts.flatMap(({ name, memory, cpus }) => {
+      const limits = hosts.flatMap(({ name, memory, cpus }) => {
         const container = owned.find(({ host }) => host === name)
         const updateFlags = container && [
           ...(memory && container.memory !== sizeToBytes(memory) ? [`--memory ${memory} --memory-swap ${memory}`] : []),
@@ -111,6 +118,10 @@ export async function dockerProvider(
           `${name} keeps its limits. To change them: ${client.tool.name} update ${updateFlags.join(' ')} ${container.name}`,
         ]
       })
+      const subnet = readRecord(layout.network)?.subnet
+      const lacksPorts = owned.some(({ state, ports }) => state === 'running' && !ports.has(22))
+      const isCutOff = lacksPorts && resolvedAccess?.by === 'address-or-port' && subnet && !isGatewayOf(subnet)
+      return [...limits, ...(isCutOff ? [adviseOnMissingPorts(lab)] : [])]
     },
     async find(also = []): Promise<ReadonlyMap<string, Found>> {
       // If nothing was ever created, docker is not called.
@@ -133,7 +144,7 @@ export async function dockerProvider(
     operatorAddress() {
       if (resolvedAccess?.by === 'port') return resolvedAccess.operator
       // On native Linux, this machine is the gateway of the lab's network.
-      const subnet = resolvedAccess?.by === 'address' ? readRecord(layout.network)?.subnet : undefined
+      const subnet = resolvedAccess?.by === 'address-or-port' ? readRecord(layout.network)?.subnet : undefined
       return subnet && addressIn(subnet, 1)
     },
     create: () => ({
@@ -181,7 +192,11 @@ export async function dockerProvider(
   }
 }
 
-const defaultAccess: ContainerAccess = { by: 'address' }
+const defaultAccess: ContainerAccess = { by: 'address-or-port' }
+
+const adviseOnMissingPorts = (lab: LabHosts): string =>
+  'The containers publish no SSH port, and their network is not on this machine. If they were never reached, ' +
+  `create them again, which deletes their data: ${commandFor(lab, 'down')} && ${commandFor(lab, 'up')}`
 
 /** An image from an earlier release of the Dockerfile does not boot without this file. */
 async function resolverFile(client: DockerClient, image: string) {
@@ -235,7 +250,7 @@ async function findBlockers(
       ]
     const selected = hosts.filter(({ name }) => lab.selected.includes(name))
     const route = await access()
-    const isLocal = route.by === 'address'
+    const isLocal = route.by === 'address-or-port' && (await isDaemonHere(client, engine))
     if (lab.source === 'mirror' && !isLocal && !(route.by === 'port' && route.operator)) return [mirrorUnreachable(lab)]
     const cannotMount = owner === undefined && isLocal && selected.some(host => host.exports) && !hasModule('nfs')
     return [...findSizeBlockers(client, engine, lab, selected), ...(cannotMount ? [noNfsClient] : [])]

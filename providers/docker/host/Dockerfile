@@ -1,5 +1,5 @@
 # A host of a lab: Debian 12 with systemd, sshd and an NFS server for kernels without one. `up` builds it; by hand:
-#   docker build engine/provider/docker/host
+#   docker build providers/docker/host
 FROM debian:12
 
 RUN apt-get update \
@@ -30,7 +30,11 @@ COPY sshd.conf /etc/ssh/sshd_config.d/10-lab.conf
 COPY journald.conf /etc/systemd/journald.conf.d/10-lab.conf
 COPY nfs.conf /etc/nfs.conf.d/10-lab.conf
 COPY nfs-generator /etc/systemd/system-generators/
-COPY init ganesha-config.py /usr/lib/lab-host/
+COPY init ganesha-config.py reserve-memory /usr/lib/lab-host/
+COPY kubelet.conf /usr/lib/systemd/system/kubelet.service.d/20-lab.conf
+COPY pods.conf /usr/lib/systemd/system/cri-containerd-.scope.d/10-lab.conf
+COPY nfs-clients.service /usr/lib/systemd/system/
+RUN systemctl enable nfs-clients.service
 
 # systemd tells programs by this that they run in a container.
 ENV container=docker
