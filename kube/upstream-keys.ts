@@ -1,5 +1,5 @@
 // Reads the signing keys of upstream, and finds the renewed copy of an expired one.
-import { httpGet } from '../engine/connection/http-get.ts'
+import { type HttpOptions, httpGet } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { checkedKey } from '../engine/resources/apt-repository.ts'
 import { dearmour, header, lastExpiry } from '../engine/resources/openpgp.ts'
@@ -7,6 +7,8 @@ import { dearmour, header, lastExpiry } from '../engine/resources/openpgp.ts'
 export class KeyUnreadable extends Error {
   readonly url: string
   readonly next: string
+  /** Nothing is known about the key, because its server did not answer. */
+  readonly isUnreachable: boolean
 
   /** `context` precedes the cause. */
   constructor(url: string, error: unknown, context = '') {
@@ -14,12 +16,18 @@ export class KeyUnreadable extends Error {
     super(context + cause)
     this.url = url
     this.next = next
+    this.isUnreachable = context === '' && !(error instanceof KeyNotFound || error instanceof NotAKey)
   }
 }
 
 /** Returns the key, or its renewed copy if it has expired and one is published. Throws `KeyUnreadable`. */
-export async function readKey(url: string, fingerprint: string, signal: AbortSignal): Promise<string> {
-  const key = await download(url, signal).catch(error => {
+export async function readKey(
+  url: string,
+  fingerprint: string,
+  signal: AbortSignal,
+  options?: HttpOptions,
+): Promise<string> {
+  const key = await download(url, signal, options).catch(error => {
     throw new KeyUnreadable(url, error)
   })
   return expiresWithin(key, 0) ? findRenewedKey(key, url, fingerprint, signal) : key
@@ -28,12 +36,14 @@ export async function readKey(url: string, fingerprint: string, signal: AbortSig
 /** pkgs.k8s.io answers 403 for a folder that does not exist. */
 class KeyNotFound extends Error {}
 
-async function download(url: string, signal: AbortSignal): Promise<string> {
-  const { ok, status, body } = await httpGet(url, signal)
+class NotAKey extends Error {}
+
+async function download(url: string, signal: AbortSignal, options?: HttpOptions): Promise<string> {
+  const { ok, status, body } = await httpGet(url, signal, options)
   if (!ok) throw new (status === 403 || status === 404 ? KeyNotFound : Error)(`it answered ${status}`)
   const text = body.toString()
   if (/^\s*</.test(text)) throw new Error('the response is a web page, perhaps the login page of this network')
-  if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new Error('the answer is not an OpenPGP key')
+  if (!text.includes('BEGIN PGP PUBLIC KEY BLOCK')) throw new NotAKey('the answer is not an OpenPGP key')
   return text
 }
 

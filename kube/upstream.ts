@@ -1,12 +1,13 @@
+import type { HttpOptions } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { defineFact } from '../engine/play/fact.ts'
-import type { Json } from '../engine/report/events.ts'
+import type { Failure, Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import type { Answer } from '../engine/resource/resource.ts'
 import { fetchPackages, newestPatch, type OfferedPackage, type PackageQuery, upstreamVersion } from './package-lists.ts'
 import type { AptOrigin, PackageVersions, Source } from './source.ts'
-import { type KeyUnreadable, readKey } from './upstream-keys.ts'
+import { expiresWithin, type KeyUnreadable, matchesFingerprint, readKey } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
 /** An apt repository whose signing key has not been downloaded yet. */
@@ -66,26 +67,39 @@ export interface UpstreamAlternatives {
   readonly mirror: boolean
 }
 
+/** Some key is unknown because its server did not answer, and no key is known to be wrong. */
+export class UpstreamUnreachable extends AndamioError {}
+
 /** Upstream as a lab's source, with the keys that it offers today. */
 export async function upstreamSource(
   signal: AbortSignal,
   origins: Origins,
   alternatives: UpstreamAlternatives,
+  options?: HttpOptions,
 ): Promise<Source> {
-  const [kubernetes, docker] = await Promise.allSettled(vendors.map(name => withKey(origins[name], signal)))
+  const [kubernetes, docker] = await Promise.allSettled(vendors.map(name => withKey(origins[name], signal, options)))
   if (kubernetes?.status === 'fulfilled' && docker?.status === 'fulfilled')
     return { kubernetes: kubernetes.value, docker: docker.value, mirrors: {} }
   const failed = vendors.flatMap((name, i) => {
     const result = [kubernetes, docker][i]
     return result?.status === 'rejected' ? [{ name, url: origins[name].url, error: result.reason }] : []
   })
-  throw unreadableKeysError(failed, alternatives)
+  const failure = describeUnreadableKeys(failed, alternatives)
+  const read = [kubernetes, docker].flatMap(result => (result?.status === 'fulfilled' ? result.value : []))
+  const isOnlyUnreachable =
+    failed.every(({ error }) => error.isUnreachable) &&
+    read.every(({ key, fingerprint }) => matchesFingerprint(key, fingerprint) && !expiresWithin(key, 0))
+  throw isOnlyUnreachable ? new UpstreamUnreachable(failure) : new AndamioError(failure)
 }
 
-const withKey = async ({ url, keyUrl, fingerprint }: KeyedOrigin, signal: AbortSignal): Promise<AptOrigin> => ({
+const withKey = async (
+  { url, keyUrl, fingerprint }: KeyedOrigin,
+  signal: AbortSignal,
+  options?: HttpOptions,
+): Promise<AptOrigin> => ({
   url,
   fingerprint,
-  key: await readKey(keyUrl, fingerprint, signal),
+  key: await readKey(keyUrl, fingerprint, signal, options),
 })
 
 interface KeyFailure {
@@ -95,18 +109,18 @@ interface KeyFailure {
 }
 
 /** One error for all keys that could not be read, because they usually have the same cause. */
-function unreadableKeysError(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): AndamioError {
+function describeUnreadableKeys(failed: readonly KeyFailure[], { mirror }: UpstreamAlternatives): Failure {
   const exampleVars = failed.map(({ name }) => `${name}Url: ..., ${name}KeyUrl: ...`).join(', ')
   const advice = [...new Set(failed.map(({ error }) => error.next))].join(' ')
-  return new AndamioError({
+  return {
     code: 'upstream-key-unreadable',
     message: `The ${failed.length > 1 ? 'keys' : 'key'} of ${failed.map(({ url }) => url).join(' and ')} cannot be read.`,
     place: failed.map(({ error }) => error.url).join('\n'),
     cause: [...new Set(failed.map(({ error }) => error.message))].join('; '),
     next: mirror
-      ? `${advice} Or use an inventory with \`source: mirror\`, which needs no internet.`
+      ? `${advice} Or use an inventory with \`source: mirror\`, which needs no internet once the mirror is built or imported.`
       : `${advice} If only a copy of the repository is reachable, set its URLs: vars: { upstream: { ${exampleVars} } } (docs/reference/inventory.md).`,
-  })
+  }
 }
 
 /** An architecture and OS release. Repositories have separate packages for each platform. */

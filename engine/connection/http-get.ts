@@ -28,6 +28,8 @@ export interface HttpOptions {
   readonly ca?: string | undefined
   /** Ignores the proxy variables. */
   readonly direct?: boolean
+  /** For a caller that can do without the answer: a machine without a network gets only one retry. */
+  readonly isOptional?: boolean | undefined
 }
 
 export interface HttpResponse {
@@ -71,14 +73,19 @@ async function request<T>(url: string, signal: AbortSignal, options: HttpOptions
       stop()
     }
   }
-  const shouldRetry = ({ error }: { error: Error }) =>
-    isTransient(error) && performance.now() < deadline && !signal.aborted
+  const shouldRetry = ({ error, attemptNumber }: { error: Error; attemptNumber: number }) =>
+    isTransient(error) &&
+    !(options.isOptional && isOffline(error) && attemptNumber > 1) &&
+    performance.now() < deadline &&
+    !signal.aborted
   return pRetry(attempt, { retries, minTimeout: 200, signal, shouldRetry })
 }
 
 class TransientError extends Error {}
 
 const isRetryableStatus = (status = 0): boolean => status === 408 || status >= 500
+
+const isOffline = ({ code }: NodeJS.ErrnoException): boolean => code === 'EAI_AGAIN' || code === 'ENETUNREACH'
 
 /** Certificate, unknown-host and authentication errors are permanent, so they are not retried. */
 const isTransient = (error: unknown): boolean =>

@@ -27,7 +27,12 @@ export function confirmName(consequence: string): Step {
 export async function hasLabToRemove(run: Run): Promise<boolean> {
   if (run.provider.hostsStay) throw hostsStay(run.provider.name)
   if (hasHosts(run) || (await listStateFiles(run)).length > 0) return true
-  run.emit({ type: 'notice', level: 'info', text: `There is no lab ${run.lab.name} on this machine.` })
+  run.emit({
+    type: 'notice',
+    level: 'info',
+    text: `There is no lab ${run.lab.name} on this machine.`,
+    data: { noLab: true },
+  })
   return false
 }
 

@@ -23,11 +23,10 @@ export function hosts(): Step {
     async perform(run: Run): Promise<void> {
       run.earlyExitReminders.push(() => run.provider.billableLeftovers?.())
       if (!run.options.check) await run.provider.preflight()
-      for (const failure of (await run.provider.findBlockers?.()) ?? []) {
-        if (!run.options.check) throw new AndamioError(failure)
-        // The plan is valid even if this machine cannot apply it, so only warn.
-        run.remind(describeBlocker(failure))
-      }
+      const blockers = (await run.provider.findBlockers?.()) ?? []
+      if (blockers[0] && !run.options.check) throw new AndamioError(blockers[0])
+      // The plan is valid even if this machine cannot apply it, so only warn. A real run meets these before any other.
+      run.reminders.unshift(...blockers.map(describeBlocker))
       for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
       const hostPlans = filterPlans(hosts, host => run.takesPart(host))
@@ -204,9 +203,15 @@ export async function removeRetired(run: Run, title: string): Promise<void> {
   await runProviderPlay(run, title, [...retired], () => removePerHost(run, title, hostPlans, last))
 }
 
+const blockerPrefix = 'Without --check the run would fail immediately.'
+
+/** Each reminder once, and at the very end those that `describeBlocker` made. */
+export const orderReminders = (reminders: readonly string[]): readonly string[] =>
+  [...new Set(reminders)].sort((a, b) => Number(a.startsWith(blockerPrefix)) - Number(b.startsWith(blockerPrefix)))
+
 /** The warning in check mode for a failure that would stop the real run at its start. */
 export const describeBlocker = ({ message, cause, next }: Failure): string =>
-  `Without --check the run would fail immediately. ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
+  `${blockerPrefix} ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
   `${next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`}`
 
 type HostPlans = ProviderPlan['hosts']

@@ -8,7 +8,7 @@ import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
-import { sharedTarget } from './hosts.ts'
+import { orderReminders, sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { describeHolder, findLockHolder, type Holder, type LabLock, lockLab, throwIfLocked } from './lab-lock.ts'
 import { Run } from './run.ts'
@@ -194,6 +194,7 @@ class Execution {
     const { steps, tells, build } = this.#playbook
     run.playbook = this.#playbook
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
+    const accessError = run.options.check && build ? await run.provider.assumeNewIfInaccessible?.() : undefined
     // A playbook that reports findings lists a name conflict as a finding instead.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
     await run.find()
@@ -204,6 +205,7 @@ class Execution {
       if (this.isInterrupted) throw new RunStopped(exitCode.interrupted)
       await step.perform(run)
     }
+    if (accessError) throw accessError
     const exit = this.isInterrupted ? exitCode.interrupted : exitCodeOf(run, this.#playbook)
     if (!this.#locks || exit !== exitCode.done) return exit
     located.succeeded?.()
@@ -287,7 +289,7 @@ class Execution {
     const expiry = run.provider.expiryWarning?.()
     const hasEndedEarly = !run.options.check && exit !== exitCode.done
     const reminders = [
-      ...[...run.reminders, ...(expiry ? [expiry] : [])].map(text => ({ text })),
+      ...orderReminders([...run.reminders, ...(expiry ? [expiry] : [])]).map(text => ({ text })),
       ...(hasEndedEarly ? run.earlyExitReminders.flatMap(describe => describe() ?? []) : []),
     ]
     for (const reminder of reminders) this.#emit({ type: 'notice', level: 'warning', ...reminder, closing: true })

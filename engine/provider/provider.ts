@@ -60,6 +60,11 @@ export interface Provider {
    * ends with the first. Throws if the inventory itself is invalid. Reads only.
    */
   findBlockers?(): Promise<readonly Failure[]>
+  /**
+   * For `--check`. If the account cannot be read and this machine knows no such lab, the provider answers from now on as
+   * for a new lab. Returns the error with which the run ends after its plan.
+   */
+  assumeNewIfInaccessible?(): Promise<Error | undefined>
   /** The one-time setup that this machine still needs, if any; `findBlockers` reports it too. Reads only. */
   findSetup?(): Promise<Setup | undefined>
   /**

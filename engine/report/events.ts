@@ -136,6 +136,8 @@ export type ResourceEnd = Stamped<
     within?: string
     /** Why the outcome is `unknown`, e.g. `until cp exists`. */
     why?: string
+    /** With `unknown`, on a host that does not exist yet: the attributes that the resource is to have. */
+    desired?: readonly Change[]
     failure?: Failure
     /** Its failure within an `attempt`; the outcome is `ok`. */
     ignored?: Failure

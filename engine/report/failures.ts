@@ -1,6 +1,7 @@
 import { exitCode } from '../errors.ts'
-import type { Event, Failure, Reporter } from './events.ts'
+import type { CheckEnd, Event, Failure, Reporter } from './events.ts'
 import { styleOf } from './layout.ts'
+import { labelLab } from './lines.ts'
 import { failureBlock } from './run-summary.ts'
 import { counted, duration, printable, sanitize, wrap } from './text.ts'
 
@@ -77,9 +78,10 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
   const style = styleOf(stream, Boolean(stream.isTTY))
   let [passed, failed] = [0, 0]
   const print = (line: string): void => void stream.write(`${line}\n`)
-  const printWrapped = (label: string, text: string): void => {
+  const printWrapped = (label: string, text: string, paint: (label: string) => string = String): void => {
     const width = Math.max(40, Math.min(stream.columns || 120, 120) - 11)
-    for (const [i, line] of wrap(text, width).entries()) print(`  ${(i === 0 ? label : '').padEnd(8)} ${line}`)
+    for (const [i, line] of wrap(text, width).entries())
+      print(`  ${i === 0 ? paint(label.padEnd(8)) : ' '.repeat(8)} ${line}`)
   }
   const printProblem = (title: string, observed: string, next: string | undefined): void => {
     failed += 1
@@ -87,17 +89,24 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
     printWrapped('', observed)
     if (next !== undefined) printWrapped('fix', next)
   }
+  /** A check's title says what should be true, so it cannot head a failure. */
+  const printFailedCheck = ({ title, saw, next }: CheckEnd): void => {
+    failed += 1
+    printWrapped('stops up', saw, style.bad)
+    printWrapped('in check', title)
+    if (next !== undefined) printWrapped('fix', next)
+  }
   const printFailure = (place: string, { message, cause, next }: Failure): void =>
     printProblem(place, cause === undefined ? message : `${message.replace(/\.$/, '')}: ${cause}`, next)
   return {
     on(raw: Event): void {
       const event = sanitize(raw)
-      if (event.type === 'run.start') print(`${event.playbook}  lab ${event.lab} - ${event.inventory}`)
+      if (event.type === 'run.start') print(`${event.playbook}  ${labelLab(event.lab)} - ${event.inventory}`)
       if (event.type === 'notice' && (event.data?.heldBy || event.data?.notAsked)) print(event.text)
       if (event.type === 'notice' && event.data?.check) printWrapped('warning', event.text)
       if (event.type === 'host.unreachable') printFailure(event.host, event.failure)
       if (event.type === 'resource.end' && event.failure) printFailure(event.host, event.failure)
-      if (event.type === 'check.end' && !event.passed) printProblem(event.title, event.saw, event.next)
+      if (event.type === 'check.end' && !event.passed) printFailedCheck(event)
       if (event.type === 'check.end' && event.passed) {
         passed += 1
         print(`  ${style.good('ok'.padEnd(8))} ${event.title}: ${event.saw}`)

@@ -86,6 +86,7 @@ function resourceLine(event: ResourceEnd, style: Style): HostLine {
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
     event.why ? oneLine(event.why) : '',
+    ...describeDesired(event, style),
     ...describeChanges(
       changes.filter(({ deletes }) => !deletes),
       outcome,
@@ -95,6 +96,10 @@ function resourceLine(event: ResourceEnd, style: Style): HostLine {
   ]
   return buildLine({ details, changes, id, seconds: event.seconds, output })
 }
+
+/** `wanted: mode 0644`, `owner root:root`. */
+const describeDesired = ({ desired = [], outcome }: ResourceEnd, { arrow }: Style): readonly string[] =>
+  describeChanges(desired, outcome, arrow).map((text, index) => text.replace(/^\+?/, index === 0 ? 'wanted: ' : ''))
 
 /** `4.1 s`, `4.1 s to 22 s`: the range of durations in a group. Empty below a second. */
 export function formatTimes(group: readonly HostLine[]): string {

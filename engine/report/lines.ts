@@ -55,7 +55,7 @@ export class LineFormatter {
     this.#hosts = hosts
     this.#isNumbered = plays.length > 1
     this.#widenLabels(hosts)
-    const parts = [`lab ${lab}`, inventory, counted(hosts.length, 'host')]
+    const parts = [labelLab(lab), inventory, counted(hosts.length, 'host')]
     if (check) parts.push('check only: nothing is changed')
     const [first = '', ...rest] = wrapParts(parts, columns() - playbook.length - 2, style)
     const indent = ' '.repeat(playbook.length + 2)
@@ -205,6 +205,9 @@ export class LineFormatter {
     return this.#hosts.indexOf(host)
   }
 }
+
+/** The default lab is named `lab`, which would look like a doubled word. */
+export const labelLab = (name: string): string => (name === 'lab' ? 'lab "lab"' : `lab ${name}`)
 
 const labelOf = (group: readonly HostLine[]): string => formatNameRanges(group.map(({ host }) => host))
 

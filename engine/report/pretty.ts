@@ -23,6 +23,12 @@ export interface PrettyOptions {
 const HEARTBEAT_MS = 30_000
 const TICK_MS = 1000
 
+const isNoteworthy = (event: Event): boolean =>
+  event.type === 'wait' ||
+  event.type === 'notice' ||
+  (event.type === 'resource.end' && event.outcome !== 'ok') ||
+  (event.type === 'run.end' && event.exit !== 0)
+
 /** Reports a run for people: brief while it succeeds, complete about failures. */
 export function prettyReporter(options: PrettyOptions): Reporter {
   const { stream, tty, verbose, diff } = options
@@ -40,7 +46,11 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   const terminal = tty ? createTerminal(stream, live) : undefined
   let lastLine = Date.now()
 
+  /** A run without a lab only looks for leftovers. Its lines are held back, and dropped unless it finds something. */
+  let heldBack: string[] | undefined
+
   const print = (texts: readonly string[]) => {
+    if (heldBack) return void heldBack.push(...texts)
     if (terminal) terminal.print(texts)
     else if (texts.length > 0) stream.write(`${texts.join('\n')}\n`)
     if (texts.length > 0) lastLine = Date.now()
@@ -74,7 +84,13 @@ export function prettyReporter(options: PrettyOptions): Reporter {
         clearInterval(clock)
         terminal?.finish()
       }
+      if (heldBack && isNoteworthy(event)) {
+        const lines = heldBack
+        heldBack = undefined
+        print(lines)
+      }
       print(scheduler.linesFor(event))
+      if (event.type === 'notice' && event.data?.noLab && !verbose) heldBack = []
       tally.on(event)
       timeline?.on(event)
       if (event.type !== 'run.end') return

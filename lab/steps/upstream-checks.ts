@@ -69,10 +69,9 @@ export async function listUpstreamChecks(
   const origins = originsFrom(lab.vars.upstream)
   const creates = (group: string): boolean => run.hostsIn(group).some(host => run.found.get(host)?.is === 'absent')
   const createsNode = creates('cluster') && run.options.onlyRoles === undefined
-  const isNew = !hasHosts(run) && !run.isPartial
   // A lab with its own copies of both repositories counts as air-gapped, so public servers are not checked.
   const isAirGapped = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
-  const architecture = platformOf(view).split('/')[1] ?? 'amd64'
+  const architecture = plannedArchitecture(run)
   const arch = architecture === 'arm64' ? 'aarch64' : 'x86_64'
   const nodes = lab.hosts.filter(({ groups }) => groups.includes('cluster'))
   const platforms = nodes.flatMap(host => plannedOs(lab, host) ?? []).map(os => ({ os, arch }))
@@ -100,18 +99,27 @@ export async function listUpstreamChecks(
     ...pulled.map(([name, isCertain]) => ({
       id: `upstream-image-${name}`,
       title: name,
-      isNeeded: isNew && isCertain,
+      isNeeded: isNewLab(run) && isCertain,
       look: () => checkImage(name, architecture, registries[registryOf(name)] ?? {}, startTimeout()),
     })),
-    {
-      id: 'upstream-builds',
-      title: `Builds for ${architecture}`,
-      isNeeded: isNew,
-      look: () => checkBuilds(run, architecture),
-    },
+    buildCheck(run),
     ...(hasBox ? [boxCheck(lab, creates('all'), startTimeout())] : []),
   ]
 }
+
+/** The only check that needs no network. */
+export function buildCheck(run: Run): UpstreamCheck {
+  const architecture = plannedArchitecture(run)
+  return {
+    id: 'upstream-builds',
+    title: `Builds for ${architecture}`,
+    isNeeded: isNewLab(run),
+    look: () => checkBuilds(run, architecture),
+  }
+}
+
+const isNewLab = (run: Run): boolean => !hasHosts(run) && !run.isPartial
+const plannedArchitecture = (run: Run): string => platformOf(run.view(sharedTarget)).split('/')[1] ?? 'amd64'
 
 const boxCheck = (lab: LabHosts, isNeeded: boolean, signal: AbortSignal): UpstreamCheck => ({
   id: 'upstream-box',

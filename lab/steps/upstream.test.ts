@@ -6,6 +6,7 @@ import { beforeAll, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
 import { proxyPassword, proxyVariables, serve, startProxy, useProxy } from '../../engine/connection/testing/http.ts'
 import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
+import type { Step } from '../../engine/play/step.ts'
 import { strictProvider } from '../../engine/play/testing/lab.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
@@ -18,6 +19,7 @@ import { images, imagesOf } from '../../kube/versions.ts'
 import { openApi } from '../../providers/ec2/api.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { runInProcess } from '../testing/in-process.ts'
+import { supply } from './supply.ts'
 import { needUpstream } from './upstream.ts'
 import { checkImage, checkKey } from './upstream-checks.ts'
 
@@ -103,11 +105,12 @@ interface Trial {
   readonly isBuilt?: boolean
   /** All steps of the playbook, not only the check. */
   readonly isWhole?: boolean
+  readonly steps?: readonly Step[]
 }
 
 async function run(
   command: string,
-  { faults = {}, vars, access, box = 'bookworm', env, isBuilt, isWhole }: Trial = {},
+  { faults = {}, vars, access, box = 'bookworm', env, isBuilt, isWhole, steps = [needUpstream()] }: Trial = {},
 ) {
   hostsAre = isBuilt ? 'stopped' : 'absent'
   const proxy = await startProxy(upstream(faults), pair)
@@ -142,7 +145,7 @@ async function run(
     playbook,
     [...args, '--json', '--inventory', join(home, 'lab.yaml')],
     { ...homes, ...proxyVariables(`http://ana:${proxyPassword}@${proxy.host}`), ...env },
-    isWhole ? undefined : () => [needUpstream()],
+    isWhole ? undefined : () => steps,
   )
   expect(stdout + stderr).not.toContain(proxyPassword)
   const events = eventsOf(stdout)
@@ -233,6 +236,15 @@ test.each<[string, string, Trial]>([
   const { failure, text } = await run('up', trial)
   expect(text).toContain(words)
   expect(failure?.code).toBe(code)
+})
+
+test.each<[string, number, () => Responses]>([
+  ['a key behind a login page', 0, () => ({ 'k8s.key': '<html>' })],
+  ['the same beside a wrong key', 70, () => ({ 'k8s.key': '<html>', 'docker.key': keys.expired })],
+  ['a key that its server does not have', 70, () => ({ 'k8s.key': 404 })],
+])('with %s, the first steps of a dry run exit %i', async (_, status, faults) => {
+  const { exit, text } = await run('up --check', { faults: faults(), steps: [needUpstream(), supply()] })
+  expect([exit, text]).toEqual([status, expect.stringContaining('The key of http://k8s.test cannot be read')])
 })
 
 test('a misspelled official image does not exist, and any other may be private', async () => {

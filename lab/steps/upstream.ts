@@ -10,11 +10,11 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Source } from '../../kube/source.ts'
-import { originsFrom, upstreamSource, vendors } from '../../kube/upstream.ts'
+import { originsFrom, UpstreamUnreachable, upstreamSource, vendors } from '../../kube/upstream.ts'
 import { readAccess } from '../../kube/upstream-access.ts'
 import { expiresWithin, renewalDays } from '../../kube/upstream-keys.ts'
 import { findPlatform } from '../inventory/platform.ts'
-import { listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
+import { buildCheck, listUpstreamChecks, type UpstreamCheck } from './upstream-checks.ts'
 
 /** Timeout for optional requests. Downloads of a new lab's signing keys use only the timeouts of `httpGet`. */
 const limitSeconds = 25
@@ -39,7 +39,13 @@ export function needUpstream(): Step {
       await warnOfUnsharedProxy(run)
       const results = await runChecks(run)
       for (const text of new Set(results.flatMap(({ warning }) => warning ?? [])))
-        run.emit({ type: 'notice', level: 'warning', text, data: { check: 'upstream' } })
+        run.emit({
+          type: 'notice',
+          level: 'warning',
+          text,
+          data: { check: 'upstream' },
+          ...(isDryRun(run) && { closing: true }),
+        })
       if (traits?.checksAll) return reportChecks(run, results)
       const failure = combine(results.flatMap(({ failures = [] }) => failures))
       if (failure && !check) throw new AndamioError(failure)
@@ -73,9 +79,24 @@ export function readUpstream(run: Run, signal: AbortSignal = run.signal): Promis
   const canBuildMirror = process.platform === 'linux' && process.arch === 'x64'
   // Hosts of other providers do not reach a mirror on this machine.
   const mirror = canBuildMirror && ['local', 'docker'].includes(run.lab.provider)
-  const source = sources.get(run) ?? upstreamSource(signal, originsFrom(run.lab.vars.upstream), { mirror })
+  const source =
+    sources.get(run) ??
+    upstreamSource(signal, originsFrom(run.lab.vars.upstream), { mirror }, { isOptional: isDryRun(run) })
   sources.set(run, source)
   return source
+}
+
+/** Other runs that only read, such as `drift`, would take an unknown key for a difference. */
+const isDryRun = ({ options }: Run): boolean => options.check && options.traits?.buildsLab === true
+
+/** Whether this is a dry run that cannot reach upstream. It goes on with unknown keys, and says so at its end. */
+export async function isOfflineDryRun(run: Run): Promise<boolean> {
+  if (!isDryRun(run)) return false
+  const result: unknown = await readUpstream(run).catch(error => error)
+  run.signal.throwIfAborted()
+  if (!(result instanceof UpstreamUnreachable)) return false
+  run.remind(describeBlocker(result.failure))
+  return true
 }
 
 /** Returns the nodes' signing keys, or upstream's if one is about to expire. A failed download only warns. */
@@ -97,7 +118,9 @@ async function runChecks(run: Run): Promise<readonly Result[]> {
   run.reach().waiting(sharedTarget, "upstream's keys, packages and images", 3 * limitSeconds)
   const keys = readUpstream(run)
   keys.catch(() => undefined) // the checks report it
-  const checks = await listUpstreamChecks(run, keys, () => withTimeout(run.signal, limitSeconds * 1000))
+  const checks = (await isOfflineDryRun(run))
+    ? [buildCheck(run)]
+    : await listUpstreamChecks(run, keys, () => withTimeout(run.signal, limitSeconds * 1000))
   const results = await Promise.all(checks.map(check => runCheck(run, check)))
   run.signal.throwIfAborted()
   return results

@@ -113,6 +113,8 @@ export class Account {
   readonly #launched = new Map<string, InstanceInfo>()
   readonly #options: AccountOptions
   #api: Ec2Api | undefined
+  /** For a plan without access to AWS: every listing is empty, and sends no request. */
+  isAssumedEmpty = false
 
   constructor(options: AccountOptions) {
     this.#options = options
@@ -137,6 +139,7 @@ export class Account {
       return pages.flatMap(({ SecurityGroups = [] }) => SecurityGroups.map(toSecurityGroupInfo))
     })
     this.keys = new CachedRead(async () => {
+      if (this.isAssumedEmpty) return []
       const { KeyPairs = [] } = await this.call('describeKeyPairs', api => api.describeKeyPairs(filters))
       return KeyPairs.map(toKeyPairSummary)
     })
@@ -191,6 +194,7 @@ export class Account {
     name: CallName,
     send: (api: Ec2Api, next: { readonly NextToken?: string }) => Promise<T>,
   ): Promise<readonly T[]> {
+    if (this.isAssumedEmpty) return []
     const pages: T[] = []
     let next: { readonly NextToken?: string } = {}
     for (;;) {

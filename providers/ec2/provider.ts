@@ -5,7 +5,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
-import type { Failure } from '../../engine/report/events.ts'
+import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
@@ -175,10 +175,26 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
       announced = true
       context.emit({ type: 'notice', level: 'info', text: `New hosts are made in ${await describeAccount(lab)}.` })
     },
+    async assumeNewIfInaccessible() {
+      if (lab.journal.id !== undefined) return undefined
+      try {
+        await account.instances.get()
+        return undefined
+      } catch (error) {
+        if (!(error instanceof AndamioError) || !inaccessibleCodes.test(error.failure.code)) throw error
+        account.isAssumedEmpty = true
+        return error
+      }
+    },
     // Several steps call this, and the notices must appear once.
     findBlockers: () =>
       lab.once('foreseen', async () => {
         for (const text of warnOfPrivateRanges(settings)) warn(text)
+        if (account.isAssumedEmpty) {
+          const text = 'AWS was not asked, so this is the plan of a new lab, whatever the account has. It'
+          context.emit({ ...priceNotice(text, checkedCost()), closing: true })
+          return options.unsupported ? [options.unsupported] : []
+        }
         const missing = await missingHosts()
         const failures = (await preflightErrorsOnce(missing)).map(({ failure }) => failure)
         if (missing.length === 0) return failures
@@ -193,9 +209,7 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
         // If this image's probe results are cached, the plan has fewer unknowns.
         if (record.hasEntries) newest = (await resolveImage(lab).catch(ignoreUnlessAborted(context.signal)))?.ImageId
         const where = failures.length === 0 ? `In ${await describeAccount(lab)}, this` : 'This'
-        const text = `${where} lab costs ${describePrice(cost)}`
-        const data = { usdPerHour: cost.desired.hourly, usdPerHourAtMost: cost.upperBound }
-        context.emit({ type: 'notice', level: 'info', text, data })
+        context.emit(priceNotice(`${where} lab`, cost))
         return failures
       }),
     async describeNewCosts() {
@@ -294,6 +308,15 @@ const warnOfPrivateRanges = ({ jump = [], ...settings }: SettingsOf<'ec2'>): rea
 
 const describePrice = (cost: CostForecast): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
 
+const priceNotice = (subject: string, cost: CostForecast): UnsentNotice => ({
+  type: 'notice',
+  level: 'info',
+  text: `${subject} costs ${describePrice(cost)}`,
+  data: { usdPerHour: cost.desired.hourly, usdPerHourAtMost: cost.upperBound },
+})
+
+const inaccessibleCodes = /^ec2-(not-reached|no-credentials|credentials-\w+)$/
+
 /** Explains why unknown entries in a plan are harmless. */
 const unknownImageNotice =
   'No host with this image was set up yet, so some entries are unknown until a host exists. ' +
@@ -386,7 +409,10 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, options: E
     }),
     vpc: () => once('vpc', () => resolveVpc(opened)),
     zone: () => once('zone', () => chooseFirstZone(opened)),
-    networks: () => once('networks', () => networksOf(settings, signal)),
+    networks: () =>
+      once('networks', () =>
+        networksOf(settings, async () => (account.isAssumedEmpty ? 'this-machine' : operatorNetwork(signal))),
+      ),
     once,
   }
   return opened
@@ -395,8 +421,8 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, options: E
 /** Networks that may connect: those in the inventory, otherwise only this machine. */
 async function networksOf(
   { operators, clients }: SettingsOf<'ec2'>,
-  signal: AbortSignal | undefined,
+  findOwn: () => Promise<string>,
 ): Promise<AllowedNetworks> {
-  const own = operators ?? (await operatorNetwork(signal))
+  const own = operators ?? (await findOwn())
   return { operators: own, clients: clients ?? own }
 }

@@ -65,7 +65,9 @@ it('reports what ends a play, with its fix, and continues', async () => {
       Promise.reject(new AndamioError({ code: 'c', message: 'It cannot be.', cause: 'too small', next: 'Grow.' })),
   }
   const { exit, stdout } = await look(one(), [refusing, passing, refusing])
-  expect(stdout.match(/ {2}stops up Refuse it\n {11}It cannot be: too small\n {2}fix {6}Grow\.\n/g)).toHaveLength(2)
+  expect(
+    stdout.match(/ {2}stops up It cannot be: too small\n {2}in check Refuse it\n {2}fix {6}Grow\.\n/g),
+  ).toHaveLength(2)
   expect(stdout).toMatch(/\n2 problems would block `up`; \d+ checks passed/)
   expect(exit).toBe(70)
 })
@@ -181,7 +183,7 @@ describe('connections between hosts', () => {
 it('finds a port in use that Kubernetes needs', async () => {
   await listen(createServer(), 10257)
   const { stdout } = await look(`${one()}groups:\n  cluster: { children: [control-plane] }\n`)
-  expect(stdout).toContain('stops up The ports that Kubernetes needs are free\n           in use: 10257 on cp\n')
+  expect(stdout).toContain('stops up in use: 10257 on cp\n  in check The ports that Kubernetes needs are free\n')
   const table = '  0: 0100007F:2811 00000000:0000 0A 00000000:00000000\n  1: 0100007F:192B 0100007F:D3F6 01 0:0\n'
   expect([...listening(table)]).toEqual([10257])
 })

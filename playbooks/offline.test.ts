@@ -1,0 +1,71 @@
+// Dry runs of the shipped inventories on a machine without a network, a hypervisor, credentials or caches.
+import { promises as dns } from 'node:dns'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { proxyVariables } from '../engine/connection/testing/http.ts'
+import { AndamioError } from '../engine/errors.ts'
+import { writeFolder } from '../engine/testing/scratch.ts'
+import { eventsOf } from '../lab/testing/events-of.ts'
+import { type PlaybookResult, runInProcess } from '../lab/testing/in-process.ts'
+import type { Tool } from '../providers/shared/call-tool.ts'
+
+vi.setConfig({ testTimeout: 120_000 })
+
+// An empty PATH would not do: the programs are also found in their usual folders.
+vi.mock('../providers/shared/call-tool.ts', async original => {
+  const real = await original<typeof import('../providers/shared/call-tool.ts')>()
+  const callTool = (tool: Tool) => Promise.reject(new AndamioError(real.toolMissing(tool)))
+  return { ...real, callTool, readToolOutput: callTool, findProgram: async () => undefined }
+})
+
+let home: string
+beforeEach(() => {
+  home = writeFolder()
+  // As Node reports it under `unshare --net`.
+  vi.spyOn(dns, 'lookup').mockRejectedValue(Object.assign(new Error('getaddrinfo EAI_AGAIN'), { code: 'EAI_AGAIN' }))
+})
+
+function check(playbook: string, inventory: string, ...args: readonly string[]): Promise<PlaybookResult> {
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined)
+  const homes = { HOME: home, XDG_STATE_HOME: home, XDG_CACHE_HOME: join(home, 'cache'), VAGRANT_HOME: home }
+  const env = {
+    ...homes,
+    ...proxyVariables(''),
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
+  }
+  return runInProcess(playbook, ['--check', '--inventory', inventory, ...args], env)
+}
+
+const wholeJob = /kubeadm-init cp.*kube-flannel.*kubeadm-join.*PLAY \[Write client credentials\]/s
+
+test.each(['vagrant', 'multipass', 'docker'])('%s shows the whole job, then what would stop it', async inventory => {
+  const plan = join(home, 'plan.json')
+  const { exit, stdout, stderr } = await check('up', inventory, '--json', '--out', plan)
+  expect(stderr).toMatch(wholeJob)
+  expect(stderr).toContain('wanted: overlay loaded')
+  expect(eventsOf(stdout).filter(event => event.type === 'notice' && event.closing)).toMatchObject([
+    { text: expect.stringContaining(`${inventory} is not installed`) },
+    { text: expect.stringContaining('The keys of https://pkgs.k8s.io') },
+  ])
+  expect(stderr.match(/EAI_AGAIN/g)).toHaveLength(1)
+  expect(JSON.parse(readFileSync(plan, 'utf8')).changes).toContainEqual(
+    expect.objectContaining({ kind: 'apt-repository', attribute: 'key', after: { late: 'key of kubernetes' } }),
+  )
+  expect(exit).toBe(3)
+})
+
+test.each(['vagrant', 'multipass', 'docker'])('down of %s says only that there is no lab', async inventory => {
+  const { exit, stdout } = await check('down', inventory)
+  expect(stdout.trim().split('\n').slice(1)).toEqual([expect.stringContaining(`There is no lab ${inventory}`)])
+  expect(exit).toBe(0)
+})
+
+test('ec2 shows hosts, price and plays, but still fails, and saves no plan', async () => {
+  const plan = join(home, 'plan.json')
+  const { exit, stdout } = await check('up', 'ec2', '--out', plan)
+  expect(stdout).toMatch(wholeJob)
+  expect(stdout).toMatch(/ec2-instance cp +\+instance t3.*ec2-no-credentials.*AWS was not asked.*USD/s)
+  expect([exit, existsSync(plan)]).toEqual([70, false])
+})
