@@ -3,6 +3,7 @@ import type { Connection } from '../connection/connection.ts'
 import type { Change, Failure, Json } from '../report/events.ts'
 import { convergeList, keyOf } from '../resource/converge.ts'
 import { NotConverged } from '../resource/converge-errors.ts'
+import { listDesired } from '../resource/desired.ts'
 import { type ProbeSources, probeResources } from '../resource/probe-runner.ts'
 import {
   type Answer,
@@ -187,6 +188,7 @@ export async function playList(
           if (ignored) run.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
+          const isUnknownOnNewHost = verdict.outcome === 'unknown' && run.found.get(target)?.is === 'absent'
           const parent = parentOf.get(resource)
           run.emit({
             type: 'resource.end',
@@ -194,6 +196,7 @@ export async function playList(
             seconds,
             ...verdict,
             ...printed,
+            ...(isUnknownOnNewHost && { desired: listDesired(resource) }),
             ...(ignored && { ignored: locate(ignored, target, resource) }),
             ...(parent && { within: `${parent.kind} ${parent.id}` }),
             ...(failure && { failure: locate(failure, target, resource), goesOn: true }),

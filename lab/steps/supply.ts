@@ -39,7 +39,7 @@ import {
 import { folderOf } from '../../mirror/step-key.ts'
 import { findPlatform } from '../inventory/platform.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
-import { readUpstream, renewKeys } from './upstream.ts'
+import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
 import { describeUnreadableLists } from './upstream-checks.ts'
 
 const title = 'Supply packages and images'
@@ -82,7 +82,7 @@ async function provideUpstream(run: Run): Promise<void> {
   const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
   let packageLists: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
   if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
-  else {
+  else if (!(await isOfflineDryRun(run))) {
     run.setFact(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])
     packageLists = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
