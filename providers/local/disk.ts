@@ -32,7 +32,7 @@ export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<Disk
         : []
     },
     async apply(_, current) {
-      // The host resizes its file system at each boot.
+      // The file system follows when the host has started.
       if (size && current.is === 'present') return truncate(layout.disk, sizeToBytes(size))
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
       const from = image instanceof Late ? image.now() : image

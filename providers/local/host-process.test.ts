@@ -9,7 +9,8 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { describeExit, isHostRunning, kernelArguments, killHost, recordedProcess, startHost } from './host-process.ts'
+import { describeExit, isHostRunning, killHost, type Machine, recordedProcess, startHost } from './host-process.ts'
+import { userModeLinux } from './uml.ts'
 
 suiteNeeds('linux')
 
@@ -71,6 +72,8 @@ it('has no record of a host that was never started', async () => {
   await killHost('no-such-lab', 'cp', layout)
 })
 
+const kernelArguments = (machine: Machine) => userModeLinux('/cache/linux').programFor(machine).command.slice(1)
+
 it('passes memory, processors, disks and network card to the kernel', () => {
   const words = kernelArguments({ lab: 'lab', host: 'a-rather-long-host-name', memory: '2G', cpus: 2 })
   expect(words).toContain('mem=2G')
@@ -93,7 +96,8 @@ async function started(urgent: boolean, kernel = 'exec sleep 60'): Promise<numbe
   writeProgram(folder, 'ip', 'shift 3\nexec "$@"')
   writeProgram(folder, 'linux', kernel)
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
-  startHost(join(folder, 'linux'), { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, isHighPriority: urgent }, layout)
+  const machine = { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, isHighPriority: urgent }
+  startHost(userModeLinux(join(folder, 'linux')).programFor(machine), machine, layout)
   vi.unstubAllEnvs()
   await expect.poll(() => isHostRunning(layout)).toBe(true)
   return (await recordedProcess(layout))?.pid ?? 0

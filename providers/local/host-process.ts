@@ -1,15 +1,16 @@
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
+import type { TarEntry } from '../../engine/archive/tar.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { findParent, identify, isAlive, type ProcessIdentity, parseStatFields } from '../../engine/process/identity.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { type HostLayout, sizeToBytes } from '../../engine/state/layout.ts'
-import { hostLinks, labNames, macAddress } from './names.ts'
+import type { HostLayout } from '../../engine/state/layout.ts'
+import { labNames } from './names.ts'
 import { type NetworkContext, rootNetworkContext } from './namespaces.ts'
-import { renderSandbox, uidOfHost } from './sandbox.ts'
+import { type ConfinedProgram, renderSandbox, uidOfHost } from './sandbox.ts'
 
 /**
  * Three times the CPU time of other processes. With autogroup, Linux only counts the value of the session's
@@ -46,13 +47,12 @@ export async function describeExit(layout: HostLayout): Promise<string | undefin
  * before it becomes the host, so that no running host is ever unrecorded. The host cannot reach that record.
  */
 export function startHost(
-  kernel: string,
+  confined: ConfinedProgram,
   machine: Machine,
   layout: HostLayout,
   netContext: NetworkContext = rootNetworkContext,
 ): void {
   const { namespace } = labNames(machine.lab)
-  const sandbox = renderSandbox(kernel, sizeToBytes(machine.memory))
   const script = sh`
 unset BOOT
 cd ${layout.folder}
@@ -64,7 +64,7 @@ set -- \${stat##*) }
 shift 19
 printf '{"pid":%d,"startTime":"%s","bootId":"%s"}\n' $$ "$1" "$boot" >process.json.new
 mv process.json.new process.json
-exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${sandbox} sandbox ${kernelArguments(machine)}
+exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${renderSandbox(confined)}
 `
   if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
   const console = openSync(layout.console, 'a', 0o600)
@@ -192,52 +192,15 @@ export interface Machine {
   readonly cpus: number
   /** Other hosts wait for this one: on a busy machine it gets a larger share of the CPUs. */
   readonly isHighPriority?: boolean
-  /** Its disk may have been enlarged since its last boot. */
-  readonly mayGrow?: boolean
-  readonly isFirstBoot?: boolean
+  /** Kernel arguments that the host's system reads. */
+  readonly bootArguments?: readonly string[]
 }
 
-/**
- * journald starts before the seed has brought its settings, and may flush before /var/log/journal exists. Ordering the
- * units in the image instead would outdate every mirror and mirror archive.
- */
-const journalSetupCommands = ['systemctl restart systemd-journald', 'journalctl --flush']
-
-/** Kernel arguments that run commands beside an ordinary boot, after the seed: see systemd-run-generator(8). */
-function runAtBoot(commands: readonly string[]): string[] {
-  if (commands.length === 0) return []
-  return [
-    ...commands.map(command => `systemd.run="${command}"`),
-    ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],
-    ...['systemd.unit=graphical.target', 'systemd.wants=kernel-command-line.service'],
-  ]
-}
-
-/**
- * The kernel's command line, run in the host's folder. Paths are relative, because an absolute path may contain
- * characters that are special in the kernel's syntax.
- */
-export function kernelArguments({ lab, host, memory, cpus, mayGrow, isFirstBoot }: Machine): string[] {
-  return [
-    `mem=${memory}`,
-    `ncpus=${cpus}`,
-    'ubd0=disk.img',
-    'ubd1r=seed.tar',
-    'root=/dev/ubda',
-    'rw',
-    // Use a raw socket on one end of the veth pair: the tap transport panics a kernel with several CPUs.
-    `vec0:transport=raw,ifname=${hostLinks(host).nic},depth=64,mac=${macAddress(lab, host)}`,
-    // Several times faster than the older way to intercept system calls. Fails if it is not available.
-    'seccomp=on',
-    'con=null',
-    'con0=null,fd:1',
-    'quiet',
-    // Timers fire only at the tick, every 10 ms. Go's runtime sleeps for 20 µs at a time, and each wake-up costs more.
-    'highres=off',
-    // There are no modules, but each iptables command would have the kernel start modprobe.
-    'sysctl.kernel.modprobe=none',
-    ...runAtBoot([...(mayGrow ? ['resize2fs /dev/ubda'] : []), ...(isFirstBoot ? journalSetupCommands : [])]),
-    'uml_dir=.',
-    `umid=${lab}-${host}`,
-  ]
+/** All that differs between the programs that can run a host. */
+export interface Hypervisor {
+  /** The kernel's folder in /usr/lib/modules, which a host takes from its seed. */
+  listSeedEntries(): Promise<readonly TarEntry[]>
+  /** Shell code that connects the host to the lab's bridge. Deleting the link `nic` undoes it. */
+  addLinkScript(machine: Machine): string
+  programFor(machine: Machine): ConfinedProgram
 }

@@ -7,27 +7,38 @@ import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { raw, sh } from '../../engine/shell/sh.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
-import { type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { type HostLayout, type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
 import { labEndpoint, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import { runLocalScript } from './command.ts'
-import { describeExit, isHostRunning, killHost, type Machine, recordedProcess, startHost } from './host-process.ts'
+import { growFileSystem, readFileSystem, repairFileSystem } from './file-system.ts'
+import {
+  describeExit,
+  type Hypervisor,
+  isHostRunning,
+  killHost,
+  type Machine,
+  recordedProcess,
+  startHost,
+} from './host-process.ts'
 import { hostLinks, labNames } from './names.ts'
-import { findNetworkContext } from './namespaces.ts'
-import { disableOffloadsScript } from './network.ts'
+import { findNetworkContext, type NetworkContext } from './namespaces.ts'
 import { loginUser, makeSeed } from './seed.ts'
 import { findPublished } from './uplink.ts'
 
-type HostState = { readonly running: boolean }
+type HostState = { readonly running: boolean; readonly mustGrow?: true }
 
-export interface HostSpec extends Machine {
+interface HostSpec extends Machine {
   readonly stateFolder: string
-  /** Path of the kernel program; known only after the mirror has built it. */
-  readonly kernel: string | (() => Promise<string>)
+  /** Known only after the mirror has built the kernel. */
+  findHypervisor(): Promise<Hypervisor>
+  /** Whether the disk image makes the journal persistent by itself. */
+  readonly setsUpJournal?: (() => Promise<boolean>) | undefined
   readonly release: DebianRelease
-  /** Command that recreates the host, for the error message if it does not boot. */
+  /** Commands that restart and recreate the host, for messages. */
+  readonly restart: string
   readonly recreate: string
   readonly emit: Emit
   readonly signal?: AbortSignal | undefined
@@ -39,43 +50,85 @@ export interface HostSpec extends Machine {
 const bootLimitSeconds = 600
 const sshPort = 22
 
-/** A host that runs and answers on its SSH port. */
+/** A host that runs, answers on its SSH port, and uses all of its disk. */
 export function localHost(spec: HostSpec): Resource<HostState, undefined> {
   const lab = labLayout(spec.stateFolder)
-  const layout = lab.host(spec.host)
   return {
     kind: 'local-host',
     id: spec.host,
     probe: onOperator(() => readState(lab, spec.host)),
-    diff: current =>
-      current.is === 'present' && current.state.running ? [] : [{ attribute: 'running', before: false, after: true }],
-    async apply() {
-      const kernel = typeof spec.kernel === 'string' ? spec.kernel : await spec.kernel()
-      const network = readRecord(lab.network)
-      const address = network?.addresses[spec.host]
-      const netContext = await findNetworkContext(lab)
-      if (!network || !address || !netContext) throw new Error(`${spec.host} must not start before its network exists`)
-      // Clean up after an interrupted start.
-      await killHost(spec.lab, spec.host, layout, undefined, netContext)
-      writeFileAtomically(
-        layout.seed,
-        await makeSeed({
-          host: spec.host,
-          address,
-          subnet: network.subnet,
-          release: spec.release,
-          kernel,
-          hostKey: { private: readPrivateKey(layout.hostKey), public: `${readPublicKey(layout.hostKey)}\n` },
-          login: `${readPublicKey(lab.loginKey)}\n`,
-          ...(spec.userData ? { userData: await spec.userData() } : {}),
-        }),
-      )
-      await runLocalScript(`adding veth for ${spec.host}`, sh`${netContext.enter} sh -euc ${addVethScript(spec)}`)
-      const isFirstBoot = !(await exists(layout.console))
-      startHost(kernel, { ...spec, isFirstBoot }, layout, netContext)
-      await waitForBoot(spec, address, lab)
+    diff(current) {
+      if (current.is === 'absent' || !current.state.running)
+        return [{ attribute: 'running', before: false, after: true }]
+      return current.state.mustGrow ? [{ attribute: 'file system fills the disk', before: false, after: true }] : []
+    },
+    async apply(_, current) {
+      if (current.is === 'absent' || !current.state.running) await boot(spec, lab)
+      const connection = (await mustGrow(lab.host(spec.host))) && (await connect(spec, lab))
+      if (connection) await growFileSystem(connection, spec.restart).finally(() => connection.close())
     },
   }
+}
+
+const mustGrow = async ({ disk }: HostLayout): Promise<boolean> => (await readFileSystem(disk))?.fillsDisk === false
+
+async function boot(spec: HostSpec, lab: LabLayout): Promise<void> {
+  const layout = lab.host(spec.host)
+  const hypervisor = await spec.findHypervisor()
+  const network = readRecord(lab.network)
+  const address = network?.addresses[spec.host]
+  const netContext = await findNetworkContext(lab)
+  if (!network || !address || !netContext) throw new Error(`${spec.host} must not start before its network exists`)
+  // Clean up after an interrupted start.
+  await killHost(spec.lab, spec.host, layout, undefined, netContext)
+  writeFileAtomically(
+    layout.seed,
+    await makeSeed({
+      host: spec.host,
+      address,
+      subnet: network.subnet,
+      release: spec.release,
+      modules: await hypervisor.listSeedEntries(),
+      hostKey: { private: readPrivateKey(layout.hostKey), public: `${readPublicKey(layout.hostKey)}\n` },
+      login: `${readPublicKey(lab.loginKey)}\n`,
+      ...(spec.userData ? { userData: await spec.userData() } : {}),
+    }),
+  )
+  if ((await readFileSystem(layout.disk))?.hasErrors) await repair(spec, layout, netContext)
+  const linkScript = `${deleteLinkScript(spec)}\n${hypervisor.addLinkScript(spec)}`
+  await runLocalScript(`adding the link of ${spec.host}`, sh`${netContext.enter} sh -euc ${linkScript}`)
+  const needsJournal = !(await exists(layout.console)) && !(await spec.setsUpJournal?.())
+  const program = hypervisor.programFor({ ...spec, bootArguments: needsJournal ? journalSetupArguments : [] })
+  startHost(program, spec, layout, netContext)
+  await waitForBoot(spec, address, lab)
+}
+
+/**
+ * For the first boot of an image whose journald starts before the seed has brought its settings. The commands run
+ * beside an ordinary boot: see systemd-run-generator(8).
+ */
+const journalSetupArguments = [
+  ...['systemd.run="systemctl restart systemd-journald"', 'systemd.run="journalctl --flush"'],
+  ...['systemd.run_success_action=none', 'systemd.run_failure_action=none'],
+  ...['systemd.unit=graphical.target', 'systemd.wants=kernel-command-line.service'],
+]
+
+/** A host starts even if errors remain, so that its data can still be backed up. */
+async function repair({ host, emit }: HostSpec, layout: HostLayout, netContext: NetworkContext): Promise<void> {
+  emit({ type: 'notice', level: 'info', text: `The file system of ${host} has errors; running e2fsck.` })
+  const failure = await repairFileSystem(layout, netContext)
+  if (failure === undefined) return
+  const advice = `Take a backup, stop the host, and run: ${sh`/sbin/e2fsck -f ${layout.disk}`}`
+  emit({ type: 'notice', level: 'warning', text: `The file system of ${host} still has errors: ${failure} ${advice}` })
+}
+
+/** Undefined if the host does not run. */
+async function connect({ host, signal }: Pick<HostSpec, 'host' | 'signal'>, lab: LabLayout) {
+  const found = await findHost(host, lab)
+  if (found.is === 'unknown') throw new Error(found.why)
+  if (found.is !== 'running') return undefined
+  const { connectSsh } = await import('../../engine/connection/ssh.ts')
+  return connectSsh(host, found.endpoint, { retrySeconds: 30, ...(signal && { signal }) })
 }
 
 /** systemd waits 90 s for processes that ignore SIGTERM, and as long again for mounts. */
@@ -108,11 +161,8 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
 }
 
 async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Promise<void> {
-  const found = await findHost(host, lab)
-  if (found.is === 'unknown') throw new Error(found.why)
-  if (found.is !== 'running') return
-  const { connectSsh } = await import('../../engine/connection/ssh.ts')
-  const connection = await connectSsh(host, found.endpoint, { retrySeconds: 30, ...(signal && { signal }) })
+  const connection = await connect({ host, signal }, lab)
+  if (!connection) return
   // The connection may end before the response arrives.
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()
@@ -137,35 +187,26 @@ export function noLocalHost(spec: Pick<HostSpec, 'lab' | 'host' | 'stateFolder'>
 }
 
 async function forcePowerOff(spec: Pick<Machine, 'lab' | 'host'>, lab: LabLayout): Promise<void> {
-  // Runs only after the host has exited: without its veth pair, a running host would seem alive but be unreachable.
-  async function deleteVeth(): Promise<void> {
+  // Runs only after the host has exited: without its link, a running host would seem alive but be unreachable.
+  async function deleteLink(): Promise<void> {
     const netContext = await findNetworkContext(lab)
     if (netContext)
-      await runLocalScript(`deleting veth of ${spec.host}`, sh`${netContext.enter} sh -euc ${deleteVethScript(spec)}`)
+      await runLocalScript(
+        `deleting the link of ${spec.host}`,
+        sh`${netContext.enter} sh -euc ${deleteLinkScript(spec)}`,
+      )
   }
-  await killHost(spec.lab, spec.host, lab.host(spec.host), deleteVeth, (await findNetworkContext(lab)) ?? null)
+  await killHost(spec.lab, spec.host, lab.host(spec.host), deleteLink, (await findNetworkContext(lab)) ?? null)
 }
 
 async function readState(lab: LabLayout, host: string): Promise<Answer<HostState>> {
   const layout = lab.host(host)
   if (!(await recordedProcess(layout))) return absent
-  return present({ running: await isHostRunning(layout) })
+  const running = await isHostRunning(layout)
+  return present({ running, ...(running && (await mustGrow(layout)) && { mustGrow: true as const }) })
 }
 
-/** Connects the host to the lab's bridge with a new veth pair. An old pair is deleted first. */
-function addVethScript({ lab, host }: Machine): string {
-  const { namespace } = labNames(lab)
-  const { nic, port } = hostLinks(host)
-  return sh`
-${raw(deleteVethScript({ lab, host }))}
-ip -n ${namespace} link add ${nic} type veth peer name ${port}
-${disableOffloadsScript([nic, port], namespace)}
-ip -n ${namespace} link set ${port} master switch up
-ip -n ${namespace} link set ${nic} up
-`
-}
-
-function deleteVethScript({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
+function deleteLinkScript({ lab, host }: Pick<Machine, 'lab' | 'host'>): string {
   const { namespace } = labNames(lab)
   const { nic } = hostLinks(host)
   return sh`if ip -n ${namespace} link show ${nic} >/dev/null 2>&1; then ip -n ${namespace} link delete ${nic}; fi`

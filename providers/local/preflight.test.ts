@@ -7,7 +7,13 @@ import { identify } from '../../engine/process/identity.ts'
 import { formatGiB, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { describeSizeDifferences, findCapacityBlocker, listShortages, whyUnsupported } from './preflight.ts'
+import {
+  adviseOnMemory,
+  describeSizeDifferences,
+  findCapacityBlocker,
+  listShortages,
+  whyUnsupported,
+} from './preflight.ts'
 
 suiteNeeds('linux')
 
@@ -42,6 +48,15 @@ it('works on this machine before the folders exist', async () => {
     code: 'no-room',
     cause: expect.stringMatching(/^memory: .* needed/),
   })
+})
+
+it('suggests a single host only for a new lab, and .wslconfig only on WSL2', async () => {
+  const advise = async (hasDisk: boolean) =>
+    (await findCapacityBlocker(Array(2).fill({ memory: '999999G', hasDisk }), '/'))?.next
+  expect(await advise(false)).toContain('--inventory single')
+  expect(await advise(true)).not.toContain('single')
+  expect(adviseOnMemory('6.6.87.2-microsoft-standard-WSL2')).toContain('.wslconfig')
+  expect(adviseOnMemory('6.8.0-45-generic')).not.toContain('WSL')
 })
 
 it('requires nothing if every host exists already', () => {

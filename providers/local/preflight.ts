@@ -1,4 +1,5 @@
-import { access, constants, mkdir, open, readFile, stat } from 'node:fs/promises'
+import { access, constants, mkdir, readFile, stat } from 'node:fs/promises'
+import { release as kernelRelease } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { isRoot } from '../../engine/process/identity.ts'
@@ -6,9 +7,11 @@ import { type DebianRelease, debianReleases } from '../../engine/provider/apt-so
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../engine/state/free-space.ts'
-import { formatGiB, type HostLayout, sizeToBytes } from '../../engine/state/layout.ts'
+import { foldersIn, formatGiB, type HostLayout, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { runLocalScript } from './command.ts'
+import { readFileSystem } from './file-system.ts'
 import { isHostRunning, recordedProcess } from './host-process.ts'
+import { aptInstallCommand, lockLimitSeconds } from './setup.ts'
 
 interface PreflightSpec {
   readonly stateFolder: string
@@ -31,12 +34,19 @@ const rootlessPrograms = {
   ssh: 'openssh-client',
 }
 
+/** A lab works without these. pivot_root confines builds; util-linux had it before 2.41.2. */
+export const optionalPrograms = { pivot_root: 'util-linux-extra' }
+
 /** Checks that this machine can run local hosts. As root, installs the few missing packages, and reports it. */
 export async function preflight({ stateFolder, emit }: PreflightSpec): Promise<void> {
   const why = whyUnsupported()
   if (why) throw new AndamioError(unsupportedMachine(why))
   await mkdir(stateFolder, { recursive: true, mode: 0o700 })
-  if (isRoot()) await installLocalPackages(await missingPackages(), emit)
+  if (!isRoot()) return
+  await installLocalPackages(await missingPackages(), emit)
+  // Only for a new lab: an existing one starts offline, without a wait for apt.
+  if (foldersIn(labLayout(stateFolder).hosts).length === 0)
+    await installOptionalPackages(await missingPackages(optionalPrograms), emit)
 }
 
 /** Explains why this machine cannot run local hosts at all; undefined if it can. */
@@ -46,13 +56,15 @@ export function whyUnsupported({ platform, arch }: { platform: string; arch: str
   return undefined
 }
 
-export async function missingPackages(): Promise<string[]> {
+export async function missingPackages(
+  wanted: Readonly<Record<string, string>> = { ...programs, ...(!isRoot() && rootlessPrograms) },
+): Promise<string[]> {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin', '/usr/bin', '/bin']
   const isExecutable = (path: string) =>
     access(path, constants.X_OK)
       .then(() => true)
       .catch(() => false)
-  const missing = Object.entries({ ...programs, ...(!isRoot() && rootlessPrograms) }).map(async ([program, name]) => {
+  const missing = Object.entries(wanted).map(async ([program, name]) => {
     const found = await Promise.all(folders.map(folder => isExecutable(join(folder, program))))
     return found.includes(true) ? [] : [name]
   })
@@ -67,8 +79,6 @@ export const unsupportedMachine = (cause: string): Failure => ({
   next: 'Or use existing hosts: write their addresses into --inventory static.',
 })
 
-const lockLimitSeconds = 300
-
 /** Installs Debian packages on this machine, and reports it. Does nothing for an empty list. Needs root. */
 export async function installLocalPackages(packages: readonly string[], emit: Emit): Promise<void> {
   if (packages.length === 0) return
@@ -79,7 +89,7 @@ export async function installLocalPackages(packages: readonly string[], emit: Em
   progress()
   try {
     const script = sh`export DEBIAN_FRONTEND=noninteractive
-install() { apt-get install -y -qq --no-install-recommends --no-remove -o DPkg::Lock::Timeout=${lockLimitSeconds} ${packages}; }
+install() { ${aptInstallCommand} -qq ${packages}; }
 install || { apt-get update -qq || :; install; }`
     await runLocalScript(task, script, { timeoutSeconds: 3 * lockLimitSeconds })
     progress('ok')
@@ -88,6 +98,15 @@ install || { apt-get update -qq || :; install; }`
     throw error
   }
 }
+
+const installOptionalPackages = (packages: readonly string[], emit: Emit): Promise<void> =>
+  installLocalPackages(packages, emit).catch(() =>
+    emit({
+      type: 'notice',
+      level: 'warning',
+      text: `Continuing without ${packages.join(', ')}, which apt did not install.`,
+    }),
+  )
 
 /** Free bytes of the resources that hosts use. */
 interface Capacity {
@@ -139,7 +158,8 @@ export async function findCapacityBlocker(
     },
     hosts.filter(({ hasDisk }) => hasDisk).length,
   )
-  return lacking.length > 0 ? capacityFailure(lacking, stateFolder) : undefined
+  const couldBeSmaller = hosts.length > 1 && !hosts.some(({ hasDisk }) => hasDisk)
+  return lacking.length > 0 ? capacityFailure(lacking, stateFolder, couldBeSmaller) : undefined
 }
 
 async function availableMemory(): Promise<number> {
@@ -147,7 +167,13 @@ async function availableMemory(): Promise<number> {
   return Number(text.match(/^MemAvailable:\s+(\d+) kB$/m)?.[1] ?? 0) * 1024
 }
 
-const capacityFailure = (lacking: readonly Shortage[], stateFolder: string): Failure => ({
+export function adviseOnMemory(kernel: string = kernelRelease()): string {
+  const advice = 'Close other programs, or give the hosts less memory in the inventory.'
+  if (!/microsoft/i.test(kernel)) return advice
+  return `${advice}\nWSL2 gets half of the computer's memory. For more, set memory under [wsl2] in %UserProfile%\\.wslconfig, and run wsl --shutdown.`
+}
+
+const capacityFailure = (lacking: readonly Shortage[], stateFolder: string, couldBeSmaller: boolean): Failure => ({
   code: 'no-room',
   message: "This machine has no room for the lab's hosts",
   place: 'this machine',
@@ -156,7 +182,8 @@ const capacityFailure = (lacking: readonly Shortage[], stateFolder: string): Fai
     .join('; '),
   next: [
     lacking.some(({ what }) => what === 'disk') && `Free some space on the disk of ${stateFolder}.`,
-    lacking.some(({ what }) => what !== 'disk') && 'Give the hosts less memory in the inventory, or free some.',
+    lacking.some(({ what }) => what !== 'disk') && adviseOnMemory(),
+    couldBeSmaller && 'A lab of one host needs less: --inventory single',
   ]
     .filter(Boolean)
     .join('\n'),
@@ -219,19 +246,8 @@ async function describeDiskDrift(spec: SizeSpec, layout: HostLayout): Promise<re
   ]
 }
 
-const labelOffset = 1024 + 120
-const labelBytes = 16
-
-/**
- * Reads the label of its ext4 file system, which is set in the image (superblock at byte 1024, `s_volume_name` at 120).
- */
+/** The image has its release as the label of its file system. */
 async function releaseOf(disk: string): Promise<DebianRelease> {
-  const file = await open(disk)
-  try {
-    const { buffer } = await file.read(Buffer.alloc(labelBytes), 0, labelBytes, labelOffset)
-    const label = buffer.toString('latin1').replace(/\0.*$/s, '')
-    return label in debianReleases ? (label as DebianRelease) : 'bookworm'
-  } finally {
-    await file.close()
-  }
+  const label = (await readFileSystem(disk))?.label ?? ''
+  return label in debianReleases ? (label as DebianRelease) : 'bookworm'
 }

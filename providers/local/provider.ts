@@ -14,13 +14,15 @@ import { once } from '../shared/call-tool.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { findNameConflict, isOrphaned, recoverRecords } from './discovery.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
-import { findHost, type HostSpec, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
+import { findHost, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
+import type { Hypervisor } from './host-process.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
 import { findNetworkBlocker, labNetwork, noLabNetwork, rootNetworkDriver } from './network.ts'
 import {
   describeSizeDifferences,
   findCapacityBlocker,
   missingPackages,
+  optionalPrograms,
   preflight,
   unsupportedMachine,
   whyUnsupported,
@@ -36,12 +38,13 @@ import {
   requiredMapCount,
   sharedSysctl,
 } from './shared-sysctl.ts'
+import { userModeLinux } from './uml.ts'
 import { rootlessNetworkDriver } from './user-network.ts'
 
 /** Files that hosts boot from. The mirror makes them, so they may not be known yet. */
 export interface BootFiles {
   /** Path of the kernel program. `modules/<release>` beside it becomes the hosts' /lib/modules. */
-  readonly kernel: HostSpec['kernel']
+  readonly kernel: string | (() => Promise<string>)
   /** First disk of each host. */
   readonly images: ReadonlyMap<string, HostImage>
 }
@@ -51,6 +54,8 @@ export interface HostImage {
   readonly path: Eventual<string>
   /** `cloud` has cloud-init. For the others, pristine.ts has the probe results of the first boot. */
   readonly flavour: RecordedImage | 'cloud'
+  /** Whether the image makes the journal persistent by itself. If not, kernel arguments do so at the first boot. */
+  readonly setsUpJournal?: () => Promise<boolean>
 }
 
 interface LocalOptions {
@@ -105,10 +110,16 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
     if (record && rootless) await driver.make(record)
   })
 
+  async function findHypervisor(): Promise<Hypervisor> {
+    const { kernel } = bootFiles
+    return userModeLinux(typeof kernel === 'string' ? kernel : await kernel())
+  }
+
   async function findRequiredSetup(): Promise<Setup | undefined> {
     if (isRoot() || whyUnsupported()) return undefined
     const packages = new Set([...(await missingPackages()), ...((await options.listBuildPackages?.()) ?? [])])
-    return findSetup({ packages: [...packages].sort(), mappings: requiredMapCount(hosts) })
+    const optionalPackages = await missingPackages(optionalPrograms)
+    return findSetup({ packages: [...packages].sort(), optionalPackages, mappings: requiredMapCount(hosts) })
   }
 
   async function find(also: readonly string[] = []): Promise<Map<string, Found>> {
@@ -182,13 +193,13 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
               memory,
               cpus,
               isHighPriority,
-              mayGrow: disk !== undefined,
               release,
               stateFolder,
               emit,
               signal,
-              kernel: bootFiles.kernel,
-              recreate: commands(lab, name).recreate,
+              findHypervisor,
+              setsUpJournal: imageOf(name).setsUpJournal,
+              ...commands(lab, name),
               ...(imageOf(name).flavour === 'cloud' ? { userData: () => readUserData(name, userData, lab.file) } : {}),
             }),
           ],

@@ -1,5 +1,5 @@
 // Confines the kernel of a local host. With `seccomp=on`, a program in a guest can take over that process.
-import { sh } from '../../engine/shell/sh.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
 
 /** systemd's "Users, Groups, UIDs and GIDs" lists this range as unused. */
 const firstUid = 0x70000000
@@ -12,23 +12,35 @@ export const uidOfHost = (pid: number): number => firstUid + pid
 /** Room for the kernel's other files beside the guest's memory, which is a file too. */
 const spareBytes = 2 ** 26
 
+/** A program, and all that it gets besides the machine's /usr, the host's disk and seed, and a tmpfs. */
+export interface ConfinedProgram {
+  readonly command: readonly string[]
+  /** Paths on this machine, by their names in the sandbox. */
+  readonly files?: Readonly<Record<string, string>>
+  /** The guest's memory, if the program keeps it in a file. */
+  readonly memoryFileBytes?: number
+  /** As setpriv(1) names them. */
+  readonly capabilities?: readonly string[]
+}
+
 /**
- * Shell code that execs the kernel with the script's arguments, keeping its PID. It runs as root, in the host's
- * folder and in a mount namespace of its own. The kernel sees the machine's /usr, its own disk and seed, and a tmpfs. Its
- * one capability, for the raw socket of its network interface, is of use only inside the lab's network namespace.
+ * Shell code that execs the program as a user of its own, keeping its PID. It runs as root, in the host's folder and in
+ * a mount namespace of its own.
  */
-export const renderSandbox = (kernel: string, memoryBytes: number): string => sh`
+export function renderSandbox(program: ConfinedProgram): string {
+  const { files = {}, memoryFileBytes = 0 } = program
+  const shareFile = ([name, path]: [string, string]) => sh`chmod a+rX ${path} 2>/dev/null || :; share ${path} ${name}`
+  return sh`
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 uid=$((${firstUid} + $$))
 chgrp $uid disk.img 2>/dev/null || uid=$((${containerUids.first} + $$ % ${containerUids.count}))
 chgrp $uid disk.img seed.tar
 chmod 0660 disk.img
 chmod 0640 seed.tar
-chmod a+rx ${kernel} 2>/dev/null || :
 
 # Every machine has this folder, and it hides nothing that is needed below.
 root=/sys
-mount -t tmpfs -o ${`nosuid,mode=0755,size=${memoryBytes + spareBytes}`},uid=$uid guest $root
+mount -t tmpfs -o ${`nosuid,mode=0755,size=${memoryFileBytes + spareBytes}`},uid=$uid guest $root
 umask 022
 mkdir $root/dev $root/proc
 for folder in /usr /bin /lib /lib64; do
@@ -38,12 +50,18 @@ for folder in /usr /bin /lib /lib64; do
 done
 share() { : >"$root/$2"; mount --bind "$1" "$root/$2"; }
 for device in null random urandom; do share /dev/$device dev/$device; done
-share ${kernel} linux
+${raw(Object.entries(files).map(shareFile).join('\n'))}
 share disk.img disk.img
 share seed.tar seed.tar
 mount -t proc -o hidepid=invisible proc $root/proc 2>/dev/null || mount --rbind /proc $root/proc
 
-caps=-all,+net_raw
-exec chroot $root setpriv --reuid=$uid --regid=$uid --clear-groups --no-new-privs \
-  --bounding-set=$caps --inh-caps=$caps --ambient-caps=$caps env -i PATH=/usr/bin:/bin HOME=/ TMPDIR=/ /linux "$@"
+exec chroot $root ${raw(renderCommand(program))}
 `
+}
+
+function renderCommand({ command, capabilities = [] }: ConfinedProgram): string {
+  const caps = ['-all', ...capabilities].join(',+')
+  const limits = ['--no-new-privs', `--bounding-set=${caps}`, `--inh-caps=${caps}`, `--ambient-caps=${caps}`]
+  const environment = ['env', '-i', 'PATH=/usr/bin:/bin', 'HOME=/', 'TMPDIR=/']
+  return sh`setpriv --reuid=$uid --regid=$uid --clear-groups ${limits} ${environment} ${command}`
+}

@@ -6,18 +6,19 @@ import { writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { resolverFor } from './resolver.ts'
 import { aptProxy, makeSeed } from './seed.ts'
+import { userModeLinux } from './uml.ts'
 
 const folder = useEmptyFolder()
 beforeEach(() => writeFiles(folder, { 'modules/7.2.0-lab/modules.builtin': 'kernel/fs/overlayfs/overlay.ko\n' }))
 
-const seed = (userData?: string) =>
+const seed = async (userData?: string) =>
   makeSeed({
     ...(userData === undefined ? {} : { userData }),
     host: 'cp',
     address: '10.55.3.10',
     subnet: '10.55.3.0/24',
     release: 'bookworm',
-    kernel: join(folder, 'linux'),
+    modules: await userModeLinux(join(folder, 'linux')).listSeedEntries(),
     hostKey: { private: 'PRIVATE\n', public: 'ssh-ed25519 AAAA\n' },
     login: 'ssh-ed25519 BBBB\n',
   })

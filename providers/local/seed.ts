@@ -1,5 +1,5 @@
-import { readdir, readFile } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { readFile } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { usageError } from '../../engine/errors.ts'
 import { type DebianRelease, machineArchives, seedDate, sourcesFor } from '../../engine/provider/apt-sources.ts'
@@ -11,8 +11,8 @@ interface SeedSpec {
   readonly address: string
   readonly subnet: string
   readonly release: DebianRelease
-  /** Path of the kernel binary; `modules/<release>` is beside it. */
-  readonly kernel: string
+  /** The kernel's folder in /usr/lib/modules. */
+  readonly modules: readonly TarEntry[]
   readonly hostKey: { readonly private: string; readonly public: string }
   /** Public key that may log in. */
   readonly login: string
@@ -29,7 +29,7 @@ const loginId = 1000
  * boot, like user data in a cloud. Contains the host's private key.
  */
 export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
-  const [modules, archives] = await Promise.all([readModuleIndexes(spec.kernel), machineArchives()])
+  const archives = await machineArchives()
   const file = (path: string, content: string, mode = 0o644): TarEntry => ({ path, mode, content })
   const home = { uid: loginId, gid: loginId }
   const proxy = aptProxy()
@@ -53,7 +53,7 @@ export async function makeSeed(spec: SeedSpec): Promise<Buffer> {
       file('etc/apt/sources.list.d/debian.sources', sourcesFor(archives, spec.release)),
       ...(proxy ? [file('etc/apt/apt.conf.d/80-proxy', proxy + direct.join(''), 0o600)] : []),
       ...(spec.userData === undefined ? [] : cloudSeed(spec.host, spec.userData)),
-      ...modules,
+      ...spec.modules,
     ],
     seedDate,
   )
@@ -78,20 +78,6 @@ Gateway=${addressIn(subnet, operatorAddressIndex)}
 LinkLocalAddressing=no
 IPv6AcceptRA=no
 `
-
-/** Tells modprobe which modules are built in. */
-async function readModuleIndexes(kernel: string): Promise<TarEntry[]> {
-  const modules = join(dirname(kernel), 'modules')
-  const [release] = await readdir(modules)
-  if (!release) throw new Error(`no kernel release folder in ${modules}`)
-  const names = await readdir(join(modules, release))
-  const files = names.map(async name => ({
-    path: `usr/lib/modules/${release}/${name}`,
-    mode: 0o644,
-    content: await readFile(join(modules, release, name)),
-  }))
-  return [{ path: `usr/lib/modules/${release}/`, mode: 0o755 }, ...(await Promise.all(files))]
-}
 
 /** apt configuration with this machine's proxy, unless the proxy is on a loopback address. */
 export function aptProxy(environment: Readonly<Record<string, string | undefined>> = process.env): string {

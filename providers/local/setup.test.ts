@@ -40,11 +40,22 @@ test('subordinate ids may be listed by uid', () => {
 test('everything comes as one sudo command', () => {
   const setup = setupOf({}, { canOpenTun: false }, ['rootlesskit', 'uidmap'])
   expect(setup && describeSetup(setup).next?.split('\n').slice(1)).toEqual([
-    "sudo sh -ec 'apt-get update -qq || :; apt-get install -y --no-install-recommends rootlesskit uidmap; modprobe tun || :; chmod 0666 /dev/net/tun'",
+    "sudo sh -ec 'apt-get update -qq || :; apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 rootlesskit uidmap; modprobe tun || :; chmod 0666 /dev/net/tun'",
   ])
 })
 
 test('the command stays on one line of a narrow terminal, so that it can be pasted', () => {
   const setup = setupOf({}, {}, ['rootlesskit', 'slirp4netns', 'uidmap'])
   expect(wrap((setup && describeSetup(setup).next) ?? '', 40).at(-1)).toMatch(/^sudo sh -ec '.* uidmap'$/)
+})
+
+test('what a lab can do without joins the command, but neither causes it nor makes it fail', () => {
+  const files: Record<string, string> = { ...ubuntu, '/proc/sys/net/ipv4/ping_group_range': '1\t0\n' }
+  const machine = { user: 'ana', uid: 1000, canOpenTun: true, read: (path: string) => files[path] }
+  const find = (...packages: string[]) =>
+    findSetup({ packages, optionalPackages: ['util-linux-extra'], mappings: 1 }, machine)
+  expect(find()).toBeUndefined()
+  expect(find('uidmap')?.script).toMatch(
+    / uidmap; .* util-linux-extra \|\| :; echo net.ipv4.ping_group_range=0 .* \|\| :$/,
+  )
 })

@@ -3,11 +3,13 @@ import { accessSync, constants, readFileSync } from 'node:fs'
 import { userName } from '../../engine/process/identity.ts'
 import type { Setup } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { sh } from '../../engine/shell/sh.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
 
 export interface SetupRequirements {
   /** Debian packages that are not installed. */
   readonly packages: readonly string[]
+  /** Missing too, but a lab works without them. */
+  readonly optionalPackages?: readonly string[]
   /** Minimum value of vm.max_map_count. */
   readonly mappings: number
 }
@@ -21,15 +23,21 @@ export interface UserMachine {
   readonly canOpenTun: boolean
 }
 
+/** Automatic updates hold dpkg's lock for minutes. */
+export const lockLimitSeconds = 300
+export const aptInstallCommand = raw(
+  `apt-get install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=${lockLimitSeconds}`,
+)
+
 const idsPerUser = 65536
 const sysctlFile = '/etc/sysctl.d/60-andamio.conf'
 const profileFile = '/etc/apparmor.d/rootlesskit'
 /** As in Ubuntu's package apparmor, which usually has this file already. */
 const profile = 'abi <abi/4.0>, profile rootlesskit /usr/bin/rootlesskit flags=(unconfined) { userns, }'
 
-/** Undefined if nothing is missing. */
+/** Undefined if nothing is missing that a lab requires. What is only useful joins a setup that is needed anyway. */
 export function findSetup(
-  { packages, mappings }: SetupRequirements,
+  { packages, optionalPackages = [], mappings }: SetupRequirements,
   machine: UserMachine = thisMachine(),
 ): Setup | undefined {
   const readSysctl = (name: string) => Number(machine.read(`/proc/sys/${name.replaceAll('.', '/')}`) ?? Number.NaN)
@@ -41,7 +49,7 @@ export function findSetup(
   const tasks = [
     packages.length > 0 && [
       `packages are missing: ${packages.join(', ')}`,
-      sh`apt-get update -qq || :; apt-get install -y --no-install-recommends ${packages}`,
+      sh`apt-get update -qq || :; ${aptInstallCommand} ${packages}`,
     ],
     ...(['uid', 'gid'] as const).map(kind => findMissingIds(kind, machine)),
     ...settings.map(({ name, value }) => [
@@ -56,6 +64,13 @@ export function findSetup(
     !machine.canOpenTun && ['/dev/net/tun cannot be opened', 'modprobe tun || :; chmod 0666 /dev/net/tun'],
   ].filter(task => task !== false)
   if (tasks.length === 0) return undefined
+  for (const name of optionalPackages) tasks.push([`${name} is recommended`, sh`${aptInstallCommand} ${name} || :`])
+  // slirp4netns sends the hosts' pings through an ICMP socket. Linux's default permits that to no group; systemd's to all.
+  if (/^1\s+0\s*$/.test(machine.read('/proc/sys/net/ipv4/ping_group_range') ?? ''))
+    tasks.push([
+      'ping cannot leave a lab',
+      `echo net.ipv4.ping_group_range=0 2147483647 >>${sysctlFile}; sysctl -p ${sysctlFile} || :`,
+    ])
   return { causes: tasks.map(([cause = '']) => cause), script: tasks.map(([, command]) => command).join('; ') }
 }
 

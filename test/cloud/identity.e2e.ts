@@ -152,7 +152,7 @@ test('down ends local hosts and mirror servers whose folder was deleted, but not
   const host = labLayout(stateFolder(lab)).host('cp')
   mkdirSync(host.folder, { recursive: true })
   for (const file of [host.disk, host.seed]) writeFileSync(file, '')
-  startHost(at('linux'), { lab, host: 'cp', memory: '2G', cpus: 1 }, host)
+  startHost({ command: ['/linux'], files: { linux: at('linux') } }, { lab, host: 'cp', memory: '2G', cpus: 1 }, host)
   const server = { name: 'apt', folder: join(stateFolder(lab), 'mirror'), command: ['sleep', '120'], settings: [] }
   await startDaemon(
     { ...server, title: 'The apt server', isReady: () => isDaemonRunning(server) },

@@ -109,15 +109,19 @@ step('another user has a lab of the same name and subnet, and removes only that'
   expect(await readBootId()).toBe(boot)
 })
 
-step('after a clean stop without an uplink, the disk grows and keeps its files and its journal', async () => {
-  await onHost('echo kept >note; sudo logger -t debian before the stop; sudo journalctl --sync')
-  await stopUplink(layout)
-  expect(warningsIn(await succeed('stop'))).toEqual([])
-  describeLab('disk: 20G')
-  expect(changedIds(await succeed('up'))).toEqual(expect.arrayContaining(['web host-disk web']))
-  const script = 'systemctl is-system-running --wait; cat note; df -BG --output=size / | tail -1 | xargs'
-  expect(await onHost(`${script}; sudo journalctl -o cat -t debian`)).toBe('running\nkept\n20G\nbefore the stop')
-})
+step(
+  'after a clean stop without an uplink, a disk with a recorded error grows, and keeps its files and its journal',
+  async () => {
+    await onHost('echo kept >note; sudo logger -t debian before the stop; sudo journalctl --sync')
+    await stopUplink(layout)
+    expect(warningsIn(await succeed('stop'))).toEqual([])
+    await user.sh(sh`/sbin/debugfs -w -R 'ssv state 3' ${layout.host('web').disk}`)
+    describeLab('disk: 20G')
+    expect(changedIds(await succeed('up'))).toEqual(expect.arrayContaining(['web host-disk web']))
+    const script = 'systemctl is-system-running --wait; cat note; df -BG --output=size / | tail -1 | xargs'
+    expect(await onHost(`${script}; sudo journalctl -o cat -t debian`)).toBe('running\nkept\n20G\nbefore the stop')
+  },
+)
 
 step('after a reboot of this machine, up starts the host again', async () => {
   await user.killAll()
