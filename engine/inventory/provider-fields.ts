@@ -119,6 +119,8 @@ export const providerFields = {
       subnet: cidr.optional(),
       /** Networks that may open connections to the lab; default: only this machine. */
       clients: listOf('IPv4 networks', cidr).optional(),
+      /** What runs the hosts; default: as before, and for a new lab `qemu` if a trial guest boots with KVM. */
+      hypervisor: oneOf(['qemu', 'uml']).optional(),
       /** Debian release of the hosts; default bookworm. */
       release: oneOf(['bookworm', 'trixie']).optional(),
     },

@@ -1,7 +1,9 @@
 import { join } from 'node:path'
+import type { InventoryHost } from '../../engine/inventory/lab.ts'
 import type { ProviderName } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
+import type { MirrorStep } from '../../mirror/step.ts'
 
 /** Providers of this version. Other names are refused at their line in the inventory. */
 export const providers = [
@@ -28,27 +30,25 @@ export async function providerFor(context: ProviderContext, systems?: readonly A
 /** The API, for kubectl. */
 const publishedPorts = { 'control-plane': [6443] }
 
-/** Local hosts boot images that the mirror builds; the paths are known before the files exist. */
+/** Local hosts boot parts of the mirror. Which builds the lab uses is known only after the mirror's step. */
 async function localProvider(context: ProviderContext): Promise<Provider> {
-  const [{ localProvider: make }, { folderOf }, { kernel }, { flavourOf, hostImageOf }] = await Promise.all([
+  const [{ localProvider: make }, parts, { kernel }, { qemuKernel }, { flavourOf, hostImageOf }] = await Promise.all([
     import('../../providers/local/provider.ts'),
     import('../../mirror/step-key.ts'),
     import('../../mirror/kernel.ts'),
+    import('../../mirror/qemu-kernel.ts'),
     import('../../mirror/host-image.ts'),
   ])
   const { lab, cacheFolder } = context
-  // The folder is a hash over the image's recipe, which takes some milliseconds.
-  const images = await Promise.all(
-    [...new Set(lab.hosts.map(host => hostImageOf(lab, host)))].map(async step => {
-      const path = join(await folderOf(cacheFolder, step), 'image.ext4')
-      const hosts = lab.hosts.filter(host => hostImageOf(lab, host) === step)
-      return hosts.map(host => [host.name, { path, flavour: flavourOf(lab, host) }] as const)
-    }),
-  )
+  const folderOf = (step: MirrorStep) => parts.folderOf(cacheFolder, step)
+  const imageOf = (host: InventoryHost) => ({
+    flavour: flavourOf(lab, host),
+    path: async () => join(await folderOf(hostImageOf(lab, host)), 'image.ext4'),
+  })
   const bootFiles = {
-    // The Linux version may depend on the build.
-    kernel: async () => join(await folderOf(cacheFolder, kernel), 'linux'),
-    images: new Map(images.flat()),
+    kernel: async () => join(await folderOf(kernel), 'linux'),
+    qemuKernel: () => folderOf(qemuKernel),
+    images: new Map(lab.hosts.map(host => [host.name, imageOf(host)])),
   }
   return make(context, bootFiles, {
     // The whole lab depends on the API server, and etcd loses its leadership if it is late.
@@ -56,12 +56,17 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     ports: publishedPorts,
     async listBuildPackages() {
       if (lab.mirror) return []
-      const [{ listMissingPackages }, { mirrorSteps }] = await Promise.all([
+      const [{ listMissingPackages }, { mirrorSteps }, { findChoice }] = await Promise.all([
         import('../../mirror/build-mirror.ts'),
         import('../../mirror/steps.ts'),
+        import('../../providers/local/hypervisor.ts'),
       ])
+      const { name, by } = findChoice(context)
+      // A new lab gets the compiler too: its trial boot may fail, and the user is asked for sudo only once.
+      const kernelToBuild = name === 'qemu' && by !== 'machine' ? qemuKernel : kernel
       const steps = [
-        ...(lab.source === 'mirror' ? mirrorSteps : [kernel]),
+        kernelToBuild,
+        ...(lab.source === 'mirror' ? mirrorSteps.filter(step => step !== kernel) : []),
         ...lab.hosts.map(host => hostImageOf(lab, host)),
       ]
       return listMissingPackages(cacheFolder, steps, lab.source === 'mirror' ? ['buildah'] : [])

@@ -12,7 +12,7 @@ export type DiskState = { readonly bytes: number; readonly isInUse: boolean }
 export interface DiskSpec {
   readonly host: string
   readonly layout: HostLayout
-  readonly image: Eventual<string>
+  readonly image: Eventual<string> | (() => Promise<string>)
   /** `20G`: the disk is enlarged to this size if it is smaller. */
   readonly size?: string
 }
@@ -35,7 +35,8 @@ export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<Disk
       // The file system follows when the host has started.
       if (size && current.is === 'present') return truncate(layout.disk, sizeToBytes(size))
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
-      const from = image instanceof Late ? image.now() : image
+      const path = typeof image === 'function' ? await image() : image
+      const from = path instanceof Late ? path.now() : path
       const script = sh`umask 077
 ${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk}.new*

@@ -196,8 +196,11 @@ export interface Machine {
   readonly bootArguments?: readonly string[]
 }
 
+export type HypervisorName = 'qemu' | 'uml'
+
 /** All that differs between the programs that can run a host. */
 export interface Hypervisor {
+  readonly name: HypervisorName
   /** The kernel's folder in /usr/lib/modules, which a host takes from its seed. */
   listSeedEntries(): Promise<readonly TarEntry[]>
   /** Shell code that connects the host to the lab's bridge. Deleting the link `nic` undoes it. */

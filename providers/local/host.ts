@@ -23,6 +23,7 @@ import {
   recordedProcess,
   startHost,
 } from './host-process.ts'
+import { adviceWithoutQemu, recordedHypervisor, recordHypervisor } from './hypervisor.ts'
 import { hostLinks, labNames } from './names.ts'
 import { findNetworkContext, type NetworkContext } from './namespaces.ts'
 import { loginUser, makeSeed } from './seed.ts'
@@ -99,6 +100,7 @@ async function boot(spec: HostSpec, lab: LabLayout): Promise<void> {
   await runLocalScript(`adding the link of ${spec.host}`, sh`${netContext.enter} sh -euc ${linkScript}`)
   const needsJournal = !(await exists(layout.console)) && !(await spec.setsUpJournal?.())
   const program = hypervisor.programFor({ ...spec, bootArguments: needsJournal ? journalSetupArguments : [] })
+  recordHypervisor(layout, hypervisor.name)
   startHost(program, spec, layout, netContext)
   await waitForBoot(spec, address, lab)
 }
@@ -222,22 +224,25 @@ async function waitForBoot(spec: HostSpec, labAddress: string, lab: LabLayout): 
   emit({ type: 'wait', ...wait, seconds: 0 })
   const throwIfHostFailed = async () => {
     // The host writes its own record within milliseconds. Until then its state is unknown.
-    if (seconds() > 2 && !(await isHostRunning(layout)))
-      throw await bootFailure(spec, layout.console, 'its process has ended')
+    if (seconds() > 2 && !(await isHostRunning(layout))) throw await bootFailure(spec, layout, 'its process has ended')
   }
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
-  throw await bootFailure(spec, layout.console, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
+  throw await bootFailure(spec, layout, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
 }
 
-async function bootFailure({ host, recreate }: HostSpec, console: string, cause: string): Promise<AndamioError> {
-  const text = await readFile(console, 'utf8').catch(() => '')
+async function bootFailure({ host, recreate }: HostSpec, layout: HostLayout, cause: string): Promise<AndamioError> {
+  const text = await readFile(layout.console, 'utf8').catch(() => '')
   return new AndamioError({
     code: 'host-did-not-boot',
     message: `Host ${host} was started but did not boot`,
-    place: console,
+    place: layout.console,
     cause,
-    stderr: text.trim().split('\n').slice(-12),
-    next: `Read the console log named above. To recreate the host: ${recreate}`,
+    stderr: text.trim().split(/\r*\n/).slice(-12),
+    next: [
+      'Read the console log named above.',
+      ...(recordedHypervisor(layout) === 'qemu' ? [adviceWithoutQemu] : []),
+      `To recreate the host, without its data: ${recreate}`,
+    ].join('\n'),
   })
 }
 

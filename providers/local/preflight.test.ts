@@ -95,6 +95,11 @@ it('reports nothing if a host matches the inventory, in any spelling', async () 
   expect(await differs('2G', 1, '16G')).toEqual([])
 })
 
+it('reads the size of a host on QEMU', async () => {
+  await starts('-m', '2G', '-smp', '1')
+  expect(await differs('3G', 1)).toEqual([expect.stringContaining('started with memory: 2G, cpus: 1;')])
+})
+
 it('reports which changes a running host gets at its next start, and which it never gets', async () => {
   await starts('mem=2G', 'ncpus=1')
   const memory =

@@ -10,7 +10,8 @@ import { freeBytesAt } from '../../engine/state/free-space.ts'
 import { foldersIn, formatGiB, type HostLayout, labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { runLocalScript } from './command.ts'
 import { readFileSystem } from './file-system.ts'
-import { isHostRunning, recordedProcess } from './host-process.ts'
+import { type HypervisorName, isHostRunning, recordedProcess } from './host-process.ts'
+import { hypervisorTitles, recordedHypervisor } from './hypervisor.ts'
 import { aptInstallCommand, lockLimitSeconds } from './setup.ts'
 
 interface PreflightSpec {
@@ -195,6 +196,7 @@ interface SizeSpec {
   readonly cpus: number
   readonly disk?: string | undefined
   readonly release: DebianRelease
+  readonly hypervisor?: HypervisorName
   /** Commands that restart and recreate the host, for messages. */
   readonly restart: string
   readonly recreate: string
@@ -205,7 +207,22 @@ interface SizeSpec {
  * those of the running kernel; a stopped host gets the new ones at its next start, and a larger disk too.
  */
 export async function describeSizeDifferences(spec: SizeSpec, layout: HostLayout): Promise<readonly string[]> {
-  return [...(await describeRuntimeDrift(spec, layout)), ...(await describeDiskDrift(spec, layout))]
+  return [
+    ...(await describeHypervisorDrift(spec, layout)),
+    ...(await describeRuntimeDrift(spec, layout)),
+    ...(await describeDiskDrift(spec, layout)),
+  ]
+}
+
+async function describeHypervisorDrift(
+  { name, hypervisor, restart }: SizeSpec,
+  layout: HostLayout,
+): Promise<readonly string[]> {
+  const actual = recordedHypervisor(layout)
+  if (!actual || !hypervisor || actual === hypervisor || !(await isHostRunning(layout))) return []
+  return [
+    `${name} runs on ${hypervisorTitles[actual]}, and changes to ${hypervisorTitles[hypervisor]} at its next start, with its files: ${restart}`,
+  ]
 }
 
 async function describeRuntimeDrift(
@@ -215,8 +232,10 @@ async function describeRuntimeDrift(
   const recorded = await recordedProcess(layout)
   if (recorded === undefined || !(await isHostRunning(layout))) return []
   const args = (await readFile(`/proc/${recorded.pid}/cmdline`, 'utf8').catch(() => '')).split('\0')
-  const given = (key: string) => args.find(arg => arg.startsWith(`${key}=`))?.slice(key.length + 1)
-  const [actualMemory, actualCpus] = [given('mem'), given('ncpus')]
+  const given = (umlKey: string, qemuOption: string) =>
+    args.find(arg => arg.startsWith(umlKey))?.slice(umlKey.length) ??
+    args.find((_, index) => args[index - 1] === qemuOption)
+  const [actualMemory, actualCpus] = [given('mem=', '-m'), given('ncpus=', '-smp')]
   if (actualMemory === undefined || actualCpus === undefined) return []
   if (sizeToBytes(actualMemory) === sizeToBytes(memory) && Number(actualCpus) === cpus) return []
   const actualSize = `memory: ${actualMemory}, cpus: ${actualCpus}`

@@ -6,16 +6,16 @@ import { isRoot } from '../../engine/process/identity.ts'
 import { releaseOf } from '../../engine/provider/apt-sources.ts'
 import type { Found, Provider, ProviderContext, Setup } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import type { Eventual } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { everyHost, labLayout } from '../../engine/state/layout.ts'
 import { addressIn, operatorAddressIndex, readRecord } from '../../engine/state/subnet.ts'
 import { once } from '../shared/call-tool.ts'
 import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { findNameConflict, isOrphaned, recoverRecords } from './discovery.ts'
-import { hostDisk, noHostDisk } from './disk.ts'
+import { type DiskSpec, hostDisk, noHostDisk } from './disk.ts'
 import { findHost, localHost, noLocalHost, stoppedLocalHost } from './host.ts'
 import type { Hypervisor } from './host-process.ts'
+import { findChoice, findHypervisorBlocker } from './hypervisor.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
 import { findNetworkBlocker, labNetwork, noLabNetwork, rootNetworkDriver } from './network.ts'
 import {
@@ -28,6 +28,7 @@ import {
   whyUnsupported,
 } from './preflight.ts'
 import { predictFirstBootProbe, type RecordedImage } from './pristine.ts'
+import { listQemuPackages, loadQemu } from './qemu.ts'
 import { readUserData } from './seed.ts'
 import { describeSetup, findSetup } from './setup.ts'
 import {
@@ -43,15 +44,17 @@ import { rootlessNetworkDriver } from './user-network.ts'
 
 /** Files that hosts boot from. The mirror makes them, so they may not be known yet. */
 export interface BootFiles {
-  /** Path of the kernel program. `modules/<release>` beside it becomes the hosts' /lib/modules. */
+  /** Path of User Mode Linux. `modules/<release>` beside it becomes the hosts' /lib/modules. */
   readonly kernel: string | (() => Promise<string>)
+  /** Folder of Debian's kernel. */
+  readonly qemuKernel?: () => Promise<string>
   /** First disk of each host. */
   readonly images: ReadonlyMap<string, HostImage>
 }
 
 export interface HostImage {
   /** Path of an ext4 file system. */
-  readonly path: Eventual<string>
+  readonly path: DiskSpec['image']
   /** `cloud` has cloud-init. For the others, pristine.ts has the probe results of the first boot. */
   readonly flavour: RecordedImage | 'cloud'
   /** Whether the image makes the journal persistent by itself. If not, kernel arguments do so at the first boot. */
@@ -68,7 +71,7 @@ interface LocalOptions {
 }
 
 /**
- * Hosts on this machine. Each is a Linux kernel that runs as an ordinary process (User Mode Linux), with its own disk,
+ * Hosts on this machine. Each is a process, of QEMU or of User Mode Linux, with its own kernel and disk,
  * in the lab's own network. They survive the run that starts them. Needs Linux on x86-64. Root's lab has
  * addresses on this machine; another user's lives in namespaces, and is reached through ports on loopback.
  */
@@ -76,7 +79,7 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
   const { highPriorityGroups = [], ports = {} } = options
   const { lab, stateFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
-  const { subnet, clients = [] } = lab.settings as SettingsOf<'local'>
+  const { subnet, clients = [], hypervisor } = lab.settings as SettingsOf<'local'>
   const hosts = lab.hosts.map(host => ({
     ...(host.size as HostFieldsOf<'local'>),
     name: host.name,
@@ -110,15 +113,22 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
     if (record && rootless) await driver.make(record)
   })
 
-  async function findHypervisor(): Promise<Hypervisor> {
-    const { kernel } = bootFiles
+  const findHypervisor = once(async (): Promise<Hypervisor> => {
+    const { kernel, qemuKernel } = bootFiles
+    const { name, by, needsTrial } = findChoice(context)
+    // A playbook without mirror() makes no trial boot.
+    const isUntried = by === 'machine' && needsTrial
+    if (name === 'qemu' && qemuKernel && !isUntried) return loadQemu(await qemuKernel())
     return userModeLinux(typeof kernel === 'string' ? kernel : await kernel())
-  }
+  })
 
   async function findRequiredSetup(): Promise<Setup | undefined> {
     if (isRoot() || whyUnsupported()) return undefined
     const packages = new Set([...(await missingPackages()), ...((await options.listBuildPackages?.()) ?? [])])
-    const optionalPackages = await missingPackages(optionalPrograms)
+    const optionalPackages = [
+      ...(await missingPackages(optionalPrograms)),
+      ...(hypervisor === 'uml' ? [] : listQemuPackages()),
+    ]
     return findSetup({ packages: [...packages].sort(), optionalPackages, mappings: requiredMapCount(hosts) })
   }
 
@@ -147,6 +157,7 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
         await findNetworkBlocker(network),
         rootless ? findRootlessBlocker(clients) : undefined,
         setup && describeSetup(setup),
+        starting.length > 0 ? findHypervisorBlocker(findChoice(context)) : undefined,
         await findCapacityBlocker(
           starting.map(({ name, memory }) => ({ memory, hasDisk: found.get(name)?.is === 'stopped' })),
           stateFolder,
@@ -157,7 +168,10 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => lab.selected.includes(name))
       const differs = selected.map(host =>
-        describeSizeDifferences({ ...host, ...commands(lab, host.name) }, layout.host(host.name)),
+        describeSizeDifferences(
+          { ...host, hypervisor: findChoice(context).name, ...commands(lab, host.name) },
+          layout.host(host.name),
+        ),
       )
       return (await Promise.all(differs)).flat()
     },

@@ -1,4 +1,4 @@
-// Confines the kernel of a local host. With `seccomp=on`, a program in a guest can take over that process.
+// Confines the process of a local host. A guest can take over User Mode Linux by design, and QEMU through a bug.
 import { raw, sh } from '../../engine/shell/sh.ts'
 
 /** systemd's "Users, Groups, UIDs and GIDs" lists this range as unused. */
@@ -21,6 +21,13 @@ export interface ConfinedProgram {
   readonly memoryFileBytes?: number
   /** As setpriv(1) names them. */
   readonly capabilities?: readonly string[]
+  /** Paths below /dev. */
+  readonly devices?: readonly string[]
+  /**
+   * For a program that opens its devices as the operator, whom /dev/kvm admits by an ACL or a group, and then changes
+   * its user itself: the option for that, to which `UID:GID` is appended.
+   */
+  readonly userOption?: string
 }
 
 /**
@@ -28,7 +35,7 @@ export interface ConfinedProgram {
  * a mount namespace of its own.
  */
 export function renderSandbox(program: ConfinedProgram): string {
-  const { files = {}, memoryFileBytes = 0 } = program
+  const { files = {}, devices = [], memoryFileBytes = 0 } = program
   const shareFile = ([name, path]: [string, string]) => sh`chmod a+rX ${path} 2>/dev/null || :; share ${path} ${name}`
   return sh`
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
@@ -42,14 +49,14 @@ chmod 0640 seed.tar
 root=/sys
 mount -t tmpfs -o ${`nosuid,mode=0755,size=${memoryFileBytes + spareBytes}`},uid=$uid guest $root
 umask 022
-mkdir $root/dev $root/proc
+mkdir $root/dev $root/dev/net $root/proc
 for folder in /usr /bin /lib /lib64; do
   if [ -L $folder ]; then cp -P $folder $root/
   elif [ -d $folder ]; then mkdir $root$folder; mount --rbind $folder $root$folder
   fi
 done
 share() { : >"$root/$2"; mount --bind "$1" "$root/$2"; }
-for device in null random urandom; do share /dev/$device dev/$device; done
+for device in ${['null', 'random', 'urandom', ...devices]}; do share /dev/$device dev/$device; done
 ${raw(Object.entries(files).map(shareFile).join('\n'))}
 share disk.img disk.img
 share seed.tar seed.tar
@@ -59,9 +66,12 @@ exec chroot $root ${raw(renderCommand(program))}
 `
 }
 
-function renderCommand({ command, capabilities = [] }: ConfinedProgram): string {
+function renderCommand({ command, capabilities = [], userOption }: ConfinedProgram): string {
+  const program = ['env', '-i', 'PATH=/usr/bin:/bin', 'HOME=/', 'TMPDIR=/', ...command]
+  // The change of user takes these two capabilities away.
+  if (userOption)
+    return sh`setpriv --no-new-privs --bounding-set=-all,+setuid,+setgid --inh-caps=-all ${program} ${raw(userOption)}$uid:$uid`
   const caps = ['-all', ...capabilities].join(',+')
   const limits = ['--no-new-privs', `--bounding-set=${caps}`, `--inh-caps=${caps}`, `--ambient-caps=${caps}`]
-  const environment = ['env', '-i', 'PATH=/usr/bin:/bin', 'HOME=/', 'TMPDIR=/']
-  return sh`setpriv --reuid=$uid --regid=$uid --clear-groups ${limits} ${environment} ${command}`
+  return sh`setpriv --reuid=$uid --regid=$uid --clear-groups ${limits} ${program}`
 }

@@ -96,10 +96,10 @@ const thisMachine = (): UserMachine => ({
   user: userName(),
   uid: process.getuid?.() ?? 0,
   read: path => (canOpen(path, constants.R_OK) ? readFileSync(path, 'utf8') : undefined),
-  canOpenTun: canOpen('/dev/net/tun', constants.R_OK | constants.W_OK),
+  canOpenTun: canOpen('/dev/net/tun'),
 })
 
-function canOpen(path: string, mode: number): boolean {
+export function canOpen(path: string, mode: number = constants.R_OK | constants.W_OK): boolean {
   try {
     accessSync(path, mode)
     return true

@@ -10,6 +10,7 @@ import { disableOffloadsScript } from './network.ts'
 
 /** `kernel` is the path of the program; `modules/<release>` is beside it. */
 export const userModeLinux = (kernel: string): Hypervisor => ({
+  name: 'uml',
   listSeedEntries: () => readModuleIndexes(kernel),
   addLinkScript({ lab, host }) {
     const { namespace } = labNames(lab)

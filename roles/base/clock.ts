@@ -13,6 +13,9 @@ import { neverApplied } from '../../engine/resources/assertion.ts'
 import { command } from '../../engine/resources/command.ts'
 import { sh } from '../../engine/shell/sh.ts'
 
+/** Shell test for a host of the provider `local`, whose disk has this name on both hypervisors. */
+export const isLocalHost = '[ -b /dev/ubda ]'
+
 /** Common time daemons, which one query finds. For any other, timedatectl says whether the clock is synchronised. */
 const daemons = ['systemd-timesyncd', 'chrony', 'chronyd', 'ntpsec', 'ntp', 'ntpd', 'ntpd-rs', 'openntpd']
 
@@ -22,8 +25,8 @@ export function timeSync(): AnyResource {
   const id = 'keep the time in step'
   const resource = command({
     id,
-    reason: 'any of several daemons will do; containers and User Mode Linux guests have the clock of their machine',
-    done: `grep -q 'User Mode Linux' /proc/cpuinfo && exit 0
+    reason: 'any of several daemons will do; containers and local hosts have the clock of their machine',
+    done: `${isLocalHost} && exit 0
 [ -e /run/systemd/container ] && exit 0
 systemctl is-active --quiet ${daemons.join(' ')} && exit 0
 [ "$(timedatectl show --property=NTPSynchronized --value 2>/dev/null)" = yes ]`,

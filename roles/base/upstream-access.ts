@@ -15,6 +15,7 @@ import {
   type UpstreamAccess,
   upstreamVarsOf,
 } from '../../kube/upstream-access.ts'
+import { isLocalHost } from './clock.ts'
 import { fileSet } from './file-set.ts'
 
 const aptFile = '/etc/apt/apt.conf.d/99andamio-proxy'
@@ -24,7 +25,7 @@ const aptFile = '/etc/apt/apt.conf.d/99andamio-proxy'
  * inventory's proxy is removed.
  * Containers keep running while containerd restarts.
  */
-const reload = `if [ -e ${aptFile} ] && grep -q 'User Mode Linux' /proc/cpuinfo; then rm -f /etc/apt/apt.conf.d/80-proxy; fi
+const reload = `if [ -e ${aptFile} ] && ${isLocalHost}; then rm -f /etc/apt/apt.conf.d/80-proxy; fi
 if command -v update-ca-certificates >/dev/null; then update-ca-certificates >/dev/null; fi
 systemctl daemon-reload
 if systemctl is-active --quiet containerd; then systemctl restart containerd; fi`

@@ -51,7 +51,11 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
   const quiet = ['AWS_EC2_METADATA_DISABLED=true', 'npm_config_update_notifier=false', 'DOCKER_HOST=unix:///none']
   // How this machine reaches the package registries.
   const inherited = Object.entries(process.env)
-    .filter(([name]) => /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|GOPROXY|ANDAMIO_DOWNLOADS|(https?|no)_proxy)$/i.test(name))
+    .filter(([name]) =>
+      /^(NODE_EXTRA_CA_CERTS|SSL_CERT_FILE|GOPROXY|ANDAMIO_ACCELERATOR|ANDAMIO_DOWNLOADS|(https?|no)_proxy)$/i.test(
+        name,
+      ),
+    )
     .map(pair => pair.join('='))
   const within = ['unshare', '--mount', 'sh', '-euc', enter, 'sh', 'env', '-i', ...variables, ...quiet, ...inherited]
 
@@ -99,6 +103,7 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
   return {
     create,
     remove,
+    uid,
     home,
     within,
     setSubordinateIds,

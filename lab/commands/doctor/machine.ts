@@ -19,6 +19,7 @@ import { checkMachine } from '../../../mirror/debian.ts'
 import { findRestorableSteps } from '../../../mirror/lab-links.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
 import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/releases/downloads.ts'
+import { describeChoice, findChoice } from '../../../providers/local/hypervisor.ts'
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
 import { checkImageBuilder } from '../../steps/image-builder.ts'
@@ -45,7 +46,8 @@ export const machineChecks: readonly Check[] = [
       const blockers = (await run.provider.findBlockers?.()) ?? []
       const fixes = new Set(blockers.flatMap(({ next }) => next ?? []))
       expect(blockers.length === 0, blockers.map(describeFailure).join('; '), [...fixes].join(' ') || undefined)
-      return `provider ${run.provider.name} reports no problem`
+      const verdict = `provider ${run.provider.name} reports no problem`
+      return run.provider.name === 'local' ? `${verdict}. ${describeChoice(findChoice(run))}` : verdict
     },
   },
   {
