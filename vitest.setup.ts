@@ -25,6 +25,9 @@ process.env.ANDAMIO_NO_REGISTRY_CHECK = '1'
 // Nor does a test ask for a released program, unless it serves the release itself.
 process.env.ANDAMIO_DOWNLOADS = 'off'
 
+// Tests behave alike with and without KVM.
+process.env.ANDAMIO_ACCELERATOR = 'none'
+
 // In a new home folder, `go` starts a daemon for its telemetry, which still writes while a test removes that folder. With
 // this value it starts none (golang.org/x/telemetry, start.go).
 process.env.GO_TELEMETRY_CHILD = '2'

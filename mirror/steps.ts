@@ -9,6 +9,7 @@ import { hostImages } from './host-image.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
 import { extraStepsForVersion } from './kubernetes-versions.ts'
+import { qemuKernel } from './qemu-kernel.ts'
 import { registry } from './registry.ts'
 import type { MirrorStep } from './step.ts'
 
@@ -34,6 +35,7 @@ export const everyStep: readonly MirrorStep[] = [
     ...Object.values(hostImages).flatMap(flavours => Object.values(flavours)),
     ...Object.values(haproxySteps),
     ...baseImageSteps,
+    qemuKernel,
     debianGo,
     go.crictlProgram,
     gatewayCrds,

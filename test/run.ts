@@ -21,6 +21,8 @@ import { type Started, takeStarted } from './support/started.ts'
 
 // This process builds parts of the mirror too.
 process.env.ANDAMIO_DOWNLOADS = 'off'
+// Local hosts run on User Mode Linux unless a test asks for QEMU, or the caller sets `kvm`.
+process.env.ANDAMIO_ACCELERATOR ??= 'none'
 
 const list = levels.flatMap(level => [
   `\n${level}/`,

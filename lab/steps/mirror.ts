@@ -40,6 +40,7 @@ import { folderOf, isBuilt } from '../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../mirror/steps.ts'
 import { allImages, imagesForLab } from '../../roles/images/role.ts'
 import { servesGatewayApi } from '../../systems/ingress/system.ts'
+import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 
 /** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {
@@ -49,6 +50,7 @@ export function mirror(): Step {
     plays: [title],
     async perform(run: Run): Promise<void> {
       run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
+      await chooseHypervisor(run, () => provideMirror(run, title))
       await provideMirror(run, title)
       if (servesGatewayApi(run.view(sharedTarget))) await provideGatewayCrds(run)
     },
@@ -207,7 +209,7 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
 
 /** The mirror steps for the inventory, for base images, and for CRDs. `up --app` needs only the last two. */
 export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
-  const steps = selectedApp(run.view(sharedTarget)) === undefined ? mirrorStepsOf(run.lab) : []
+  const steps = selectedApp(run.view(sharedTarget)) === undefined ? withLabKernel(run, mirrorStepsOf(run.lab)) : []
   if (run.lab.source === 'upstream') return steps
   const host = registryHost(run)
   const images = host === undefined ? [] : allImages(run.view(host))

@@ -23,13 +23,16 @@ import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
+import { listKernelsToExport } from '../../steps/hypervisor.ts'
 import { buildEnvironmentOf, mirrorStepsFor, optionalStepsOf, provisionerImage } from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = [...new Set([...mirrorStepsFor(run), ...optionalStepsOf(run.lab), gatewayCrds])]
+    const steps = [
+      ...new Set([...listKernelsToExport(run), ...mirrorStepsFor(run), ...optionalStepsOf(run.lab), gatewayCrds]),
+    ]
     await buildMirror(options, steps)
     const images = listImages(run, provisionerImage())
     const addImages = async (cache: ImageCache) => {
