@@ -15,7 +15,11 @@ import { cacheFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/state/layout.ts'
 import { addressIn, operatorAddressIndex, readRecord } from '../engine/state/subnet.ts'
 import { versions } from '../kube/versions.ts'
+import { stepsForVersion } from '../mirror/kubernetes-versions.ts'
+import { selectParts } from '../mirror/lab-parts.ts'
 import { startMirror } from '../mirror/serve.ts'
+import { partOf } from '../mirror/step-key.ts'
+import { mirrorSteps } from '../mirror/steps.ts'
 import { compile, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
 import { TestLab } from '../test/support/lab.ts'
 import { figure, say } from '../test/support/log.ts'
@@ -41,7 +45,9 @@ async function upgradeByHand(): Promise<void> {
   assert(network !== undefined, 'the lab has a network')
   const address = addressIn(network.subnet, operatorAddressIndex)
   const authority = await openCa(stateFolder, lab.name)
-  const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority, kubernetesVersion: minor }
+  const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority }
+  const parts = stepsForVersion(minor, mirrorSteps).map(async step => [step.name, await partOf(cacheFolder(), step)])
+  selectParts(stateFolder, { parts: Object.fromEntries(await Promise.all(parts)) })
   await startMirror(mirror, new AbortController().signal)
   const sshConfig = await lab.writeSshConfig(['cp', ...workers])
   const { sent, failed } = await cluster.underLoad(async () => {

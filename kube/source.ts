@@ -5,7 +5,8 @@ import type { HostFacts } from '../engine/resource/host.ts'
 import { type Eventual, Late } from '../engine/resource/late.ts'
 import type { AptPackage } from '../engine/resources/apt-packages.ts'
 import { controlPlaneGroup } from './api/cluster.ts'
-import { kubernetesImages, minorOf, versions } from './versions.ts'
+import { softwareOf } from './lab-versions.ts'
+import { imagesOf, kubernetesImages, minorOf, versions } from './versions.ts'
 
 /** URL of an apt repository's server, and its signing key. */
 export interface AptOrigin {
@@ -68,22 +69,24 @@ export const kubernetesVars = {
   },
 }
 
-/** The version of Kubernetes pinned in the inventory, if any. */
+/** The version of Kubernetes that the inventory pins. An upstream lab of another minor than the default pins its own. */
 export function pinnedVersion({ lab }: Pick<RoleView, 'lab'>): string | undefined {
   const [host] = lab.hostsOf(controlPlaneGroup)
+  const { kubernetes } = softwareOf({ lab }).versions
+  const isOwnPin = lab.source === 'upstream' && minorOf(kubernetes) !== minorOf(versions.kubernetes.version)
   // YAML reads 1.37 as a number, and roles are evaluated before that is reported.
-  return (host && String(lab.varsOf(host, kubernetesVars).version)) || undefined
+  return (host && String(lab.varsOf(host, kubernetesVars).version)) || (isOwnPin ? kubernetes : undefined)
 }
 
-/** The pinned or default Kubernetes version. With upstream and no pin, the installed patch may differ. */
+/** The pinned Kubernetes version, or the lab's own. With upstream and no pin, the installed patch may differ. */
 export const desiredVersion = (view: Pick<RoleView, 'lab'>): string =>
-  pinnedVersion(view) ?? versions.kubernetes.version
+  pinnedVersion(view) ?? softwareOf(view).versions.kubernetes
 
 /** The version that a host gets. The mirror has one version per product; upstream may have newer patches. */
 export function versionOf(view: RoleView, product: keyof PackageVersions): Eventual<string> {
   const pinned = product === 'kubernetes' && pinnedVersion(view)
   if (pinned) return pinned
-  if (view.lab.source === 'mirror') return versions[product].version
+  if (view.lab.source === 'mirror') return softwareOf(view).versions[product]
   const all = view.lab.fact(packagesFact(view.host))
   return new Late(`newest ${minorOf(versions[product].version)} that is offered`, () => {
     const version = all.value?.[product]
@@ -91,6 +94,10 @@ export function versionOf(view: RoleView, product: keyof PackageVersions): Event
     return version
   })
 }
+
+/** The images of a cluster's own pods, with the lab's version of Flannel. */
+export const clusterImages = (view: Pick<RoleView, 'lab'>): ReturnType<typeof imagesOf> =>
+  imagesOf(view.lab.source, softwareOf(view).versions.flannel)
 
 /** A Kubernetes image in the version that the host gets. */
 export function kubernetesImage(view: RoleView, name: keyof ReturnType<typeof kubernetesImages>): Eventual<string> {
@@ -105,7 +112,11 @@ export function kubernetesImage(view: RoleView, name: keyof ReturnType<typeof ku
 /** A package in the version from `versionOf`. With upstream, an installed patch of the same minor is kept. */
 export function packageOf(view: RoleView, product: keyof PackageVersions, name: string): AptPackage {
   const version = versionOf(view, product)
-  if (!(version instanceof Late)) return { name, version: `${version}-*` }
+  if (!(version instanceof Late)) {
+    const first = softwareOf(view).createdWith[product]
+    const hasEarlierNodes = product !== 'kubernetes' && first !== versions[product].version
+    return { name, version: `${version}-*`, ...(hasEarlierNodes && { keeps: `${minorOf(first)}.*` }) }
+  }
   const minor = minorOf(versions[product].version)
   return { name, version: version.map(known => (known === minor ? `${minor}.*` : `${known}-*`)), keeps: `${minor}.*` }
 }

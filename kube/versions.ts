@@ -88,21 +88,23 @@ export const images = {
   flannelCniPlugin: 'ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3',
 } as const
 
-/**
- * Flannel 0.28.4 panics, and restarts, if its network interface is deleted (flannel-io/flannel#2433). The mirror keeps
- * that version, so that labs and archives of earlier releases need no compiler.
- */
+/** Pinned apart from the mirror's, because the manifest depends on the tools in the official image. */
 export const upstreamFlannel = '0.28.5'
 
-export const imagesOf = (source: 'mirror' | 'upstream'): Readonly<Record<keyof typeof images, string>> =>
-  source === 'mirror' ? images : { ...images, flannel: `ghcr.io/flannel-io/flannel:v${upstreamFlannel}` }
+export const imagesOf = (
+  source: 'mirror' | 'upstream',
+  mirroredFlannel: string = versions.flannel.version,
+): Readonly<Record<keyof typeof images, string>> => ({
+  ...images,
+  flannel: `ghcr.io/flannel-io/flannel:v${source === 'mirror' ? mirroredFlannel : upstreamFlannel}`,
+})
 
 /**
- * Official images of other projects' programs, by the folder in images/ that builds the same version for the mirror.
+ * Official images of other projects' programs, by the folder in images/ that builds the same minor for the mirror.
  * Both take the same arguments. All exist for amd64 and arm64.
  */
 export const officialImages: Readonly<Record<string, string>> = {
-  ingress: 'docker.io/library/traefik:v3.7.1',
+  ingress: 'docker.io/library/traefik:v3.7.23',
   metrics: 'registry.k8s.io/metrics-server/metrics-server:v0.8.1',
   'load-balancers/controller': 'quay.io/metallb/controller:v0.16.2',
   'load-balancers/speaker': 'quay.io/metallb/speaker:v0.16.2',

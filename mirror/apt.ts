@@ -62,23 +62,22 @@ export const aptKeyPaths = {
   docker: `${aptPaths.docker}/gpg`,
 } as const
 
-/** Both package repositories, as static files. `kubernetes` maps each version to the step that builds it. */
-export const aptWith = (name: string, kubernetes: ReadonlyMap<string, MirrorStep>): MirrorStep => ({
-  name,
-  summary: `Package repositories: Kubernetes ${[...kubernetes.keys()].join(' and ')}, containerd ${versions.containerd.version}`,
-  needs: [aptKeys, ...kubernetes.values(), containerdPrograms, runcProgram, cniPluginPrograms],
+/** Both package repositories, as static files. */
+export const aptFor = (kubernetes: string): MirrorStep => ({
+  name: 'apt',
+  summary: `Package repositories: Kubernetes ${kubernetes}, containerd ${versions.containerd.version}`,
+  needs: [aptKeys, kubernetesPrograms, containerdPrograms, runcProgram, cniPluginPrograms],
   debianPackages: ['gnupg', 'dpkg'],
-  coldSeconds: 3 * kubernetes.size,
+  coldSeconds: 3,
   // Includes the sources that packages are made of: unit files, scripts, control fields.
   inputs: async () => ['revision 1', ...codenames, ...(await Promise.all(sources.map(textsIn))).flat()],
   build: async work => {
-    for (const minor of new Set([...kubernetes.keys()].map(minorOf)))
-      await kubernetesRepository(work, minor, new Map([...kubernetes].filter(([patch]) => minorOf(patch) === minor)))
+    await kubernetesRepository(work, kubernetes)
     await dockerRepository(work)
   },
 })
 
-export const apt = aptWith('apt', new Map([[versions.kubernetes.version, kubernetesPrograms]]))
+export const apt = aptFor(versions.kubernetes.version)
 
 /** Both repositories as apt sources (deb822) on this machine, for an image that is built here. */
 export async function localRepositories(
@@ -103,20 +102,16 @@ async function textsIn(folder: string): Promise<readonly string[]> {
 }
 
 /** A flat repository with all files in one folder, as pkgs.k8s.io has for each minor version. */
-async function kubernetesRepository(
-  work: StepWork,
-  minor: string,
-  patches: ReadonlyMap<string, MirrorStep>,
-): Promise<void> {
+async function kubernetesRepository(work: StepWork, patch: string): Promise<void> {
+  const minor = minorOf(patch)
   const root = join(work.out, kubernetesPath(minor))
   const plugins = work.outputOf(cniPluginPrograms)
   const packages = new Set<string>()
-  for (const [patch, programs] of patches)
-    for (const debian of await kubernetesPackages(work.outputOf(programs), plugins, await readdir(plugins))) {
-      work.progress(`packing ${debian.name}`)
-      const version = debian.version.replace(versions.kubernetes.version, patch)
-      packages.add(join('amd64', await buildPackage(work, { ...debian, version }, join(root, 'amd64'))))
-    }
+  for (const debian of await kubernetesPackages(work.outputOf(kubernetesPrograms), plugins, await readdir(plugins))) {
+    work.progress(`packing ${debian.name}`)
+    const version = debian.version.replace(versions.kubernetes.version, patch)
+    packages.add(join('amd64', await buildPackage(work, { ...debian, version }, join(root, 'amd64'))))
+  }
   await publish(work, {
     root,
     packages: [...packages],

@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fingerprints } from '../engine/resources/openpgp.ts'
-import { aptKeyPaths, aptKeys, type Vendor } from './apt.ts'
+import { apt, aptKeyPaths, aptKeys, type Vendor } from './apt.ts'
 import { registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
-import { servedSteps } from './kubernetes-versions.ts'
+import { partFolder } from './lab-parts.ts'
+import { registry } from './registry.ts'
 import { folderOf } from './step-key.ts'
 
 /** Paths of the mirror's files, whether they are built or not. */
@@ -20,10 +21,12 @@ export interface MirrorArtifacts {
   readonly aptKeys: string
 }
 
-export async function mirrorArtifacts(cacheFolder: string, kubernetesVersion?: string): Promise<MirrorArtifacts> {
-  const { apt, registry } = servedSteps(kubernetesVersion)
+/** Those of the lab in `stateFolder`, or else the current ones. */
+export async function mirrorArtifacts(cacheFolder: string, stateFolder?: string): Promise<MirrorArtifacts> {
   const [kernelFolder, aptRoot, registryRoot, program, keys] = (await Promise.all(
-    ([kernel, apt, registry, registryProgram, aptKeys] as const).map(step => folderOf(cacheFolder, step)),
+    ([kernel, apt, registry, registryProgram, aptKeys] as const).map(step =>
+      stateFolder ? partFolder(cacheFolder, stateFolder, step) : folderOf(cacheFolder, step),
+    ),
   )) as [string, string, string, string, string]
   return {
     kernel: join(kernelFolder, 'linux'),

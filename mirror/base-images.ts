@@ -51,6 +51,7 @@ function stepFor(image: MirrorBaseImage, parent: MirrorStep | undefined): Mirror
     debianPackages: parent ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
     usesGo: image.kind === 'golang',
     usesMicromamba: image.kind === 'node' || image.kind === 'micromamba',
+    fromDebian: true,
     coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image)],
     build: work =>

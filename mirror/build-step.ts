@@ -91,8 +91,8 @@ async function build(folder: string, step: MirrorStep, work: SourceContext, repo
   const out = `${folder}.out`
   await rm(out, { recursive: true, force: true })
   await mkdir(out, { recursive: true })
-  const needs = new Map(await Promise.all(step.needs.map(async n => [n, await folderOf(cacheFolder, n)] as const)))
-  await step.build({ ...work, out, outputOf: need => needs.get(need) ?? throwUndeclaredDependency(step, need) })
+  const needs = new Map(await Promise.all(step.needs.map(async n => [n.name, await folderOf(cacheFolder, n)] as const)))
+  await step.build({ ...work, out, outputOf: need => needs.get(need.name) ?? throwUndeclaredDependency(step, need) })
   signal.throwIfAborted()
   await rename(out, folder)
   await rm(scratch, { recursive: true, force: true })

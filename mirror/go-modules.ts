@@ -5,7 +5,7 @@ import { releaseOf } from './releases/catalog.ts'
 import type { MirrorStep } from './step.ts'
 
 /** The default version is in the folder without a suffix. */
-const folderFor = (name: 'kubernetes' | 'etcd' | 'coredns', version: string): string =>
+const folderFor = (name: 'etcd' | 'coredns', version: string): string =>
   version === versions[name].version ? name : `${name}-${version}`
 
 /** Programs for packages and images. */
@@ -18,7 +18,8 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
     `${path}.gitTreeState=clean`,
   ])
   return goStep({
-    name: folderFor('kubernetes', version),
+    name: 'kubernetes',
+    folder: `kubernetes-${version}`,
     release: releaseOf('kubernetes', version),
     summary: `Kubernetes ${version} from its Go module`,
     coldSeconds: 400,
@@ -41,7 +42,9 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
     release: releaseOf('etcd', version),
     summary: `etcd ${version} from its Go modules`,
     // Built in Kubernetes' module, so that gRPC and etcd's client are already in Go's build cache.
-    ...(version === versions.etcd.version ? { folder: 'kubernetes', coldSeconds: 8 } : { coldSeconds: 36 }),
+    ...(version === versions.etcd.version
+      ? { folder: `kubernetes-${versions.kubernetes.version}`, coldSeconds: 8 }
+      : { coldSeconds: 36 }),
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },
       { name: 'etcdctl', package: 'go.etcd.io/etcd/etcdctl/v3' },
@@ -129,7 +132,6 @@ export const flannelProgram = goStep({
 
 const criToolsVersion = '1.36.0'
 
-/** Built only for a lab with `manualCluster: true`. */
 export const crictlProgram = goStep({
   name: 'cri-tools',
   release: releaseOf('crictl', criToolsVersion),

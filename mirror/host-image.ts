@@ -39,6 +39,7 @@ function imageStep(release: DebianRelease, flavour: ImageFlavour): MirrorStep {
     needs: hasClusterPackages ? [apt, aptKeys] : [],
     debianPackages: imagePackages,
     needsPlainPath: hasClusterPackages,
+    fromDebian: true,
     coldSeconds,
     inputs: () => imageInputs(image),
     build: async work => buildImage(image, work, hasClusterPackages ? await localRepositories(work, release) : ''),

@@ -18,6 +18,7 @@ export const imagePrograms: MirrorStep = {
   summary: 'iptables, nft and cp for images, with just their libraries',
   needs: [],
   debianPackages: ['binutils', 'debian-archive-keyring'],
+  fromDebian: true,
   coldSeconds: 3,
   inputs: async () => ['revision 1'],
   build: async work => {
@@ -93,6 +94,7 @@ export const registryProgram: MirrorStep = {
   summary: "Debian's docker-registry",
   needs: [],
   debianPackages: ['debian-archive-keyring'],
+  fromDebian: true,
   coldSeconds: 2,
   inputs: async () => ['revision 1'],
   build: async work => {

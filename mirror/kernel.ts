@@ -1,15 +1,33 @@
+import { readFileSync, statSync } from 'node:fs'
 import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { versions } from '../kube/versions.ts'
 import { chooseSource, sourceInputs, unpackSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
+import { pathOfPart } from './step-key.ts'
 
 const labConfig = new URL('./kernel/lab.config', import.meta.url)
 const omittedConfig = new URL('./kernel/omitted.config', import.meta.url)
 const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
 const expectedObjectCount = 1320
+
+/** 0.6.0 stored its kernel under the key of the earlier one, which loses writes. Only the content tells them apart. */
+const [sharedKey, keyOfFixedKernel] = ['a3894177224d539e', '231065cc72c78c8b']
+
+const inspected = new Map<string, boolean>()
+
+/** Whether the kernel in this folder has a message of `07-shoot-down-the-tlb.patch`. */
+export function hasTlbShootdown(folder: string): boolean {
+  const file = join(folder, 'linux')
+  const stats = statSync(file, { throwIfNoEntry: false })
+  if (!stats) return false
+  const identity = [file, stats.size, stats.mtimeMs].join()
+  const hasPatch = inspected.get(identity) ?? readFileSync(file).includes('TLB shootdown timed out')
+  inspected.set(identity, hasPatch)
+  return hasPatch
+}
 
 /**
  * User Mode Linux from Debian's own source package. Debian's ready-made kernels cannot run a cluster: bookworm's uses
@@ -26,6 +44,9 @@ export const kernel: MirrorStep = {
     ...['libelf-dev', 'libssl-dev', 'patch', 'debian-archive-keyring'],
   ],
   needsPlainPath: true,
+  needsRestart: true,
+  findIdenticalBuild: (key, cacheFolder) =>
+    key === keyOfFixedKernel && hasTlbShootdown(pathOfPart(cacheFolder, `kernel/${sharedKey}`)) ? sharedKey : undefined,
   coldSeconds: 385,
   chooseSource: work => chooseSource(work),
   inputs: async cacheFolder => {

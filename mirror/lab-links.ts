@@ -1,26 +1,32 @@
 // A lab keeps hard links to the parts of the mirror that it uses, so that it starts after the cache was deleted.
 import { existsSync } from 'node:fs'
-import { cp, mkdir, rename, rm, stat } from 'node:fs/promises'
+import { mkdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { runProgram } from '../engine/process/run.ts'
-import { kernelChoiceFile } from './kernel-source.ts'
+import { foldersIn } from '../engine/state/layout.ts'
 import type { MirrorStep } from './step.ts'
-import { folderOf, isBuilt } from './step-key.ts'
+import { partOf, partPattern, pathOfPart } from './step-key.ts'
 
 /** The lab's hard links, in the layout of a cache folder. */
 const keptFolder = (stateFolder: string): string => join(stateFolder, 'kept')
 
-/** The steps that are built in `from` but not in `to`. */
-async function findLinkable(from: string, to: string, steps: readonly MirrorStep[]): Promise<readonly MirrorStep[]> {
-  const linkable = await Promise.all(steps.map(async step => !(await isBuilt(to, step)) && isBuilt(from, step)))
-  return steps.filter((_, index) => linkable[index])
+export function listKeptParts(stateFolder: string): readonly string[] {
+  const root = join(keptFolder(stateFolder), 'mirror')
+  return foldersIn(root)
+    .flatMap(name => foldersIn(join(root, name)).map(key => `${name}/${key}`))
+    .filter(part => partPattern.test(part))
 }
+
+/** The part's folder in the cache, or else among the lab's links. */
+export const findPart = (cacheFolder: string, stateFolder: string, part: string): string | undefined =>
+  [cacheFolder, keptFolder(stateFolder)].map(folder => pathOfPart(folder, part)).find(path => existsSync(path))
 
 /**
  * Copies a part atomically, by a rename. Does nothing if `cp` fails, as it does on a file system without hard links.
  */
-async function copyStep(from: string, to: string, step: MirrorStep, ...options: readonly string[]): Promise<void> {
-  const [source, target] = [await folderOf(from, step), await folderOf(to, step)]
+async function copyPart(from: string, to: string, part: string, ...options: readonly string[]): Promise<void> {
+  const [source, target] = [pathOfPart(from, part), pathOfPart(to, part)]
+  if (existsSync(target) || !existsSync(source)) return
   const partial = `${target}.${process.pid}`
   await mkdir(dirname(target), { recursive: true })
   const { code } = await runProgram('cp', ['--archive', '--no-target-directory', ...options, source, partial])
@@ -28,44 +34,33 @@ async function copyStep(from: string, to: string, step: MirrorStep, ...options: 
   await rm(partial, { recursive: true, force: true })
 }
 
-/** The kernel build's cache key depends on this file. */
-async function copyKernelChoice(from: string, to: string): Promise<void> {
-  if (existsSync(kernelChoiceFile(from))) await cp(kernelChoiceFile(from), kernelChoiceFile(to))
-}
-
 const isSameFileSystem = async (one: string, other: string): Promise<boolean> =>
   (await stat(one)).dev === (await stat(other)).dev
 
-/** Links the built steps that the lab lacks, replacing their earlier builds. Does nothing across file systems. */
-export async function linkStepsIntoLab(
-  cacheFolder: string,
-  stateFolder: string,
-  steps: readonly MirrorStep[],
-): Promise<void> {
+/** Links these parts, and only then drops the links to all others. Links nothing across file systems. */
+export async function keepOnlyParts(cacheFolder: string, stateFolder: string, parts: readonly string[]): Promise<void> {
   const kept = keptFolder(stateFolder)
-  const missing = await findLinkable(cacheFolder, kept, steps)
-  if (missing.length === 0 || !existsSync(stateFolder) || !(await isSameFileSystem(cacheFolder, stateFolder))) return
-  await copyKernelChoice(cacheFolder, kept)
-  for (const step of missing) {
-    await rm(dirname(await folderOf(kept, step)), { recursive: true, force: true })
-    await copyStep(cacheFolder, kept, step, '--link')
+  if (existsSync(cacheFolder) && (await isSameFileSystem(cacheFolder, stateFolder)))
+    for (const part of parts) await copyPart(cacheFolder, kept, part, '--link')
+  const removed = join(kept, 'removed')
+  for (const part of listKeptParts(stateFolder).filter(part => !parts.includes(part))) {
+    await rm(removed, { recursive: true, force: true })
+    // A half-deleted folder must not have the name of a part.
+    await rename(pathOfPart(kept, part), removed)
   }
+  await rm(removed, { recursive: true, force: true })
 }
 
-/** The steps that the cache lacks and the lab has kept. Reads only. */
-export const findRestorableSteps = (cacheFolder: string, stateFolder: string, steps: readonly MirrorStep[]) =>
-  findLinkable(keptFolder(stateFolder), cacheFolder, steps)
-
-/** Puts these kept steps back into the cache. */
-export async function restoreStepsToCache(
-  cacheFolder: string,
-  stateFolder: string,
-  steps: readonly MirrorStep[],
-): Promise<void> {
-  if (steps.length === 0) return
-  const kept = keptFolder(stateFolder)
+/** Puts the kept parts that the cache lacks back into it. */
+export async function restoreKeptParts(cacheFolder: string, stateFolder: string): Promise<void> {
+  const [kept, parts] = [keptFolder(stateFolder), listKeptParts(stateFolder)]
+  if (parts.length === 0) return
   await mkdir(cacheFolder, { recursive: true })
-  if (steps.some(({ chooseSource }) => chooseSource)) await copyKernelChoice(kept, cacheFolder)
   const options = (await isSameFileSystem(cacheFolder, kept)) ? ['--link'] : []
-  for (const step of steps) await copyStep(kept, cacheFolder, step, ...options)
+  for (const part of parts) await copyPart(kept, cacheFolder, part, ...options)
+}
+
+export async function findRestorableSteps(cacheFolder: string, stateFolder: string, steps: readonly MirrorStep[]) {
+  const parts = await Promise.all(steps.map(step => partOf(cacheFolder, step)))
+  return steps.filter((_, index) => listKeptParts(stateFolder).includes(parts[index] ?? ''))
 }

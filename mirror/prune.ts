@@ -1,9 +1,15 @@
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { readdir, readFile, readlink, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
+import { labLayout } from '../engine/state/layout.ts'
+import { inferParts } from './earlier-parts.ts'
+import { debianGo, goCachesIn } from './go-toolchain.ts'
+import { listKeptParts } from './lab-links.ts'
+import { readLabParts } from './lab-parts.ts'
 import type { MirrorStep } from './step.ts'
-import { keyOf } from './step-key.ts'
+import { folderOf, keyOf } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
 
 /** A built or partly built step with outdated inputs. */
@@ -13,15 +19,22 @@ export interface StalePart {
   /** Paths of the folder, the log, and the remains of attempts. */
   readonly paths: readonly string[]
   readonly bytes: number
-  /** The process that uses or builds it, for another version of this project; it is then kept. */
+  /** The lab or process that uses or builds it; it is then kept. */
   readonly usedBy?: string
 }
 
 /** Suffixes of a step's files beside `KEY` itself. Not the lock: it is empty, and a process may be waiting for it. */
 const stepFilePattern = /^([0-9a-f]{16})(\.out|\.scratch|\.log)?$/
 
-/** Everything under `<cache>/mirror` that no current step would make. Reads only; unknown files are left out. */
-export async function findStaleParts(cacheFolder: string, steps: readonly MirrorStep[]): Promise<readonly StalePart[]> {
+/**
+ * Everything under `<cache>/mirror` that no current step would make. `labs` are state folders. Reads only; unknown
+ * files are left out.
+ */
+export async function findStaleParts(
+  cacheFolder: string,
+  steps: readonly MirrorStep[],
+  labs: readonly string[] = [],
+): Promise<readonly StalePart[]> {
   const root = join(cacheFolder, 'mirror')
   const current = new Set(await Promise.all(steps.map(async step => `${step.name}/${await keyOf(step, cacheFolder)}`)))
   const stale = new Map<string, string[]>()
@@ -33,13 +46,30 @@ export async function findStaleParts(cacheFolder: string, steps: readonly Mirror
       stale.set(name, [...(stale.get(name) ?? []), join(root, step, entry)])
     }
   }
+  const needed = new Map(
+    labs.flatMap(lab => listPartsOf(cacheFolder, lab).map(part => [part, `the lab ${basename(lab)}`])),
+  )
   const users = await foldersInUse([...stale.keys()].map(name => join(root, name)))
   return Promise.all(
     [...stale].map(async ([name, paths]) => {
-      const usedBy = users.get(join(root, name))
+      const usedBy = needed.get(name) ?? users.get(join(root, name))
       return { name, paths, bytes: await sizeOf(paths), ...(usedBy === undefined ? {} : { usedBy }) }
     }),
   )
+}
+
+function listPartsOf(cacheFolder: string, lab: string): readonly string[] {
+  const isOnThisMachine = existsSync(labLayout(lab).network)
+  const record = readLabParts(lab) ?? (isOnThisMachine ? inferParts(cacheFolder, lab) : undefined)
+  return [...Object.values(record?.parts ?? {}), ...listKeptParts(lab)]
+}
+
+/** The caches of a Go that andamio has fetched. They only make a later compilation quicker. */
+export async function findGoCaches(cacheFolder: string): Promise<readonly StalePart[]> {
+  const [caches, toolchain] = [goCachesIn(cacheFolder), await folderOf(cacheFolder, debianGo)]
+  if (!existsSync(caches)) return []
+  const [usedBy] = (await foldersInUse([caches, toolchain])).values()
+  return [{ name: 'go-caches', paths: [caches], bytes: await sizeOf([caches]), ...(usedBy && { usedBy }) }]
 }
 
 /** Removes the parts that are not in use. Throws `mirror-step-locked` for one that is being built. */

@@ -6,22 +6,34 @@ import { type Image, type LayerContent, packLayer } from './images/image.ts'
 import { pushImage, withRegistry } from './images/temporary-registry.ts'
 import type { MirrorStep, StepWork } from './step.ts'
 
+interface ExtraImage {
+  readonly step: MirrorStep
+  imageFrom(folder: string): Image
+}
+
 /** Store of a docker-registry (its `rootdirectory`) with all images of a cluster under their upstream names. */
-export const registry: MirrorStep = {
+export const registryFor = (kubernetes: string, extra: readonly ExtraImage[] = []): MirrorStep => ({
   name: 'registry',
-  summary: `${Object.keys(images).length} images in a registry, under their upstream names`,
+  summary: `${Object.keys(images).length + extra.length} images in a registry, under their upstream names`,
   needs: [
     ...[kubernetesPrograms, etcdPrograms, corednsProgram, flannelProgram, flannelCniProgram],
     ...[pauseProgram, imagePrograms, registryProgram],
+    ...extra.map(({ step }) => step),
   ],
   debianPackages: [],
   coldSeconds: 8,
-  inputs: async () => ['revision 1', JSON.stringify(images)],
-  build: work => pushImages(work, imagesFrom(work)),
-}
+  inputs: async () => ['revision 1', JSON.stringify({ ...images, ...kubernetesImages(kubernetes) })],
+  build: work =>
+    pushImages(work, [
+      ...imagesFrom(work, kubernetes),
+      ...extra.map(({ step, imageFrom }) => imageFrom(work.outputOf(step))),
+    ]),
+})
+
+export const registry = registryFor(versions.kubernetes.version)
 
 /** Adds images to the store in `work.out`. */
-export async function pushImages(work: StepWork, all: readonly Image[]): Promise<void> {
+async function pushImages(work: StepWork, all: readonly Image[]): Promise<void> {
   const program = join(work.outputOf(registryProgram), 'docker-registry')
   await withRegistry(work, program, work.out, async client => {
     for (const [done, image] of all.entries()) {
@@ -34,9 +46,9 @@ export async function pushImages(work: StepWork, all: readonly Image[]): Promise
 }
 
 /** Each image contains only its static programs, plus any tools that they call. */
-const imagesFrom = (work: StepWork): readonly Image[] => [
+const imagesFrom = (work: StepWork, kubernetes: string): readonly Image[] => [
   programImage(images.pause, { '/pause': join(work.outputOf(pauseProgram), 'pause') }),
-  ...kubernetesImagesFrom(work, versions.kubernetes.version, kubernetesPrograms),
+  ...kubernetesImagesFrom(work, kubernetes),
   etcdImageFrom(images.etcd, work.outputOf(etcdPrograms)),
   corednsImageFrom(images.coredns, work.outputOf(corednsProgram)),
   programImage(images.flannel, { '/opt/bin/flanneld': join(work.outputOf(flannelProgram), 'flanneld') }, [
@@ -53,9 +65,9 @@ const netfilter = (work: StepWork): LayerContent => ({ root: join(work.outputOf(
 const inPath = (folder: string, ...names: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(names.map(name => [`/usr/local/bin/${name}`, join(folder, name)]))
 
-export function kubernetesImagesFrom(work: StepWork, version: string, programs: MirrorStep): readonly Image[] {
+function kubernetesImagesFrom(work: StepWork, version: string): readonly Image[] {
   const { apiServer, controllerManager, scheduler, proxy } = kubernetesImages(version)
-  const folder = work.outputOf(programs)
+  const folder = work.outputOf(kubernetesPrograms)
   return [
     programImage(apiServer, inPath(folder, 'kube-apiserver')),
     programImage(controllerManager, inPath(folder, 'kube-controller-manager')),

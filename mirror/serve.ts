@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -19,9 +20,10 @@ import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
 import { images } from '../kube/versions.ts'
 import type { Vendor } from './apt.ts'
 import { aptKey, mirrorArtifacts } from './artifacts.ts'
+import { inferParts } from './earlier-parts.ts'
 import { parseImageReference } from './images/image.ts'
-import { servedSteps } from './kubernetes-versions.ts'
-import { isBuilt } from './step-key.ts'
+import { readLabParts } from './lab-parts.ts'
+import { pathOfPart } from './step-key.ts'
 
 export interface ServeOptions {
   /** IPv4 address of this machine that the lab's hosts reach. The servers listen on no other. */
@@ -34,8 +36,6 @@ export interface ServeOptions {
   readonly ports?: MirrorPorts
   /** The network namespace that has `address`, for a rootless lab. */
   readonly namespace?: Namespace | undefined
-  /** A version to serve in addition to the default one. */
-  readonly kubernetesVersion?: string
 }
 
 interface MirrorPorts {
@@ -94,7 +94,7 @@ export async function recoverMirror(stateFolder: string, deletedStateFolder: str
 
 async function daemonsOf(options: ServeOptions): Promise<{ apt: Daemon; registry: Daemon; configuration: string }> {
   const { address, stateFolder, cacheFolder, authority, ports = operatorPorts } = options
-  const { aptRoot, registryRoot, registryProgram } = await mirrorArtifacts(cacheFolder, options.kubernetesVersion)
+  const { aptRoot, registryRoot, registryProgram } = await mirrorArtifacts(cacheFolder, stateFolder)
   const folder = mirrorFolder(stateFolder)
   const pki = (kind: string) => join(stateFolder, 'pki', `${certificateName}.${kind}`)
   const configuration = registryConfiguration({
@@ -171,12 +171,8 @@ function registryConfiguration({ address, port, store, certificateFile, keyFile 
 
 /** The served mirror as a lab's source, in the same form as upstream. The mirror must be built. */
 export async function mirrorSource(options: ServeOptions): Promise<Source> {
-  const { address, cacheFolder, authority, ports = operatorPorts } = options
-  // If that version is not built yet, as with `--check`, the default version has the same signing keys.
-  const version = (await isBuilt(cacheFolder, servedSteps(options.kubernetesVersion).apt))
-    ? options.kubernetesVersion
-    : ''
-  const { aptRoot } = await mirrorArtifacts(cacheFolder, version)
+  const { address, authority, ports = operatorPorts } = options
+  const aptRoot = await findSignedRepository(options)
   const origin = async (vendor: Vendor, host: string): Promise<AptOrigin> => ({
     url: `http://${address}:${ports.apt}/${host}`,
     ...(await aptKey(aptRoot, vendor)),
@@ -188,4 +184,12 @@ export async function mirrorSource(options: ServeOptions): Promise<Source> {
     docker: await origin('docker', 'download.docker.com'),
     mirrors: Object.fromEntries([...hosts].map(host => [host, mirror])),
   }
+}
+
+/** With `--check`, the repository for an update or upgrade is not built yet. The lab's present one has the same keys. */
+async function findSignedRepository({ cacheFolder, stateFolder }: ServeOptions): Promise<string> {
+  const { aptRoot } = await mirrorArtifacts(cacheFolder, stateFolder)
+  if (existsSync(aptRoot)) return aptRoot
+  const { apt } = (readLabParts(stateFolder) ?? inferParts(cacheFolder, stateFolder)).parts
+  return apt ? pathOfPart(cacheFolder, apt) : aptRoot
 }

@@ -1,3 +1,4 @@
+import { AndamioError } from '../engine/errors.ts'
 import type { CommandOptions } from './command.ts'
 import type { ReleasedPrograms } from './releases/catalog.ts'
 
@@ -23,6 +24,14 @@ export interface MirrorStep {
   readonly usesMicromamba?: boolean
   /** Set if the step's tools (make, apt) cannot handle paths with spaces or characters like `:` and `$`. */
   readonly needsPlainPath?: boolean
+  /** Set if it contains Debian's packages of the day, so that `mirror --refresh` builds it again. */
+  readonly fromDebian?: boolean
+  /** Set if running hosts get a new build only by a restart. */
+  readonly needsRestart?: boolean
+  /** Set by `existingPart`. */
+  readonly part?: string
+  /** Returns the key of a build in this cache that is proven to have the content of `key`. */
+  findIdenticalBuild?(key: string, cacheFolder: string): string | undefined
   /** Build time with an empty cache on 2 cores. Used to estimate the time left, and to start long steps first. */
   readonly coldSeconds: number
   /**
@@ -52,7 +61,7 @@ export interface StepWork {
   readonly scratch: string
   readonly cacheFolder: string
   readonly signal: AbortSignal
-  /** Finished folder of a step in `needs`. */
+  /** Finished folder of the step of this name in `needs`. */
   outputOf(step: MirrorStep): string
   /**
    * Runs a program with its output in the step's log. Returns its stdout. Throws `mirror-step-failed` with its last
@@ -63,4 +72,40 @@ export interface StepWork {
   notify(text: string, level?: 'info' | 'warning'): void
   /** `detail` describes the current task: `linking kubelet`. */
   progress(detail: string, count?: { readonly done: number; readonly total?: number; readonly unit: string }): void
+}
+
+/** A step that stands for one existing build, whatever its inputs were. */
+export const existingPart = (name: string, part: string): MirrorStep => ({
+  name,
+  part,
+  summary: `The existing build ${part}`,
+  needs: [],
+  debianPackages: [],
+  coldSeconds: 0,
+  inputs: async () => [],
+  async build() {
+    throw new AndamioError({
+      code: 'mirror-step-failed',
+      message: `The lab's part ${part} could not be put back into the cache`,
+      next: 'Check that the disk of the cache has room, then run the same command again.',
+    })
+  },
+})
+
+/** Replaces steps, also where others need them. A step that is not affected keeps its identity. */
+export function replaceSteps(
+  steps: readonly MirrorStep[],
+  replacementOf: (step: MirrorStep) => MirrorStep | undefined,
+): readonly MirrorStep[] {
+  const results = new Map<string, MirrorStep>()
+  function visit(original: MirrorStep): MirrorStep {
+    const known = results.get(original.name)
+    if (known) return known
+    const step = replacementOf(original) ?? original
+    const needs = step.needs.map(visit)
+    const result = needs.every((need, index) => need === step.needs[index]) ? step : { ...step, needs }
+    results.set(original.name, result)
+    return result
+  }
+  return steps.map(visit)
 }

@@ -1,12 +1,13 @@
 import { readFile } from 'node:fs/promises'
 import { expect, test } from 'vitest'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { imageContext } from '../kube/images/context.ts'
-import { versions } from '../kube/versions.ts'
-import { extraStepsForVersion } from './kubernetes-versions.ts'
-import { keyOf } from './step-key.ts'
-import { everyStep } from './steps.ts'
+import { mirroredPatches, versions } from '../kube/versions.ts'
+import { stepsForVersion } from './kubernetes-versions.ts'
+import { type MirrorStep, replaceSteps } from './step.ts'
+import { partOf } from './step-key.ts'
+import { everyStep, mirrorSteps } from './steps.ts'
 
+const defaultModule = `kubernetes-${versions.kubernetes.version}`
 const cache = useEmptyFolder()
 
 test('names are unique, and every step comes after its needs', () => {
@@ -19,15 +20,13 @@ test('names are unique, and every step comes after its needs', () => {
 })
 
 test.each([
-  ['kubernetes', 'k8s.io/kubernetes', versions.kubernetes.version],
-  ['kubernetes', 'go.etcd.io/etcd/server/v3', versions.etcd.version],
+  ...mirroredPatches.map(patch => [`kubernetes-${patch}`, 'k8s.io/kubernetes', patch]),
+  [defaultModule, 'go.etcd.io/etcd/server/v3', versions.etcd.version],
   ['coredns', 'github.com/coredns/coredns', versions.coredns.version],
   ['containerd', 'github.com/containerd/containerd/v2', versions.containerd.version],
   ['runc', 'github.com/opencontainers/runc', versions.runc.version],
   ['cni-plugins', 'github.com/containernetworking/plugins', versions.cniPlugins.version],
   ['flannel', 'github.com/flannel-io/flannel', versions.flannel.version],
-  ['kubernetes-1.36.8', 'k8s.io/kubernetes', '1.36.8'],
-  ['kubernetes-1.37.3', 'k8s.io/kubernetes', '1.37.3'],
   ['etcd-3.6.17', 'go.etcd.io/etcd/server/v3', '3.6.17'],
   ['etcd-3.7.0', 'go.etcd.io/etcd/server/v3', '3.7.0'],
   ['coredns-1.14.6', 'github.com/coredns/coredns', '1.14.6'],
@@ -37,22 +36,28 @@ test.each([
   expect(await file('go.sum')).toContain(`${module} v${version} h1:`)
 })
 
-test('another version of Kubernetes adds only the programs that differ', () => {
-  const names = (version: string) => extraStepsForVersion(version).map(({ name }) => name)
-  expect(names(versions.kubernetes.version)).toEqual([])
-  expect(names('1.36.8')).toEqual(['go-kubernetes-1-36-8', 'apt-1-36-8', 'registry-1-36-8'])
-  expect(names('1.37.3')).toContain('go-etcd-3-7-0')
+async function listRebuilt(steps: readonly MirrorStep[]): Promise<readonly string[]> {
+  const partsOf = (some: readonly MirrorStep[]) => Promise.all(some.map(step => partOf(cache, step)))
+  const current = await partsOf(mirrorSteps)
+  return (await partsOf(steps)).filter(part => !current.includes(part)).map(part => part.replace(/\/.*/, ''))
+}
+
+test('another version of Kubernetes changes only the parts that contain it', async () => {
+  const patch = mirroredPatches.find(one => one !== versions.kubernetes.version) ?? ''
+  expect(await listRebuilt(stepsForVersion(patch, mirrorSteps))).toEqual([
+    'go-kubernetes',
+    'apt',
+    'host-image-lab',
+    'registry',
+  ])
+  expect(await listRebuilt(stepsForVersion('1.37.3', mirrorSteps))).toContain('go-etcd-3-7-0')
 })
 
-test('what release 0.4.0 has compiled still counts as built', async () => {
-  const file = new URL('../playbooks/fixtures/releases/118efce7/keys.json', import.meta.url)
-  const { parts, images } = JSON.parse(await readFile(file, 'utf8'))
-  const keys = await Promise.all(everyStep.map(async step => [step.name, await keyOf(step, cache)]))
-  expect(Object.fromEntries(keys)).toMatchObject(parts)
-  for (const [image, tag] of Object.entries(images)) {
-    const [name = '', platform = ''] = image.split(' ')
-    expect(imageContext(name, platform).tag, image).toBe(tag)
-  }
+test('so does another runc', async () => {
+  const bumped = replaceSteps(mirrorSteps, step =>
+    step.name === 'go-runc' ? { ...step, inputs: async () => ['later'] } : undefined,
+  )
+  expect(await listRebuilt(bumped)).toEqual(['go-runc', 'apt', 'host-image-lab'])
 })
 
 test.each(['volumes', 'metrics'])('the image %s has the versions that Kubernetes is compiled with', async name => {
@@ -60,7 +65,7 @@ test.each(['volumes', 'metrics'])('the image %s has the versions that Kubernetes
     const [required = ''] = (await readFile(new URL(path, import.meta.url), 'utf8')).split(/^exclude/m)
     return new Map([...required.matchAll(/^\t(\S+) (v\S+)/gm)].map(([, module, version]) => [module, version]))
   }
-  const compiled = await readVersions('./go/kubernetes/go.mod')
+  const compiled = await readVersions(`./go/${defaultModule}/go.mod`)
   const different = [...(await readVersions(`../images/${name}/go.mod`))].filter(
     ([module, version]) => module !== 'k8s.io/metrics' && (compiled.get(module) ?? version) !== version,
   )

@@ -8,7 +8,7 @@ import { haproxySteps } from './haproxy.ts'
 import { hostImages } from './host-image.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
-import { extraStepsForVersion } from './kubernetes-versions.ts'
+import { stepsForVersion } from './kubernetes-versions.ts'
 import { qemuKernel } from './qemu-kernel.ts'
 import { registry } from './registry.ts'
 import type { MirrorStep } from './step.ts'
@@ -28,7 +28,7 @@ export const mirrorSteps: readonly MirrorStep[] = [
   haproxySteps.bookworm,
 ]
 
-/** Every step that the cache may contain, including steps that only some labs need. */
+/** Every step for the default versions, including steps that only some labs need. */
 export const everyStep: readonly MirrorStep[] = [
   ...new Set([
     ...mirrorSteps,
@@ -39,6 +39,10 @@ export const everyStep: readonly MirrorStep[] = [
     debianGo,
     go.crictlProgram,
     gatewayCrds,
-    ...mirroredPatches.flatMap(extraStepsForVersion),
   ]),
+]
+
+/** The same for all versions of Kubernetes, so names repeat. */
+export const stepsOfAllVersions: readonly MirrorStep[] = [
+  ...new Set(mirroredPatches.flatMap(patch => stepsForVersion(patch, everyStep))),
 ]

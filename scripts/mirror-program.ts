@@ -1,13 +1,18 @@
 import { resolve } from 'node:path'
 import { Option } from 'commander'
 import { exitCode, usageError } from '../engine/errors.ts'
-import { cacheFolder } from '../engine/play/folders.ts'
+import { calledAs } from '../engine/inventory/called-as.mjs'
+import { cacheFolder, stateFolder } from '../engine/play/folders.ts'
 import type { Emit, Progress } from '../engine/report/events.ts'
 import { counted, megabytes } from '../engine/report/text.ts'
+import { listKeys } from '../lab/identity/record.ts'
 import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
 import { expectedTime } from '../mirror/progress.ts'
-import { findStaleParts, removeParts, type StalePart } from '../mirror/prune.ts'
-import { everyStep, mirrorSteps } from '../mirror/steps.ts'
+import { findGoCaches, findStaleParts, removeParts, type StalePart } from '../mirror/prune.ts'
+import { refreshMirror } from '../mirror/refresh.ts'
+import { describeOrigins, findOrigins, withoutDownloads } from '../mirror/releases/downloads.ts'
+import type { MirrorStep } from '../mirror/step.ts'
+import { mirrorSteps, stepsOfAllVersions } from '../mirror/steps.ts'
 import { runScript, scriptCommand } from './program.ts'
 
 const about = {
@@ -16,6 +21,7 @@ const about = {
     '--check           list what is missing',
     '--export lab.tar  build all that the lab needs, images too, and write it to one file',
     '--import lab.tar  take it from that file, without Go or a compiler',
+    "--refresh         take Debian's updates; up --update brings them to a lab",
     '--prune --check   list what earlier versions have left, and its size',
   ],
   exits: [0, 2, 64, 70, 130],
@@ -25,12 +31,13 @@ interface MirrorOptions {
   readonly source: 'mirror' | 'upstream'
   readonly check?: boolean
   readonly prune?: boolean
+  readonly refresh?: boolean
   readonly export?: string
   readonly import?: string
   readonly inventory?: string
 }
 
-const archiveConflicts = ['source', 'check', 'prune']
+const archiveConflicts = ['source', 'check', 'prune', 'refresh']
 
 /** Main program of scripts/mirror.mjs. Returns its exit status. */
 export function mirrorProgram(args: readonly string[]): Promise<number> {
@@ -41,7 +48,14 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
         .default('mirror'),
     )
     .option('-C, --check', 'list what is missing (with --prune, what would be removed), and change nothing')
-    .option('--prune', 'remove parts of earlier versions that no running lab uses, instead of building')
+    .option('--prune', "remove Go's caches and the earlier parts that no lab uses, instead of building")
+    .addOption(
+      new Option('--refresh', "build the parts that contain Debian's packages again").conflicts([
+        'source',
+        'check',
+        'prune',
+      ]),
+    )
     .addOption(
       new Option('--export <file>', 'write the mirror and the built images to an archive').conflicts([
         ...archiveConflicts,
@@ -63,7 +77,7 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
       console.log('Packages and images come from pkgs.k8s.io, registry.k8s.io and ghcr.io: there is nothing to build.')
       return exitCode.done
     }
-    return options.check ? reportMissing() : build()
+    return options.check ? reportMissing() : build(options.refresh ?? false)
   })
 }
 
@@ -77,16 +91,31 @@ async function transfer(step: 'exportMirror' | 'importMirror', file: string, inv
   return statusOf('mirror', { summary: step, readOnly: true }, read, () => [steps[step](resolve(file))], process)
 }
 
+/** Returns the steps that cannot be downloaded. */
+async function printOrigins(missing: readonly MirrorStep[], signal: AbortSignal): Promise<readonly MirrorStep[]> {
+  const origins = await findOrigins(missing, signal)
+  for (const line of describeOrigins(origins)) console.log(line)
+  return withoutDownloads(missing, origins)
+}
+
 async function reportMissing(): Promise<number> {
   const missing = await stepsToBuild(cacheFolder())
   for (const step of missing) console.log(`would build ${step.name}: ${step.summary}`)
+  const toBuild = await printOrigins(missing, new AbortController().signal)
   const built = `${mirrorSteps.length - missing.length} of ${mirrorSteps.length} parts are built`
-  console.log(missing.length > 0 ? `${built}; the others take ${expectedTime(missing)} on this machine` : built)
+  console.log(missing.length > 0 ? `${built}; the others take ${expectedTime(toBuild)} on this machine` : built)
   return missing.length > 0 ? exitCode.changesFound : exitCode.done
 }
 
 async function prune(check: boolean): Promise<number> {
-  const parts = await findStaleParts(cacheFolder(), everyStep)
+  const parts = [
+    ...(await findStaleParts(
+      cacheFolder(),
+      stepsOfAllVersions,
+      listKeys().map(key => stateFolder(key)),
+    )),
+    ...(await findGoCaches(cacheFolder())),
+  ]
   const unused = parts.filter(({ usedBy }) => usedBy === undefined)
   if (!check) await removeParts(cacheFolder(), unused, new AbortController().signal)
   for (const part of parts) console.log(partLine(part, check ? 'would remove' : 'removed'))
@@ -97,16 +126,20 @@ async function prune(check: boolean): Promise<number> {
   return check && unused.length > 0 ? exitCode.changesFound : exitCode.done
 }
 
-async function build(): Promise<number> {
+async function build(refresh: boolean): Promise<number> {
   const since = Date.now()
   const interrupted = new AbortController()
   const stop = () => interrupted.abort()
   process.once('SIGINT', stop).once('SIGTERM', stop)
   try {
     const emit = progressPrinter(line => console.log(line))
-    await buildMirror({ cacheFolder: cacheFolder(), emit, signal: interrupted.signal })
+    const options = { cacheFolder: cacheFolder(), emit, signal: interrupted.signal }
+    if (refresh) await refreshMirror(options, stepsOfAllVersions)
+    await printOrigins(await stepsToBuild(cacheFolder()), options.signal)
+    await buildMirror(options)
     const seconds = ((Date.now() - since) / 1000).toFixed(1)
     console.log(`The mirror is in ${cacheFolder()}/mirror: ${mirrorSteps.length} parts, ${seconds} s.`)
+    if (refresh) console.log(`New labs get these parts. For an existing one: ${calledAs('up')} --update`)
     return exitCode.done
   } catch (error) {
     if (!interrupted.signal.aborted) throw error

@@ -27,6 +27,8 @@ export type AppImage = ImageBuild | SavedImage
 export interface ImageContext extends ImageSource, ImageBuild {
   /** 16 hex digits of a hash over everything that affects the image, so that changed sources get a new tag. */
   readonly tag: string
+  /** Set if `tag` is that of an earlier build, which the lab keeps: the tag that these sources would get. */
+  readonly currentTag?: string
   /** Images that the build takes from a registry; none if it is `FROM scratch`. */
   readonly bases: readonly BaseImage[]
   /** Files, symbolic links and empty folders that the build gets, relative to `folder`. */

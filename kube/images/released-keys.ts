@@ -10,11 +10,6 @@ const releasedKeys: Readonly<Record<string, string>> = {
   '010b6462b44fd427': '4024289da92ff136', // volumes linux/arm64
   '80b32b51aef3bca4': '34b043bb697d0fbf', // metrics linux/amd64
   b33fdae9d0a71713: '85ba9bf393eb93e2', // metrics linux/arm64
-  // The earlier build can fill the disk (docs/security.md). It is reused, because a rebuild needs a compiler.
-  '8cb86875c532fb1b': '85177da6b7b08ca1', // probe linux/amd64
-  e5abc69121071043: '73280b9229f554da', // probe linux/arm64
-  // Reused for the same reason. The earlier build differs only with several CPUs (docs/reference/compatibility.md).
-  '231065cc72c78c8b': 'a3894177224d539e', // kernel
 }
 
 /** Maps a hash of build inputs to the cache key of a mirror part, or to an image tag. */

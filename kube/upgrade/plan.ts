@@ -6,8 +6,8 @@ import { compareVersions } from '../../engine/resources/dpkg-probe.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
 import { etcdGroup } from '../control-plane/etcd.ts'
 import { surveyOf } from '../control-plane/survey.ts'
-import { pinnedVersion } from '../source.ts'
-import { componentVersionsOf, kubernetesMinors, minorOf, versions } from '../versions.ts'
+import { desiredVersion, pinnedVersion } from '../source.ts'
+import { componentVersionsOf, kubernetesMinors, minorOf } from '../versions.ts'
 import { type Installed, type Program, programs } from './packages.ts'
 
 /**
@@ -100,13 +100,12 @@ export const upgradeImpossible = (cause: string, next: string): Failure => ({
   next,
 })
 
-/** Without a pin, the roles would install the default version on a lab that has been upgraded. */
+/** Without a pin, the roles would install the recorded version on nodes that run another. */
 export function findMissingPin(view: View, running: string | undefined): Failure | undefined {
-  const defaultVersion = versions.kubernetes.version
+  const recorded = desiredVersion(view)
   if (pinnedVersion(view) !== undefined || running === undefined || !(minorOf(running) in kubernetesMinors))
     return undefined
-  if (view.lab.source === 'mirror' ? running === defaultVersion : minorOf(running) === minorOf(defaultVersion))
-    return undefined
+  if (view.lab.source === 'mirror' ? running === recorded : minorOf(running) === minorOf(recorded)) return undefined
   return {
     code: 'version-not-pinned',
     message: `The lab runs Kubernetes ${running}, but the inventory pins no version`,

@@ -23,6 +23,7 @@ import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { platformFact } from '../../kube/images/platform.ts'
+import { softwareFact } from '../../kube/lab-versions.ts'
 import { gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
 import { registryFact } from '../../kube/registry/identity.ts'
@@ -43,6 +44,7 @@ import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
+import { withLabParts } from '../steps/parts.ts'
 import type { About } from './about.ts'
 import { type LoadedLab, loadLab, mayChangeLab } from './load-lab.ts'
 import { argvOfPlan, optionsOfPlan, optionsToSave, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
@@ -64,6 +66,7 @@ const labFacts = [
   etcdRestoredFact,
   healthOnlyFact,
   gatewayCrdsFact,
+  softwareFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
@@ -117,7 +120,7 @@ export async function runPlaybook(
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: loaded.steps, exclusive: mayChange, tells: about.tells, build },
+      { name, steps: withLabParts(loaded.steps), exclusive: mayChange, tells: about.tells, build },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },

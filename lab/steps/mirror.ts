@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { AndamioError, usageError } from '../../engine/errors.ts'
@@ -6,7 +7,6 @@ import type { LabHosts, MirrorArchive } from '../../engine/inventory/lab.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget, throwIfBlocked } from '../../engine/play/hosts.ts'
 import { playResources } from '../../engine/play/play.ts'
-import { inventoryView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -16,31 +16,39 @@ import { onOperator, present, type Resource } from '../../engine/resource/resour
 import { expandHome } from '../../engine/state/home.ts'
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor, withBuiltImage } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
-import { ImageCache } from '../../kube/images/image-cache.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
-import { desiredVersion } from '../../kube/source.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
 import { apt } from '../../mirror/apt.ts'
-import { describeArchiveLocation, importPublished, isUrl, mayContainMissing } from '../../mirror/archive/published.ts'
+import {
+  describeArchiveLocation,
+  importPublished,
+  isUrl,
+  mayContainMissing,
+  readPublishedSets,
+} from '../../mirror/archive/published.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { buildMirror, goForImages, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { checkMachine, requirePlatform } from '../../mirror/debian.ts'
+import { readImportedSets, unrecordedSets } from '../../mirror/earlier-parts.ts'
 import { gatewayCrds } from '../../mirror/gateway-api.ts'
 import { crictlProgram, kubernetesPrograms } from '../../mirror/go-modules.ts'
 import { haproxySteps } from '../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
-import { extraStepsForVersion } from '../../mirror/kubernetes-versions.ts'
-import { findRestorableSteps, linkStepsIntoLab, restoreStepsToCache } from '../../mirror/lab-links.ts'
+import { restoreKeptParts } from '../../mirror/lab-links.ts'
+import { partFolder } from '../../mirror/lab-parts.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../mirror/progress.ts'
 import { describeOrigins, findOrigins, withoutDownloads } from '../../mirror/releases/downloads.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
-import { folderOf, isBuilt } from '../../mirror/step-key.ts'
+import { folderOf } from '../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../mirror/steps.ts'
-import { allImages, imagesForLab } from '../../roles/images/role.ts'
+import { allImages, imagesForLab, withRecordedTag } from '../../roles/images/role.ts'
 import { servesGatewayApi } from '../../systems/ingress/system.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
+import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
+import { type PartsPlan, planFallback, planParts, type Wanted } from './parts-plan.ts'
+import { confirmUpdate, stopForUpdate } from './update.ts'
 
 /** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
 export function mirror(): Step {
@@ -58,22 +66,30 @@ export function mirror(): Step {
 }
 
 async function provideMirror(run: Run, title: string): Promise<void> {
-  const steps = await withOptionalSteps(run, mirrorStepsFor(run))
-  if (steps.length === 0) return
-  const restorable = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
-  const others = steps.filter(step => !restorable.includes(step))
+  const plan = await planMirror(run)
+  useParts(run, plan.record)
+  if (plan.steps.length === 0) return confirmUpdate(run, plan.record)
   const archive = await findArchiveToImport(run)
   if (archive) await announceImport(run, archive)
-  else await announceBuild(run, others)
-  const resource = mirrorResource(run, steps, archive, restorable)
-  await playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
-  if (!run.options.check) await linkStepsIntoLab(cacheFolder(), run.stateFolder, steps)
+  else await announceBuild(run, withOptionalSteps(run, plan))
+  await confirmUpdate(run, plan.record)
+  await playResources(run, title, sharedTarget, [{ resource: mirrorResource(run, plan, archive), role: 'mirror' }])
+  await recordParts(run)
+  await stopForUpdate(run)
 }
+
+const wantedBy = (run: Run): Wanted => ({
+  required: mirrorStepsFor(run),
+  optional: run.lab.source === 'mirror' ? [...optionalStepsOf(run.lab), crictlProgram] : [],
+})
+
+/** The parts that this run would use, and those that it would have to import or build. Reads only. */
+export const planMirror = (run: Run): Promise<PartsPlan> => planParts(run, wantedBy(run))
 
 /** In check mode the mirror may not have the CRDs yet; they then stay unknown. */
 async function provideGatewayCrds(run: Run): Promise<void> {
-  if (await isBuilt(cacheFolder(), gatewayCrds))
-    run.setFact(gatewayCrdsFact, await readCrds(crdsFileIn(await folderOf(cacheFolder(), gatewayCrds))))
+  const folder = await partFolder(cacheFolder(), run.stateFolder, gatewayCrds)
+  if (existsSync(folder)) run.setFact(gatewayCrdsFact, await readCrds(crdsFileIn(folder)))
   else if (run.lab.source === 'upstream' && (hasHosts(run) || !run.options.check))
     run.setFact(gatewayCrdsFact, await readCrds(await downloadCrds()))
 }
@@ -82,16 +98,20 @@ async function provideGatewayCrds(run: Run): Promise<void> {
 export const optionalStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
   lab.source === 'mirror' ? [...new Set(lab.hosts.map(host => haproxySteps[releaseOf(lab, host)]))] : []
 
+const buildsPackages = ({ missing }: PartsPlan): boolean => missing.some(({ name }) => name === apt.name)
+
 /** Adds the optional steps to the first build, which needs the internet anyway, so the mirror later works offline. */
-async function withOptionalSteps(
-  { lab, stateFolder }: Run,
-  steps: readonly MirrorStep[],
-): Promise<readonly MirrorStep[]> {
-  const isFirst =
-    steps.includes(apt) &&
-    (await stepsToBuild(cacheFolder(), [apt])).length >
-      (await findRestorableSteps(cacheFolder(), stateFolder, [apt])).length
-  return isFirst ? [...steps, ...optionalStepsOf(lab)] : steps
+const withOptionalSteps = ({ lab }: Run, plan: PartsPlan): readonly MirrorStep[] => [
+  ...plan.missing,
+  ...(buildsPackages(plan) ? optionalStepsOf(lab).filter(({ name }) => !(name in plan.record.parts)) : []),
+]
+
+/** The lab works without crictl, so a failure is only reported. */
+async function buildNodeTools({ emit, signal }: Run): Promise<void> {
+  await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, [crictlProgram]).catch((error: unknown) => {
+    if (!(error instanceof AndamioError) || signal.aborted) throw error
+    emit({ type: 'notice', level: 'info', text: `The nodes get no crictl: ${error.message}` })
+  })
 }
 
 /** The volume provisioner's image, which every app with a PersistentVolumeClaim needs. */
@@ -118,7 +138,7 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
   if (missing.length === 0) return
   if (!run.options.check) {
     await throwIfBlocked(run)
-    await checkMachine()
+    if (!(await planFallback(run, wantedBy(run)))) await checkMachine()
   }
   if (!run.options.traits?.buildsLab) return
   const origins = await findOrigins(missing, run.signal)
@@ -145,16 +165,34 @@ export async function findArchiveToImport(run: Run): Promise<MirrorArchive | und
   if (!named) return undefined
   const path = () => resolve(dirname(file), expandHome(named.archive))
   const archive = { archive: isUrl(named.archive) ? named.archive : path(), sha256: named.sha256.toLowerCase() }
-  const missing = { steps: await stepsToBuild(cacheFolder(), mirrorStepsFor(run)), images: missingImages(run) }
+  const missing = { steps: (await planMirror(run)).missing, images: missingImages(run, archive) }
   return (await mayContainMissing(archive, missing, cacheFolder())) ? archive : undefined
 }
 
 /** An archive has only images that were built on the mirror's base images. */
-const missingImages = (run: Run): readonly ImageContext[] =>
-  run.lab.source === 'mirror' ? imagesToBuild(run).filter(image => !imageCacheOf('mirror').has(image)) : []
+function missingImages(run: Run, archive: MirrorArchive): readonly ImageContext[] {
+  if (run.lab.source !== 'mirror') return []
+  const isMissing = (image: ImageContext) => !imageCacheOf('mirror').has(image)
+  const [{ images = {} } = {}] = readPublishedSets(archive, cacheFolder())
+  return imagesOfNewRegistry(run)
+    .filter(isMissing)
+    .map(image => withRecordedTag(images, image))
+    .filter(isMissing)
+}
+
+/** Until the run has chosen its parts, this leaves out the images that an earlier build in the cache may replace. */
+export function imagesToBuild(run: Run): readonly ImageContext[] {
+  const { mirror, source } = run.lab
+  if (partsOfRun(run).chosen || source !== 'mirror') return imagesOfNewRegistry(run)
+  const published = mirror ? readPublishedSets(mirror, cacheFolder()) : []
+  const sets = [...published, ...readImportedSets(cacheFolder()), ...unrecordedSets]
+  return imagesOfNewRegistry(run).filter(
+    image => !sets.some(({ images }) => imageCacheOf(source).has(withRecordedTag(images, image))),
+  )
+}
 
 /** All images if the lab's registry does not run yet; none if it does, because it may have them. */
-export function imagesToBuild(run: Run): readonly ImageContext[] {
+function imagesOfNewRegistry(run: Run): readonly ImageContext[] {
   const host = registryHost(run)
   if (host === undefined || !run.takesPart(host)) return []
   const found = run.found.get(host)?.is ?? 'absent'
@@ -187,11 +225,7 @@ const forAnyHost = mirrorSteps.filter(step => step !== hostImages.bookworm.lab &
 /** Local hosts boot our own kernel and images, wherever their packages come from. */
 export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   const { provider, source, file, hosts } = lab
-  const packagesAndImages = [
-    ...forAnyHost,
-    ...extraStepsForVersion(desiredVersion(inventoryView(lab, sharedTarget))),
-    ...(lab.manualCluster ? [crictlProgram] : []),
-  ]
+  const packagesAndImages = [...forAnyHost, ...(lab.manualCluster ? [crictlProgram] : [])]
   if (provider === 'local') {
     const images = new Set(hosts.map(host => hostImageOf(lab, host)))
     return [...(source === 'mirror' ? packagesAndImages : [kernel]), ...images]
@@ -223,7 +257,9 @@ export const buildEnvironmentOf = ({
   lab,
   emit,
   signal,
-}: Pick<Run, 'emit' | 'signal'> & { readonly lab: Pick<LabHosts, 'source'> }): BuildEnvironment => ({
+  stateFolder,
+}: Pick<Run, 'emit' | 'signal'> &
+  Partial<Pick<Run, 'stateFolder'>> & { readonly lab: Pick<LabHosts, 'source'> }): BuildEnvironment => ({
   emit,
   signal,
   cache: imageCacheOf(lab.source),
@@ -232,30 +268,47 @@ export const buildEnvironmentOf = ({
     go: goForImages({ cacheFolder: cacheFolder(), emit, signal }),
     async baseFolder({ reference }) {
       const step = stepsForBase(reference).at(-1)
-      return step && folderOf(cacheFolder(), step)
+      return step && (stateFolder ? partFolder(cacheFolder(), stateFolder, step) : folderOf(cacheFolder(), step))
     },
   }),
 })
 
-const imageCacheOf = (source: LabHosts['source']): ImageCache => new ImageCache(join(cacheFolder(), 'images', source))
-
 /** The mirror as a resource. Its state lists the unbuilt steps, or `images` if only those need importing. */
 function mirrorResource(
   run: Run,
-  steps: readonly MirrorStep[],
+  initial: PartsPlan,
   archive: MirrorArchive | undefined,
-  restorable: readonly MirrorStep[],
 ): Resource<readonly string[], undefined> {
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
   // Which parts the archive lacks is known only after its download.
   const origin = archive ? 'imported or built' : 'built'
-  const originOf = (name: string) => (restorable.some(step => step.name === name) ? 'restored' : origin)
+  const isKept = (name: string) => initial.steps.some(step => step.name === name && !initial.missing.includes(step))
+  const originOf = (name: string) => (isKept(name) ? 'restored' : origin)
+  let plan = initial
+  function follow(next: PartsPlan): void {
+    plan = next
+    useParts(run, plan.record)
+  }
+  async function build(): Promise<void> {
+    const compiled = await buildMirror(options, [...new Set([...plan.steps, ...withOptionalSteps(run, plan)])])
+    const { stored, isUpdate } = partsOfRun(run)
+    if (buildsPackages(plan) && (!stored || isUpdate)) await buildNodeTools(run)
+    follow(await planMirror(run))
+    if (compiled.includes(kubernetesPrograms)) await prepareForApps(run)
+  }
+  async function fallBack(error: unknown): Promise<void> {
+    if (!(error instanceof AndamioError) || run.signal.aborted) throw error
+    const fallback = await planFallback(run, wantedBy(run))
+    if (!fallback) throw error
+    follow(fallback)
+    run.remind(`The lab has the parts of an earlier release, because the current ones were not built: ${error.message}`)
+  }
   let isUnreachable = false
   const isNeeded = async () => !isUnreachable && (await findArchiveToImport(run)) !== undefined
   /** With a complete mirror, the images can be built without the archive, even offline. */
   async function continueWithoutArchive(error: unknown): Promise<void> {
     const isUnreadable = error instanceof AndamioError && error.failure.code === 'mirror-archive-unreadable'
-    if (!isUnreadable || (await stepsToBuild(cacheFolder(), steps)).length > 0) throw error
+    if (!isUnreadable || plan.missing.length > 0) throw error
     isUnreachable = true
     const text = `${error.message}: ${error.failure.cause}. The images are built here instead.`
     run.emit({ type: 'notice', level: 'warning', text })
@@ -264,6 +317,7 @@ function mirrorResource(
     kind: 'mirror',
     id: 'kernel, packages and images',
     probe: onOperator(async () => {
+      const steps = [...new Set([...plan.steps, ...withOptionalSteps(run, plan)])]
       const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
       return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
     }),
@@ -274,14 +328,15 @@ function mirrorResource(
         after: originOf(name),
       })),
     async apply() {
-      await restoreStepsToCache(cacheFolder(), run.stateFolder, restorable)
+      await restoreKeptParts(cacheFolder(), run.stateFolder)
+      follow(await planMirror(run))
       if (archive) {
         const destination = { steps: everyStep, images: imageCacheOf('mirror'), isNeeded }
         await importPublished(archive, destination, options).catch(continueWithoutArchive)
-        await announceBuild(run, steps)
+        follow(await planMirror(run))
+        await announceBuild(run, plan.missing)
       }
-      const compiled = await buildMirror(options, steps)
-      if (compiled.includes(kubernetesPrograms)) await prepareForApps(run)
+      await build().catch(fallBack)
     },
   }
 }

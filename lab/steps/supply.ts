@@ -28,6 +28,7 @@ import {
 import { minorOf, versions } from '../../kube/versions.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { listHaproxyPackages } from '../../mirror/haproxy.ts'
+import { partFolder } from '../../mirror/lab-parts.ts'
 import {
   mirrorSource,
   mirrorState,
@@ -36,9 +37,9 @@ import {
   startMirror,
   stopMirror,
 } from '../../mirror/serve.ts'
-import { folderOf } from '../../mirror/step-key.ts'
 import { findPlatform } from '../inventory/platform.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
+import { recordParts, replaceLostImages } from './parts.ts'
 import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
 import { describeUnreadableLists } from './upstream-checks.ts'
 
@@ -60,6 +61,8 @@ export function supply(): Step {
         // The architecture of a virtual machine is only certain once it runs.
         await findPlatform(run)
       } else await serve(run)
+      await replaceLostImages(run)
+      await recordParts(run)
       await provideRegistry(run)
     },
   })
@@ -132,8 +135,10 @@ async function serve(run: Run): Promise<void> {
   if (!source) return
   run.setFact(sourceFact, {
     ...source,
-    listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder()),
-    ...(run.lab.manualCluster && { crictlPath: join(await folderOf(cacheFolder(), crictlProgram), 'crictl') }),
+    listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder(), run.stateFolder),
+    ...(run.lab.manualCluster && {
+      crictlPath: join(await partFolder(cacheFolder(), run.stateFolder, crictlProgram), 'crictl'),
+    }),
   })
 }
 
@@ -198,7 +203,6 @@ const contentOf = async (run: Run): Promise<Omit<ServeOptions, 'address' | 'auth
   namespace: await run.provider.findOperatorNamespace?.(),
   stateFolder: run.stateFolder,
   cacheFolder: cacheFolder(),
-  kubernetesVersion: desiredVersion(run.view(sharedTarget)),
 })
 
 /** Certificate and password of the lab's registry: created on the first run, only read in check mode. */

@@ -5,6 +5,7 @@ import { readJson } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { kernelChoiceFile } from '../kernel-source.ts'
+import { thisRelease } from '../lab-parts.ts'
 import type { MirrorStep } from '../step.ts'
 import { folderOf, keyOf } from '../step-key.ts'
 import { fileOf, forEachMember, imagesMember, type Manifest, manifestName, runTar } from './format.ts'
@@ -13,18 +14,26 @@ import { withStagingFolder } from './staging.ts'
 interface Contents {
   /** The steps to export, which must already be built. */
   readonly steps: readonly MirrorStep[]
+  /** The versions in the steps. Without them, only a release with the same keys can use the archive. */
+  readonly versions?: Manifest['versions']
   /** Puts the images into the archive's cache, and returns their names. */
   addImages(cache: ImageCache): Promise<Manifest['images']>
 }
 
 /** Writes a mirror archive. The file appears only when it is complete. */
-export function writeArchive(file: string, { steps, addImages }: Contents, options: BuildOptions): Promise<void> {
+export function writeArchive(
+  file: string,
+  { steps, versions, addImages }: Contents,
+  options: BuildOptions,
+): Promise<void> {
   const { cacheFolder, signal } = options
   return withStagingFolder(options, async staging => {
     const imagesFolder = join(staging, imagesMember)
     await mkdir(imagesFolder)
     const manifest: Manifest = {
       format: 1,
+      release: thisRelease,
+      versions,
       steps: {},
       images: await addImages(new ImageCache(imagesFolder)),
       checksums: {},

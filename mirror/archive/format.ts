@@ -1,8 +1,10 @@
 // A mirror archive is a plain tar file: `mirror.json`, then one `NAME.tar.gz` for each step and one for the images.
 // GNU tar does the work, because it keeps disk images sparse.
+
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
 import { type ToolResult, tryTool } from '../../kube/images/tool.ts'
+import { labVersionsSchema } from '../../kube/lab-versions.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { forEachWithProgress } from './progress.ts'
 
@@ -18,6 +20,9 @@ export const manifestSchema = z.object({
   /** Cache key of each step, by name. */
   steps: z.record(fileName, z.string()),
   images: z.array(z.object({ name: fileName, tag: fileName })),
+  /** The exporter's release, and the versions in the steps. Releases up to 0.6.0 wrote neither. */
+  release: z.string().optional(),
+  versions: labVersionsSchema.optional(),
   /** SHA-256 of each member. */
   checksums: z.record(fileName, z.string()),
   /** The exporter's choice of a kernel source, on which the kernel's cache key depends. */
@@ -25,6 +30,7 @@ export const manifestSchema = z.object({
 })
 
 export type Manifest = z.infer<typeof manifestSchema>
+export type Contents = Pick<Manifest, 'steps' | 'images' | 'release' | 'versions'>
 
 /** Runs tar. Throws if the disk is full or tar did not run; other failures are left to the caller. */
 export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolResult> {

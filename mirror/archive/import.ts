@@ -6,10 +6,11 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import { stepsToBuild } from '../build-mirror.ts'
 import type { BuildOptions } from '../build-step.ts'
+import { setsOfArchive } from '../earlier-parts.ts'
 import { kernel } from '../kernel.ts'
 import { kernelChoiceFile } from '../kernel-source.ts'
-import type { MirrorStep } from '../step.ts'
-import { folderOf, isBuilt, keyOf } from '../step-key.ts'
+import { existingPart, type MirrorStep } from '../step.ts'
+import { folderOf, isBuilt, keyOf, partPattern } from '../step-key.ts'
 import {
   fileOf,
   forEachMember,
@@ -30,7 +31,7 @@ export interface Destination {
 
 /**
  * Adds the steps and images of an archive that the cache lacks, and returns how many. Nothing is added until all of them
- * are unpacked and checked. Warns of steps of another release, and leaves them out. Throws `mirror-archive-damaged`,
+ * are unpacked and checked. Warns of steps of a later release, and leaves them out. Throws `mirror-archive-damaged`,
  * `-unsafe`, and `-other-release` if no step is compatible.
  */
 export async function importArchive(
@@ -112,7 +113,7 @@ function recordKernelChoice({ kernelChoice }: Manifest, cacheFolder: string): vo
   if (kernelChoice) writeFileAtomically(kernelChoiceFile(cacheFolder), JSON.stringify(kernelChoice))
 }
 
-/** A step of the archive is compatible if this release would build it from the same inputs. */
+/** A step of the archive is compatible if this release would build it from the same inputs, or can fall back on it. */
 async function matchSteps(
   manifest: Manifest,
   known: readonly MirrorStep[],
@@ -120,9 +121,13 @@ async function matchSteps(
 ): Promise<{ readonly compatible: readonly MirrorStep[]; readonly differing: readonly string[] }> {
   const compatible: MirrorStep[] = []
   const differing: string[] = []
+  const isFallback = setsOfArchive(manifest).length > 0
   for (const [name, key] of Object.entries(manifest.steps)) {
+    const part = `${name}/${key}`
     const step = known.find(one => one.name === name)
-    if (step && (await keyOf(step, cacheFolder)) === key) compatible.push(step)
+    if (step && (await keyOf(step, cacheFolder)) === key)
+      compatible.push(step === kernel ? step : existingPart(name, part))
+    else if (isFallback && partPattern.test(part)) compatible.push(existingPart(name, part))
     else differing.push(name)
   }
   return { compatible, differing }

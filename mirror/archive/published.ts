@@ -10,14 +10,13 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { MirrorArchive } from '../../engine/inventory/lab.ts'
 import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { BuildOptions } from '../build-step.ts'
+import { type PartSet, setsOfArchive } from '../earlier-parts.ts'
 import type { MirrorStep } from '../step.ts'
-import { keyOf } from '../step-key.ts'
+import { keyOf, pathOfPart } from '../step-key.ts'
 import { lockStep } from '../step-lock.ts'
-import type { Manifest } from './format.ts'
+import type { Contents, Manifest } from './format.ts'
 import { manifestName } from './format.ts'
 import { type Destination, importArchive } from './import.ts'
-
-type Contents = Pick<Manifest, 'steps' | 'images'>
 
 /** What a lab needs, and the cache lacks. */
 export interface Missing {
@@ -32,7 +31,13 @@ export const describeArchiveLocation = ({ archive }: MirrorArchive): string =>
 
 const downloadFolder = (cacheFolder: string): string => join(cacheFolder, 'mirror', '.published')
 const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
-  join(downloadFolder(cacheFolder), `${sha256}.json`)
+  join(downloadFolder(cacheFolder), `${sha256.toLowerCase()}.json`)
+
+/** None until the archive has been imported. */
+export function readPublishedSets(published: MirrorArchive, cacheFolder: string): readonly PartSet[] {
+  const contents = readJson<Contents>(contentsFile(cacheFolder, published))
+  return contents ? setsOfArchive(contents) : []
+}
 
 /** False if an earlier import has shown that the archive has none of the missing parts: this saves a download. */
 export async function mayContainMissing(
@@ -43,6 +48,10 @@ export async function mayContainMissing(
   const contents = readJson<Contents>(contentsFile(cacheFolder, published))
   if (!contents) return missing.steps.length + missing.images.length > 0
   for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
+  const fallbacks = setsOfArchive(contents).flatMap(({ parts }) =>
+    missing.steps.flatMap(({ name }) => parts[name] ?? []),
+  )
+  if (fallbacks.some(part => !existsSync(pathOfPart(cacheFolder, part)))) return true
   return missing.images.some(({ name, tag }) => contents.images.some(one => one.name === name && one.tag === tag))
 }
 
@@ -112,8 +121,7 @@ async function verifyFile(published: MirrorArchive): Promise<void> {
 /** An archive of another release only causes a warning, because the mirror can still be compiled. */
 async function importIfCompatible(file: string, destination: Destination, options: BuildOptions): Promise<Contents> {
   try {
-    const { steps, images } = (await importArchive(file, destination, options)).manifest
-    return { steps, images }
+    return (await importArchive(file, destination, options)).manifest
   } catch (error) {
     if (!(error instanceof AndamioError) || error.failure.code !== 'mirror-archive-other-release') throw error
     options.emit({ type: 'notice', level: 'warning', text: `${error.message}: ${error.failure.cause}.` })

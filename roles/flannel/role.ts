@@ -13,7 +13,7 @@ import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { statusOf } from '../../kube/manifest/status.ts'
 import { flannelPods, podSubnet } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
-import { imagesOf } from '../../kube/versions.ts'
+import { clusterImages } from '../../kube/source.ts'
 
 export const flannel = defineRole({
   name: 'flannel',
@@ -22,7 +22,7 @@ export const flannel = defineRole({
   resources: (_, { lab }) => {
     const controlPlanes = initialMembersOf(surveyOf({ lab }))
     const api = apiEndpointOf(lab)
-    const data = { images: imagesOf(lab.source), podSubnet, apiAddress: api.address, apiPort: api.port }
+    const data = { images: clusterImages({ lab }), podSubnet, apiAddress: api.address, apiPort: api.port }
     return [
       // Waits for the control plane only: the other nodes wait when they join.
       ...manifestResources(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),

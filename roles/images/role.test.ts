@@ -26,11 +26,11 @@ test("it is built for the mirror, on request, and if it is a user's image of tha
   expect(referenceOf(viewOf('upstream'), { ...metrics, folder: '/home/ana/images/metrics' })).toBe(built)
 })
 
-test.each(Object.entries(officialImages))('%s is built in the version of %s', (path, reference) => {
+test.each(Object.entries(officialImages))('%s is built in the minor of %s', (path, reference) => {
   const { folder } = imageContext(path, 'linux/amd64')
   const file = ['go.mod', '../go.mod', 'Dockerfile'].map(name => join(folder, name)).find(existsSync) ?? ''
-  const [, owner, name = '', version] = /([^/]+)\/([^/]+):v(.+)$/.exec(reference) ?? []
+  const [, owner, name = '', version] = /([^/]+)\/([^/]+):v(\d+\.\d+)\.\d+$/.exec(reference) ?? []
   expect(readFileSync(file, 'utf8')).toMatch(
-    new RegExp(`(${owner}|${name.replace('-', '.')})(/v\\d)?( v|==)${version}\\s`),
+    new RegExp(`(${owner}|${name.replace('-', '.')})(/v\\d)?( v|==)${version}\\.\\d+\\s`),
   )
 })

@@ -1,5 +1,7 @@
-import { relative } from 'node:path'
+import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -7,6 +9,7 @@ import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFact } from '../../kube/images/platform.ts'
+import { imageId, type LabSoftware, softwareOf } from '../../kube/lab-versions.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
 import { officialImages } from '../../kube/versions.ts'
@@ -42,6 +45,8 @@ export const images = defineRole({
       return {
         ...resource,
         async apply(on, ...rest) {
+          if (context.currentTag && !(await environment.value?.cache?.find(context)))
+            throw lostImageError(view, context)
           await resource.apply(on, ...rest)
           await on.record?.(context)
         },
@@ -49,6 +54,14 @@ export const images = defineRole({
     })
   },
 })
+
+/** A build would give new content an old tag. */
+const lostImageError = ({ asked }: RoleView, { name, tag }: ImageContext): AndamioError =>
+  new AndamioError({
+    code: 'image-build-failed',
+    message: `The lab's image ${name}:${tag} is of an earlier release, and neither the registry nor the cache has it`,
+    next: `Build the current one: ${commandFor({ asked: { inventory: asked.inventory } }, 'up', '--update')}`,
+  })
 
 /** Platform of all images: `linux/amd64`. */
 export const platformOf = (view: RoleView): string => view.lab.fact(platformFact).value ?? view.varsOf(images).platform
@@ -60,28 +73,58 @@ export const buildsInLab = (view: RoleView): boolean =>
 const shippedImages = fileURLToPath(new URL('../../images', import.meta.url))
 
 /** The official image that nodes pull, if there is one, so that this image need not be built. */
-const officialImage = (view: RoleView, { folder }: ImageContext): string | undefined =>
-  buildsInLab(view) ? officialImages[relative(shippedImages, folder)] : undefined
+function officialImage(view: RoleView, context: ImageContext): string | undefined {
+  const path = pathOf(context)
+  return buildsInLab(view) ? (softwareOf(view).officialImages[path] ?? officialImages[path]) : undefined
+}
+
+const pathOf = ({ folder }: ImageContext): string => relative(shippedImages, folder)
+
+/** Only the lab's own registry is known to keep an earlier build. The user's images always follow their sources. */
+const isRecordable = (view: RoleView, context: ImageContext): boolean =>
+  context.folder.startsWith(shippedImages + sep) && view.varsOf(images).registry === ''
+
+/** The image with the tag of a record, unless the user has edited its sources since. */
+export function withRecordedTag(recorded: LabSoftware['images'], context: ImageContext): ImageContext {
+  const { tag = context.tag, sources = context.tag } = recorded[imageId(context)] ?? {}
+  return tag !== context.tag && sources === context.tag ? { ...context, tag, currentTag: context.tag } : context
+}
+
+const asInLab = (view: RoleView, context: ImageContext): ImageContext =>
+  isRecordable(view, context) ? withRecordedTag(softwareOf(view).images, context) : context
 
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>
-  officialImage(view, context) ?? imageReference(context, selectImageRegistry(view.varsOf(images)))
+  officialImage(view, context) ?? imageReference(asInLab(view, context), selectImageRegistry(view.varsOf(images)))
 
 /** Images to build for the lab's own registry; empty if images go to another one. */
 export const imagesForLab = (view: RoleView): readonly ImageContext[] =>
   selectImageRegistry(view.varsOf(images)) === labImageRegistry ? allImages(view) : []
 
 /** Images to build, for any registry. */
-export function allImages(view: RoleView): readonly ImageContext[] {
+export const allImages = (view: RoleView): readonly ImageContext[] =>
+  readImages(view).flatMap(context => (officialImage(view, context) ? [] : asInLab(view, context)))
+
+/** The current tags and references of the images that a lab records. */
+export function listBundledImages(view: RoleView): {
+  readonly built: readonly ImageContext[]
+  readonly official: readonly (readonly [path: string, reference: string])[]
+} {
+  const all = readImages(view)
+  return {
+    built: all.filter(context => isRecordable(view, context) && !officialImage(view, context)),
+    official: Object.entries(officialImages).filter(([path]) => buildsInLab(view) && all.map(pathOf).includes(path)),
+  }
+}
+
+function readImages(view: RoleView): readonly ImageContext[] {
   const platform = platformOf(view)
   const app = selectedApp(view)
   const contexts = [
     ...(app === undefined ? view.varsOf(images).names : []).map(name => imageContext(name, platform)),
     ...systemImages(systemsOf(view), platform, app).map(({ context }) => context),
   ]
-  return [...new Map(contexts.map(context => [context.name, context])).values()].filter(
-    context => !officialImage(view, context),
-  )
+  return [...new Map(contexts.map(context => [context.name, context])).values()]
 }
 
 /** Name by which the lab's pods pull the image of a folder in images/. */

@@ -4,6 +4,7 @@ import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
 import { file } from '../../engine/resources/file.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
+import { softwareOf } from '../../kube/lab-versions.ts'
 import { cniCleanupRules } from '../../kube/nodes/pod-network.ts'
 import { desiredVersion, kubernetesVars, packageOf, pinnedVersion, sourceOf } from '../../kube/source.ts'
 import { pinnedPackages, programs } from '../../kube/upgrade/packages.ts'
@@ -36,7 +37,10 @@ export const kubernetes = defineRole({
 
 function packagesOf(view: RoleView): AnyResource {
   const plugins = packageOf(view, 'cniPlugins', 'kubernetes-cni')
-  const pinned = pinnedVersion(view)
+  const { versions, createdWith } = softwareOf(view)
+  // The disk image of an upgraded lab may still have its first version.
+  const isUpgraded = view.lab.source === 'mirror' && versions.kubernetes !== createdWith.kubernetes
+  const pinned = pinnedVersion(view) ?? (isUpgraded ? versions.kubernetes : undefined)
   if (pinned === undefined) return aptPackages([...programs.map(name => packageOf(view, 'kubernetes', name)), plugins])
   // During an upgrade, the upgrade play installs these packages, node by node.
   return upgradeOf(view)?.outdated[view.host] ? aptPackages([plugins]) : pinnedPackages(pinned, plugins)

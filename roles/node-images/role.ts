@@ -1,14 +1,13 @@
 import { defineRole } from '../../engine/play/role.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
-import { kubernetesImage } from '../../kube/source.ts'
-import { imagesOf } from '../../kube/versions.ts'
+import { clusterImages, kubernetesImage } from '../../kube/source.ts'
 
 export const nodeImages = defineRole({
   name: 'node-images',
   summary: 'Pulls the images that every node runs before it joins, so that joining does not wait for them.',
   vars: {},
   resources(_, view) {
-    const { pause, flannelCniPlugin, flannel } = imagesOf(view.lab.source)
+    const { pause, flannelCniPlugin, flannel } = clusterImages(view)
     return [imagesPulled('of every node', [pause, kubernetesImage(view, 'proxy'), flannelCniPlugin, flannel])]
   },
 })

@@ -1,4 +1,5 @@
 /** A small real operator, Sealed Secrets, from its Go module. */
+
 import { createCipheriv, publicEncrypt, randomBytes } from 'node:crypto'
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,6 +7,7 @@ import { writeFiles } from '../../engine/testing/files.ts'
 import { goEnvironment } from '../../kube/images/go-program.ts'
 import { runTool } from '../../kube/images/tool.ts'
 import { objectOf, secret, textOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
+import { versions } from '../../kube/versions.ts'
 import { project } from './run-playbook.ts'
 
 const module = 'github.com/bitnami-labs/sealed-secrets'
@@ -16,7 +18,7 @@ export async function buildSealedSecrets(folder: string) {
   const run = (program: string, ...args: readonly string[]) =>
     runTool(program, args, { cwd: folder, env: goEnvironment, timeoutSeconds: 1800 })
   // In the module graph of Kubernetes, most of its packages are compiled already.
-  cpSync(join(project, 'mirror/go/kubernetes'), folder, { recursive: true })
+  cpSync(join(project, `mirror/go/kubernetes-${versions.kubernetes.version}`), folder, { recursive: true })
   await run('go', 'get', `${module}@${version}`)
   await run('go', 'build', '-mod=mod', '-trimpath', '-ldflags=-s -w', `${module}/cmd/controller`)
   const chart = join((await run('go', 'list', '-m', '-f', '{{.Dir}}', module)).trim(), 'helm/sealed-secrets')

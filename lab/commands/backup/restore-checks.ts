@@ -24,6 +24,7 @@ import { desiredVersion } from '../../../kube/source.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
+import { keepVersionOfBackup } from '../../steps/parts.ts'
 import { restoreMarker } from '../../steps/restore-marker.ts'
 import { keepServiceSubnet } from '../../steps/service-subnet.ts'
 import { refuseForeignEtcd } from '../../steps/survey.ts'
@@ -85,6 +86,7 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
   const snapshot =
     options.snapshot === undefined ? undefined : await findSnapshot(run.reach(), options.snapshot, backup.ca)
   const kubernetesVersion = snapshot?.kubernetesVersion ?? backup.kubernetesVersion
+  keepVersionOfBackup(run, kubernetesVersion)
   const version = desiredVersion(run.view(sharedTarget))
   if (minorOf(kubernetesVersion) !== minorOf(version))
     refuse(

@@ -11,28 +11,51 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { refuseUnwritable } from '../../../engine/report/file.ts'
 import { counted, megabytes } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
+import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
 import type { ImageContext } from '../../../kube/images/context.ts'
 import type { ImageCache } from '../../../kube/images/image-cache.ts'
+import { currentVersions, softwareFact } from '../../../kube/lab-versions.ts'
+import { desiredVersion } from '../../../kube/source.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
 import { importArchive } from '../../../mirror/archive/import.ts'
 import { forEachWithProgress } from '../../../mirror/archive/progress.ts'
-import { buildMirror, stepsToBuild } from '../../../mirror/build-mirror.ts'
+import { buildMirror } from '../../../mirror/build-mirror.ts'
 import type { BuildOptions } from '../../../mirror/build-step.ts'
+import { importedFile } from '../../../mirror/earlier-parts.ts'
 import { gatewayCrds } from '../../../mirror/gateway-api.ts'
+import { crictlProgram } from '../../../mirror/go-modules.ts'
+import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
+import { selectParts } from '../../../mirror/lab-parts.ts'
+import { isBuilt } from '../../../mirror/step-key.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
 import { listKernelsToExport } from '../../steps/hypervisor.ts'
-import { buildEnvironmentOf, mirrorStepsFor, optionalStepsOf, provisionerImage } from '../../steps/mirror.ts'
+import {
+  buildEnvironmentOf,
+  mirrorStepsFor,
+  optionalStepsOf,
+  planMirror,
+  provisionerImage,
+} from '../../steps/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
-    const steps = [
-      ...new Set([...listKernelsToExport(run), ...mirrorStepsFor(run), ...optionalStepsOf(run.lab), gatewayCrds]),
-    ]
+    const versions = { ...currentVersions, kubernetes: desiredVersion(run.view(sharedTarget)) }
+    const tools = (await isBuilt(options.cacheFolder, crictlProgram)) ? [crictlProgram] : []
+    const wanted = new Set([
+      ...listKernelsToExport(run),
+      ...mirrorStepsFor(run),
+      ...optionalStepsOf(run.lab),
+      gatewayCrds,
+      ...tools,
+    ])
+    const steps = stepsForVersion(versions.kubernetes, [...wanted])
+    // An archive has the current parts, whichever the exporter's own lab has.
+    selectParts(run.stateFolder, {})
     await buildMirror(options, steps)
     const images = listImages(run, provisionerImage())
     const addImages = async (cache: ImageCache) => {
@@ -41,7 +64,7 @@ export const exportMirror = (file: string): Step =>
       )
       return images.map(({ name, tag }) => ({ name, tag }))
     }
-    await writeArchive(file, { steps, addImages }, options)
+    await writeArchive(file, { steps, versions, addImages }, options)
     const { size } = await stat(file)
     const sha256 = await hashOfFile(file, 'sha256', 'hex')
     return [
@@ -60,8 +83,11 @@ export const importMirror = (file: string): Step =>
   archiveStep('Import the mirror', async (run, options) => {
     const images = buildEnvironmentOf(run).cache as ImageCache
     const added = await importArchive(file, { steps: everyStep, images }, options)
+    writeFileAtomically(importedFile(options.cacheFolder), JSON.stringify(added.manifest))
+    const plan = await planMirror(run)
+    run.setFact(softwareFact, plan.record)
     const missing = [
-      ...(await stepsToBuild(options.cacheFolder, mirrorStepsFor(run))).map(({ name }) => name),
+      ...plan.missing.map(({ name }) => name),
       ...listImages(run).flatMap(image => (images.has(image) ? [] : `image ${image.name}`)),
     ]
     return [

@@ -5,7 +5,8 @@ import { stringify } from 'yaml'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { componentVersionsOf, images } from '../../../kube/versions.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
-import { extraStepsForVersion } from '../../../mirror/kubernetes-versions.ts'
+import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
+import { mirrorSteps } from '../../../mirror/steps.ts'
 import { smallHosts, type TestLab } from '../lab.ts'
 import { figure, say } from '../log.ts'
 import { changedIds } from '../run-playbook.ts'
@@ -53,7 +54,7 @@ const objects = [
 export const compile = (version: string): Promise<unknown> =>
   buildMirror(
     { cacheFolder: cacheFolder(), emit: () => undefined, signal: new AbortController().signal },
-    extraStepsForVersion(version),
+    stepsForVersion(version, mirrorSteps),
   )
 
 /** A lab with a service with two replicas that an upgrade must not disturb. */

@@ -1,0 +1,77 @@
+// `up --update` gives an existing lab this release's parts and images. The lab keeps its version of Kubernetes.
+import { usageError } from '../../engine/errors.ts'
+import { promptYesNo } from '../../engine/play/confirm.ts'
+import { stopHosts } from '../../engine/play/hosts.ts'
+import type { Options } from '../../engine/play/options.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { defineStep, type Step } from '../../engine/play/step.ts'
+import type { LabParts } from '../../mirror/lab-parts.ts'
+import { everyStep } from '../../mirror/steps.ts'
+import { partsOfRun } from './parts.ts'
+
+/** Runs before `mirror`, which chooses the parts. */
+export function requestUpdate({ limit, only, skip, out, plan, values }: Options): Step {
+  const [flag] = Object.entries({ limit, only, skip, out, plan, app: values.app }).find(([, value]) => value) ?? []
+  if (flag)
+    throw usageError({
+      message: `--update cannot be used with --${flag}`,
+      cause: 'an update concerns the whole lab, and is not part of a saved plan',
+      next: `Leave out --${flag}. To see what would change, give --update --check.`,
+    })
+  return defineStep({
+    title: 'Ask for the current parts',
+    async perform(run: Run): Promise<void> {
+      partsOfRun(run).isUpdate = true
+    },
+  })
+}
+
+/** The keys whose values differ, among those that both have. */
+const changedKeys = <T>(before: Record<string, T>, after: Record<string, T>): readonly string[] =>
+  Object.keys(after).filter(key => key in before && before[key] !== after[key])
+
+/** Names the workloads that get another image. */
+function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): readonly string[] {
+  const imagesOf = ({ images, officialImages, source, versions }: LabParts): Record<string, string> => ({
+    ...(source === 'mirror' && !lab.manualCluster && { flannel: versions.flannel }),
+    ...Object.fromEntries(Object.entries(images).map(([id, { tag }]) => [id, tag])),
+    ...officialImages,
+  })
+  return changedKeys(imagesOf(before), imagesOf(after)).map(id => id.replace(/ .*/, ''))
+}
+
+function listRestartedHosts(run: Run, before: LabParts, after: LabParts): readonly string[] {
+  const isReplaced = everyStep.some(
+    ({ name, needsRestart }) => needsRestart && name in after.parts && before.parts[name] !== after.parts[name],
+  )
+  return isReplaced
+    ? [...run.found].flatMap(([host, { is }]) => (is === 'running' || is === 'unknown' ? host : []))
+    : []
+}
+
+/**
+ * Says what the update interrupts, and asks before the build, which may take long. The manifests declare the data that
+ * replaced pods lose, as in every run.
+ */
+export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
+  const { stored, isUpdate } = partsOfRun(run)
+  if (!stored || !isUpdate) return
+  const [hosts, pods] = [listRestartedHosts(run, stored, next), listReplacedPods(run, stored, next)]
+  const restarts = hosts.length > 0 ? `${hosts.join(', ')} with a new kernel` : 'no host'
+  const text = `The update restarts ${restarts}, and replaces ${pods.length > 0 ? `the pods of ${pods.join(', ')}` : 'no pod'}.`
+  if (run.options.check) return run.remind(text)
+  if (run.options.yes || hosts.length + pods.length === 0) return run.emit({ type: 'notice', level: 'info', text })
+  if (await promptYesNo(`${text}\nContinue? (yes/no) `, run.signal)) return
+  throw usageError({
+    code: 'not-confirmed',
+    message: 'Nothing was updated',
+    next: 'Run the same command again and answer yes. Without --update, the lab keeps its parts.',
+  })
+}
+
+/** Stops all hosts together, so that no pod is evicted. The provider then starts them with the new kernel. */
+export async function stopForUpdate(run: Run): Promise<void> {
+  const { stored, chosen, isUpdate } = partsOfRun(run)
+  if (isUpdate && stored && chosen && listRestartedHosts(run, stored, chosen).length > 0)
+    await stopHosts({ last: 'storage', isRestart: true }).perform(run)
+}

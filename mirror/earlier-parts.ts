@@ -1,0 +1,93 @@
+// The parts of earlier releases, in archives, caches and labs. They are fallbacks: this release cannot build them.
+import { existsSync, readFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { readJson } from '../engine/state/atomic.ts'
+import { imageId, type LabVersions } from '../kube/lab-versions.ts'
+import type { Contents } from './archive/format.ts'
+import { findPart, listKeptParts } from './lab-links.ts'
+import { type LabParts, partsFile, thisRelease } from './lab-parts.ts'
+
+/** Parts and images that were made for each other. */
+export type PartSet = Pick<LabParts, 'release' | 'versions' | 'parts' | 'images'>
+
+type Keys = Readonly<Record<string, string>>
+
+/** Releases up to 0.6.0 recorded no parts. Since 0.3.0 they all had these keys; the tags are those of 0.6.0. */
+const unrecorded: { readonly steps: Keys; readonly images: Keys } = JSON.parse(
+  readFileSync(new URL('./unrecorded-parts.json', import.meta.url), 'utf8'),
+)
+
+const unrecordedVersions: LabVersions = {
+  kubernetes: '1.36.3',
+  containerd: '2.3.7',
+  cniPlugins: '1.9.1',
+  flannel: '0.28.4',
+}
+const unrecordedPins = ['1.36.8', '1.37.3']
+
+export const unrecordedTraefik = 'docker.io/library/traefik:v3.7.1'
+
+const partsOf = (steps: Keys): Keys =>
+  Object.fromEntries(Object.entries(steps).map(([name, key]) => [name, `${name}/${key}`]))
+
+/** One set for each version of Kubernetes, the default first. The steps of the others had the version in their names. */
+function splitByVersion(steps: Keys, images: PartSet['images']): readonly [PartSet, ...PartSet[]] {
+  const all = Object.entries(partsOf(steps))
+  const suffixOf = (version: string) => `-${version.replaceAll('.', '-')}`
+  const common = all.filter(([name]) => !unrecordedPins.some(version => name.endsWith(suffixOf(version))))
+  const pinned = unrecordedPins.flatMap(kubernetes => {
+    const suffix = suffixOf(kubernetes)
+    const own = all.flatMap(([name, part]) => (name.endsWith(suffix) ? [[name.replace(suffix, ''), part]] : []))
+    const parts = Object.fromEntries([...common, ...own])
+    return own.length === 0 ? [] : { versions: { ...unrecordedVersions, kubernetes }, parts, images }
+  })
+  return [{ versions: unrecordedVersions, parts: Object.fromEntries(common), images }, ...pinned]
+}
+
+/** What a cache of those releases may contain. */
+export const unrecordedSets = splitByVersion(
+  unrecorded.steps,
+  Object.fromEntries(Object.entries(unrecorded.images).map(([id, tag]) => [id, { tag }])),
+)
+
+/** The parts of a lab of those releases, as far as they still exist. */
+export function inferParts(cacheFolder: string, stateFolder: string): PartSet & Pick<LabParts, 'source'> {
+  const kept = listKeptParts(stateFolder)
+  const configuration = join(stateFolder, 'mirror', 'registry.json')
+  const served = existsSync(configuration) ? readFileSync(configuration, 'utf8') : undefined
+  const set = unrecordedSets.find(({ parts }) => served?.includes(`/${parts.registry}`)) ?? unrecordedSets[0]
+  // The kernel has another key if it was built from a substitute source.
+  const kernels = kept.filter(part => dirname(part) === 'kernel').map(part => ['kernel', part] as const)
+  const parts = [...Object.entries(set.parts), ...kernels].filter(([, part]) =>
+    findPart(cacheFolder, stateFolder, part),
+  )
+  const usesMirror = served !== undefined || kept.some(part => dirname(part) === 'apt')
+  return { ...set, parts: Object.fromEntries(parts), source: usesMirror ? 'mirror' : 'upstream' }
+}
+
+/** None if the archive is of a later or unknown release, whose parts may need other roles. */
+export function setsOfArchive({ steps, images, versions, release }: Contents): readonly PartSet[] {
+  const tags = Object.fromEntries(images.map(({ name, tag }) => [imageId({ name, platform: 'linux/amd64' }), { tag }]))
+  if (!versions || !release) return steps.apt === unrecorded.steps.apt ? splitByVersion(steps, tags) : []
+  if (release.localeCompare(thisRelease, 'en', { numeric: true }) > 0) return []
+  // Within one release, another tag means that the user has edited the image.
+  return [{ release, versions, parts: partsOf(steps), images: release === thisRelease ? {} : tags }]
+}
+
+/** Has the contents of the last archive that `mirror --import` has added. */
+export const importedFile = (cacheFolder: string): string => join(cacheFolder, 'mirror', 'imported.json')
+
+export function readImportedSets(cacheFolder: string): readonly PartSet[] {
+  const contents = readJson<Contents>(importedFile(cacheFolder))
+  return contents ? setsOfArchive(contents) : []
+}
+
+/** Whether a lab may start although the current parts are not built. */
+export const hasEarlierParts = (cacheFolder: string, stateFolder: string): boolean =>
+  existsSync(partsFile(stateFolder)) ||
+  existsSync(importedFile(cacheFolder)) ||
+  Object.keys(inferParts(cacheFolder, stateFolder).parts).some(name => name.startsWith('host-image'))
+
+/** The disk images of those releases do not set up a persistent journal. */
+export const imageLacksJournal = (folder: string): boolean =>
+  unrecorded.steps[basename(dirname(folder))] === basename(folder)

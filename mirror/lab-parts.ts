@@ -1,0 +1,65 @@
+// `parts.json` in a lab's state folder: the parts of the mirror, the versions and the images that the lab runs on.
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as z from 'zod'
+import { AndamioError } from '../engine/errors.ts'
+import { writeFileAtomically } from '../engine/state/atomic.ts'
+import { labSoftwareSchema } from '../kube/lab-versions.ts'
+import { keepOnlyParts } from './lab-links.ts'
+import type { MirrorStep } from './step.ts'
+import { partOf, partPattern, pathOfPart } from './step-key.ts'
+
+export const thisRelease: string = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')).version
+
+const labPartsSchema = labSoftwareSchema.extend({
+  /** The release of andamio that wrote the record. */
+  release: z.string().optional(),
+  source: z.enum(['mirror', 'upstream']),
+  /** By the name of their step. */
+  parts: z.record(z.string(), z.string().regex(partPattern)),
+})
+export type LabParts = z.infer<typeof labPartsSchema>
+
+export const partsFile = (stateFolder: string): string => join(stateFolder, 'parts.json')
+
+/** Undefined if the lab has no record. Throws `parts-damaged`. */
+export function readLabParts(stateFolder: string): LabParts | undefined {
+  const file = partsFile(stateFolder)
+  if (!existsSync(file)) return undefined
+  const text = readFileSync(file, 'utf8')
+  try {
+    return labPartsSchema.parse(JSON.parse(text))
+  } catch (error) {
+    throw new AndamioError({
+      code: 'parts-damaged',
+      message: "The record of the lab's versions is damaged",
+      place: file,
+      cause: error instanceof z.ZodError ? z.prettifyError(error) : (error as Error).message,
+      next: 'Correct the file. Or delete it, pin the version of Kubernetes that the nodes run, and run up --update.',
+    })
+  }
+}
+
+export async function writeLabParts(cacheFolder: string, stateFolder: string, record: LabParts): Promise<void> {
+  const [file, text] = [partsFile(stateFolder), `${JSON.stringify(record, undefined, 2)}\n`]
+  if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileAtomically(file, text)
+  await keepOnlyParts(cacheFolder, stateFolder, Object.values(record.parts))
+}
+
+type Selection = Partial<Pick<LabParts, 'parts' | 'versions'>>
+
+const selected = new Map<string, Selection>()
+
+/** Lets this process use other parts than the recorded ones, as an update does until it has succeeded. */
+export function selectParts(stateFolder: string, selection: Selection): void {
+  selected.set(stateFolder, selection)
+}
+
+export const selectedParts = (stateFolder: string): Selection | undefined =>
+  selected.get(stateFolder) ?? readLabParts(stateFolder)
+
+/** The folder of the lab's build of a step, or else of the current one. It may not exist. */
+export async function partFolder(cacheFolder: string, stateFolder: string, step: MirrorStep): Promise<string> {
+  const parts = selectedParts(stateFolder)?.parts
+  return pathOfPart(cacheFolder, parts?.[step.name] ?? (await partOf(cacheFolder, step)))
+}
