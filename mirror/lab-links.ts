@@ -4,8 +4,7 @@ import { mkdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { runProgram } from '../engine/process/run.ts'
 import { foldersIn } from '../engine/state/layout.ts'
-import type { MirrorStep } from './step.ts'
-import { partOf, partPattern, pathOfPart } from './step-key.ts'
+import { partPattern, pathOfPart } from './step-key.ts'
 
 /** The lab's hard links, in the layout of a cache folder. */
 const keptFolder = (stateFolder: string): string => join(stateFolder, 'kept')
@@ -58,9 +57,4 @@ export async function restoreKeptParts(cacheFolder: string, stateFolder: string)
   await mkdir(cacheFolder, { recursive: true })
   const options = (await isSameFileSystem(cacheFolder, kept)) ? ['--link'] : []
   for (const part of parts) await copyPart(kept, cacheFolder, part, ...options)
-}
-
-export async function findRestorableSteps(cacheFolder: string, stateFolder: string, steps: readonly MirrorStep[]) {
-  const parts = await Promise.all(steps.map(step => partOf(cacheFolder, step)))
-  return steps.filter((_, index) => listKeptParts(stateFolder).includes(parts[index] ?? ''))
 }

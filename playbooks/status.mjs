@@ -11,6 +11,7 @@ await command('status', {
   readOnly: true,
   patienceSeconds: 3,
   steps: (words, options) => [
+    words.internal.remindOfDefects(),
     words.status(() => labPlays({ ...words, ...words.internal.deferLoadErrors(words.ownRoles) }, options)),
   ],
 })

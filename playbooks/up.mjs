@@ -57,6 +57,10 @@ if (!import.meta.url.endsWith('?plays'))
     extraOptions: [
       { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
       { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
+      {
+        flags: '--update',
+        help: "give an existing lab this release's kernel and images; Kubernetes keeps its version",
+      },
     ],
     editLoop: true,
     examples: [

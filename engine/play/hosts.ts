@@ -82,7 +82,7 @@ async function applyFirstLogin(run: Run, hosts: readonly string[]): Promise<void
 }
 
 /** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
-export function stopHosts({ last }: { readonly last?: string } = {}): Step {
+export function stopHosts({ last, isRestart }: { readonly last?: string; readonly isRestart?: boolean } = {}): Step {
   const title = 'Stop the hosts'
   return defineStep({
     title,
@@ -94,16 +94,21 @@ export function stopHosts({ last }: { readonly last?: string } = {}): Step {
       const hostPlans = filterPlans(provider.stop(), host => !run.isPartial || run.takesPart(host))
       const late = new Set(last === undefined ? [] : lab.groups.get(last))
       const batches = [filterPlans(hostPlans, host => !late.has(host)), filterPlans(hostPlans, host => late.has(host))]
+      // The watchdog ends a run if a host stops that `found` has as running.
+      if (isRestart && !run.options.check)
+        run.found = new Map([...run.found].map(([host, found]) => [host, found.is === 'running' ? stopping : found]))
       await runProviderPlay(run, title, [...hostPlans.keys()], async () => {
         for (const batch of batches) {
           await playPerHost(run, title, batch)
           stopIfFailed(run)
         }
       })
-      if (!run.options.check) reportStopped(run)
+      if (!run.options.check && !isRestart) reportStopped(run)
     },
   })
 }
+
+const stopping = { is: 'unknown', why: 'it is shutting down' } as const
 
 function reportStopped(run: Run): void {
   const { provider, lab, emit } = run

@@ -32,30 +32,41 @@ const publishedPorts = { 'control-plane': [6443] }
 
 /** Local hosts boot parts of the mirror. Which builds the lab uses is known only after the mirror's step. */
 async function localProvider(context: ProviderContext): Promise<Provider> {
-  const [{ localProvider: make }, parts, { kernel }, { qemuKernel }, { flavourOf, hostImageOf }] = await Promise.all([
+  const [
+    { localProvider: make },
+    { partFolder },
+    earlier,
+    { withImageVersions },
+    { kernel },
+    { qemuKernel },
+    { flavourOf, hostImageOf },
+  ] = await Promise.all([
     import('../../providers/local/provider.ts'),
-    import('../../mirror/step-key.ts'),
+    import('../../mirror/lab-parts.ts'),
+    import('../../mirror/earlier-parts.ts'),
+    import('../../mirror/image-versions.ts'),
     import('../../mirror/kernel.ts'),
     import('../../mirror/qemu-kernel.ts'),
     import('../../mirror/host-image.ts'),
   ])
-  const { lab, cacheFolder } = context
-  const folderOf = (step: MirrorStep) => parts.folderOf(cacheFolder, step)
+  const { lab, cacheFolder, stateFolder } = context
+  const folderOf = (step: MirrorStep) => partFolder(cacheFolder, stateFolder, step)
   const imageOf = (host: InventoryHost) => ({
     flavour: flavourOf(lab, host),
     path: async () => join(await folderOf(hostImageOf(lab, host)), 'image.ext4'),
+    setsUpJournal: async () => !earlier.imageLacksJournal(await folderOf(hostImageOf(lab, host))),
   })
   const bootFiles = {
     kernel: async () => join(await folderOf(kernel), 'linux'),
     qemuKernel: () => folderOf(qemuKernel),
     images: new Map(lab.hosts.map(host => [host.name, imageOf(host)])),
   }
-  return make(context, bootFiles, {
+  const provider = make(context, bootFiles, {
     // The whole lab depends on the API server, and etcd loses its leadership if it is late.
     highPriorityGroups: ['control-plane', 'etcd'],
     ports: publishedPorts,
     async listBuildPackages() {
-      if (lab.mirror) return []
+      if (lab.mirror || earlier.hasEarlierParts(cacheFolder, stateFolder)) return []
       const [{ listMissingPackages }, { mirrorSteps }, { findChoice }] = await Promise.all([
         import('../../mirror/build-mirror.ts'),
         import('../../mirror/steps.ts'),
@@ -72,6 +83,7 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
       return listMissingPackages(cacheFolder, steps, lab.source === 'mirror' ? ['buildah'] : [])
     },
   })
+  return { ...provider, pristine: (...probe) => withImageVersions(stateFolder, provider.pristine(...probe)) }
 }
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {

@@ -8,9 +8,10 @@
  * @returns {CommandPlaybook<'up'>['steps']}
  */
 export const upSteps = buildLab => (words, options) => {
-  const { remindOfDrill, whatNow, appAddresses } = words.internal
+  const { requestUpdate, remindOfDefects, remindOfDrill, whatNow, appAddresses } = words.internal
+  const update = options.extra.update ? [requestUpdate(options)] : []
   return options.values.app === undefined
-    ? [remindOfDrill(), ...labSteps(buildLab, words), whatNow(), appAddresses()]
+    ? [remindOfDrill(), ...update, ...labSteps(buildLab, words), remindOfDefects(), whatNow(), appAddresses()]
     : [...updateApp(words).flat(), appAddresses()]
 }
 

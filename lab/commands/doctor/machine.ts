@@ -13,17 +13,15 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
-import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
-import { findRestorableSteps } from '../../../mirror/lab-links.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
 import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/releases/downloads.ts'
 import { describeChoice, findChoice } from '../../../providers/local/hypervisor.ts'
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
 import { checkImageBuilder } from '../../steps/image-builder.ts'
-import { describeImport, findArchiveToImport, mirrorStepsFor } from '../../steps/mirror.ts'
+import { describeImport, findArchiveToImport, planMirror } from '../../steps/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 
@@ -75,9 +73,7 @@ export const machineChecks: readonly Check[] = [
     title: 'The mirror is built, or can be built',
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
-      const steps = mirrorStepsFor(run)
-      const restorableSteps = await findRestorableSteps(cacheFolder(), run.stateFolder, steps)
-      const missing = (await stepsToBuild(cacheFolder(), steps)).filter(step => !restorableSteps.includes(step))
+      const { steps, missing } = await planMirror(run)
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
       // If this machine still needs the provider's setup, the `provider` check reports that.
