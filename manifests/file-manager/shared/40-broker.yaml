@@ -35,6 +35,12 @@ spec:
           image: <%= it.image('file-manager/broker') %>
           ports:
             - containerPort: 32002
+          startupProbe:
+            tcpSocket:
+              port: 32002
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
           readinessProbe:
             tcpSocket:
               port: 32002

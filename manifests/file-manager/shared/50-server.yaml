@@ -66,6 +66,15 @@ spec:
           args: [broker-service]
           ports:
             - containerPort: 32001
+          # Without a claim, the files are in the pod, and any change of this template deletes those of existing labs.
+<% if (it.fileManager.claim) { -%>
+          startupProbe:
+            tcpSocket:
+              port: 32001
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
+<% } -%>
           readinessProbe:
             # Checks the storage by HTTP, because starting a process takes long on a small, busy host.
             httpGet:
