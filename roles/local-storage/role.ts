@@ -2,6 +2,7 @@ import { defineRole } from '../../engine/play/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { isDataFolder } from '../../kube/nodes/data.ts'
 import { type Storage, systemsOf } from '../../kube/systems/system.ts'
+import { dataFolder } from '../nfs-server/data-folder.ts'
 
 export const localStorage = defineRole({
   name: 'local-storage',
@@ -22,6 +23,13 @@ export const localStorage = defineRole({
       return storage && 'firstWorker' in storage && isFirst ? [storage.firstWorker] : []
     }
     const folders = new Set(systemsOf(view).flatMap(({ use }) => folderOf(use.storage)))
-    return [...folders].map(path => directory({ path, owner: uid, mode: '0770' }))
+    // A database's image may give its folder on each worker to another user, which is no outage.
+    const isPinned = (path: string): boolean =>
+      systemsOf(view).some(
+        ({ use: { storage } }) => storage && 'firstWorker' in storage && storage.firstWorker === path,
+      )
+    return [...folders].map(path =>
+      isPinned(path) ? dataFolder(path, uid) : directory({ path, owner: uid, mode: '0770' }),
+    )
   },
 })

@@ -10,6 +10,7 @@ import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
+import { dataFolder } from './data-folder.ts'
 
 /** Set while nodes leave the lab: they keep the export until they are drained. */
 export const leavingNodesFact = defineFact<OtherClients>('nodes that leave')
@@ -39,9 +40,11 @@ export const nfsServer = defineRole({
       directory({ path: '/etc/nfs.conf.d' }),
       settings,
       aptPackages(['nfs-kernel-server'], { starts: ['rpcbind', 'nfs-server', 'nfs-mountd'] }),
-      directory({ path, owner: uid, mode: '0770' }),
+      dataFolder(path, uid),
       ...[...new Set([...folders, ...shared])].map(folder =>
-        directory({ path: `${path}/${folder}`, owner: uid, mode: '0770' }),
+        shared.includes(folder)
+          ? dataFolder(`${path}/${folder}`, uid)
+          : directory({ path: `${path}/${folder}`, owner: uid, mode: '0770' }),
       ),
       // Pods on leaving nodes use the export until they are drained; `nfsServerNarrowed` removes these nodes
       // afterwards.

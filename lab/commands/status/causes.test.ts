@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
 import { write } from '../../../engine/testing/files.ts'
 import { recordedEtcd } from '../../../kube/control-plane/testing/recorded.ts'
@@ -60,6 +61,12 @@ test('a stopped kubelet is named before its node turns NotReady, and alone after
     if (isNoticed) lab.edit('Pod', 'web-1', unschedulable)
     expect(await causesIn(lab)).toEqual([70, 'kubelet on worker1 > exec worker1 -- systemctl start kubelet'])
   }
+})
+
+test('a worker that kubeadm has reset is named while its node is still Ready', async () => {
+  const lab = new FakeLab()
+  rmSync(lab.path('worker1', 'etc/kubernetes/pki'), { recursive: true })
+  expect(await causesIn(lab)).toEqual([70, 'host worker1 > up'])
 })
 
 test('a kubelet that keeps exiting is the cause only while its runtime runs', async () => {

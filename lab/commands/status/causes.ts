@@ -42,7 +42,7 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
   const [stopped, gone] = [hostsThatAre('stopped'), hostsThatAre('absent')]
   // A lab that is stopped as a whole, or not built, is not broken.
   if ([stopped.length, gone.length].includes(lab.hosts.length)) return []
-  const { alarm } = evidence
+  const { alarm, unjoined = [] } = evidence
   const expired = expiryFindings(evidence).flatMap(({ trouble }) => trouble ?? [])
   const dataProblems = dataCauses(lab, evidence, gone)
   const others = [
@@ -59,6 +59,12 @@ export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): r
         ]
       : []),
     ...evidence.hosts.flatMap(host => causesOn(lab, host, evidence)),
+    // Their Nodes stay Ready for a while.
+    ...(evidence.hosts.length > 0 ? unjoined : []).map(host => ({
+      part: `host ${host}`,
+      message: `Host ${host} was reset, or has not joined the cluster`,
+      next: up,
+    })),
   ]
   // Any other repair must wait until the user has decided about the data.
   if (dataProblems.some(cause => cause.next !== up && isError(cause))) return dataProblems
@@ -301,7 +307,7 @@ const maxWorkloads = 5
 const startSeconds = 60
 
 /** These reasons are normal for a new pod. Later they may mean a volume that does not mount, or a probe that fails. */
-function isStarting(pod: Pod, reason: string): boolean {
+export function isStarting(pod: Pod, reason: string, seconds = startSeconds): boolean {
   const times = stringsAt(
     pod,
     'metadata.creationTimestamp',
@@ -310,7 +316,7 @@ function isStarting(pod: Pod, reason: string): boolean {
   )
   return (
     ['Pending', 'ContainerCreating', 'PodInitializing', 'NotReady'].includes(reason) &&
-    times.some(time => Date.now() - Date.parse(time) < startSeconds * 1000)
+    times.some(time => Date.now() - Date.parse(time) < seconds * 1000)
   )
 }
 

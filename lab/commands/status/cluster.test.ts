@@ -62,7 +62,15 @@ async function statusOf(
         : present({
             reader: {
               list: async ({ kind }: { kind: string }) =>
-                ({ Node: nodes, Pod: pods, Service: [], PersistentVolumeClaim: [] })[kind],
+                ({
+                  Node: nodes,
+                  Pod: pods,
+                  Service: [],
+                  PersistentVolumeClaim: [],
+                  NetworkPolicy: [],
+                  Ingress: [],
+                  HorizontalPodAutoscaler: [],
+                })[kind],
               get: async (ref: object) => ({ ...ref, metadata: {}, spec: { replicas }, status: {} }),
             },
           }),
@@ -151,4 +159,23 @@ it('reports that a lab without hosts does not exist, and how to build it', async
   expect(ended).toMatchObject({ exit: 69, failure: { ...failure, next: expect.stringMatching(failure.next) } })
   const { ended: half } = await statusOf([], [], { cp: 'absent', worker1: 'running' })
   expect(half).toMatchObject({ exit: 69, failure: { message: 'The lab seen is not ready' } })
+})
+
+it.each([
+  ['beside one that serves', 'ContainerCreating', 120, 'web-1', undefined],
+  ['of another revision', 'ContainerCreating', 120, 'web-2', 70],
+  ['that hangs', 'ContainerCreating', 700, 'web-1', 70],
+  ['that crashes', 'CrashLoopBackOff', 5, 'web-1', 70],
+])('judges a new replica %s', async (_, reason, age, set, exit) => {
+  const creationTimestamp = new Date(Date.now() - age * 1000).toISOString()
+  const inSet = (name: string, one: Pod) =>
+    ({
+      ...one,
+      metadata: { ...one.metadata, creationTimestamp, ownerReferences: [{ kind: 'ReplicaSet', name }] },
+    }) as Pod
+  const added = pod('new', [
+    { name: 'web', image: '', imageID: '', ready: false, restartCount: 0, state: { waiting: { reason } } },
+  ])
+  const { ended } = await statusOf([node('cp'), node('worker1')], [inSet('web-1', well), inSet(set, added)])
+  expect(ended).toEqual(exit && expect.objectContaining({ exit }))
 })

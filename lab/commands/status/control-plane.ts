@@ -56,6 +56,8 @@ export interface HostEvidence {
 export interface Evidence {
   /** The reachable hosts that have been part of the cluster. */
   readonly hosts: readonly HostEvidence[]
+  /** Reachable workers without the cluster's CA, as after `kubeadm reset`. */
+  readonly unjoined?: readonly string[]
   readonly etcdHosts: readonly string[]
   /** Undefined for a single-member etcd, and if no member answers. */
   readonly members: readonly EtcdMember[] | undefined
@@ -127,12 +129,14 @@ export async function readEvidence(run: Run): Promise<Evidence> {
   const hostsOf = (group: string) => run.lab.groups.get(group) ?? []
   const controlPlanes = hostsOf(controlPlaneGroup)
   const etcdHosts = await findEtcdHosts({ ...run.reach(), hostsOf })
+  const unjoined: string[] = []
   const answers = [...new Set([...controlPlanes, ...etcdHosts, ...hostsOf('cluster')])].map(async host => {
     const names = components.filter(name => (name === 'etcd' ? etcdHosts : controlPlanes).includes(host))
     const answer = await run
       .reach()
       .readOn(host, evidenceScript(names))
       .catch(() => undefined)
+    if (answer?.is === 'present' && answer.state.trim() === '' && names.length === 0) unjoined.push(host)
     return (answer?.is === 'present' && parseEvidence(host, names, answer.state)) || []
   })
   const hosts = (await Promise.all(answers)).flat()
@@ -151,7 +155,15 @@ export async function readEvidence(run: Run): Promise<Evidence> {
     isStoppedOnAll('kube-apiserver', controlPlanes) && 'no API server is running',
   ]
   const whyNoApi = reasons.find(Boolean) || undefined
-  return { hosts, etcdHosts, members, alarm: alarm.is === 'present' ? alarm.state : null, expiries, whyNoApi }
+  return {
+    hosts,
+    unjoined: unjoined.sort(),
+    etcdHosts,
+    members,
+    alarm: alarm.is === 'present' ? alarm.state : null,
+    expiries,
+    whyNoApi,
+  }
 }
 
 /** The state folder also has certificates of systems that were switched off, which nothing renews. */

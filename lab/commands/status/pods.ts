@@ -6,15 +6,31 @@ import { podState } from '../../../kube/api/readiness.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
 import { statusOf, waitsOnlyForSchedulableNodes } from '../../../kube/manifest/status.ts'
-import { type ClusterObjects, isTerminating } from './causes.ts'
+import { type ClusterObjects, isStarting, isTerminating } from './causes.ts'
+import { isServing } from './services.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
 export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<ClusterObjects['failing']> {
   // A terminating pod is not a fault: its workload has a replacement, or was deleted too.
-  const unready = pods.filter(pod => !podState(pod).ready && !isTerminating(pod))
+  const unready = pods.filter(pod => !podState(pod).ready && !isTerminating(pod) && !isFurtherReplica(pod, pods))
   const owners = await Promise.all(unready.map(pod => readControllers(reader, pod)))
   return new Map(
     unready.flatMap((pod, index) => (isNeeded(pod, owners[index] ?? []) ? [[pod, owners[index]?.at(-1)]] : [])),
+  )
+}
+
+/** A Deployment's default `progressDeadlineSeconds`. */
+const scaleUpSeconds = 600
+
+const replicaSetOf = ({ metadata }: Pod): string | undefined =>
+  metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.name
+
+/** A pod that starts while an identical one serves, as when an autoscaler scales up. */
+function isFurtherReplica(pod: Pod, pods: readonly Pod[]): boolean {
+  const [{ reason, restarts }, set] = [podState(pod), replicaSetOf(pod)]
+  if (set === undefined || restarts > 0 || !isStarting(pod, reason, scaleUpSeconds)) return false
+  return pods.some(
+    other => other.metadata.namespace === pod.metadata.namespace && replicaSetOf(other) === set && isServing(other),
   )
 }
 

@@ -11,6 +11,7 @@ import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podState } from '../../../kube/api/readiness.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import { adviseOnCluster } from '../../steps/manual-cluster.ts'
+import { findUnserved } from '../../steps/unserved.ts'
 import type { Cause } from './causes.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
 import { type LabState, listAddonProblems, listHealthProblems, readState, unavailableHosts } from './state.ts'
@@ -39,6 +40,7 @@ export function status(playsOfUp?: PlaysOfUp): Step {
       }
       const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
       for (const line of stateLines(run, state)) print(line)
+      if ('nodes' in state.seen) for (const cause of await findUnserved(run)) print(causeLine(cause))
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
