@@ -11,5 +11,10 @@ await command('stop', {
   ],
   exits: [0, 2, 3, 64, 70, 75, 130],
   // Nodes unmount their shared volumes as they shut down, so the NFS server must outlive them.
-  steps: ({ internal }) => [internal.askToStopNodes(), internal.stopHosts({ last: 'storage' }), internal.noSupply()],
+  steps: ({ internal }) => [
+    internal.askToStopNodes(),
+    internal.pauseForward(),
+    internal.stopHosts({ last: 'storage' }),
+    internal.noSupply(),
+  ],
 })

@@ -86,12 +86,13 @@ export class Ports {
     return exposed
   }
 
-  /** Forwards a loopback port (0 for any free one) until the run ends. Rejects if it cannot listen. */
+  /** Forwards a loopback port (0 for any free one) until the run ends or `signal` aborts. Rejects if it cannot listen. */
   async forward(
     localPort: number,
     target: string,
     port: number,
     onFailure?: (error: Error) => void,
+    signal?: AbortSignal,
   ): Promise<SocketAddress> {
     const server = createServer({ allowHalfOpen: true, noDelay: true }, client => {
       this.#clients.add(client)
@@ -104,7 +105,7 @@ export class Ports {
         },
       )
     })
-    await once(server.listen(localPort, loopback), 'listening')
+    await once(server.listen({ port: localPort, host: loopback, signal }), 'listening')
     this.#servers.add(server)
     return { host: loopback, port: (server.address() as AddressInfo).port }
   }

@@ -5,7 +5,7 @@ import { Late } from '../resource/late.ts'
 import type { AnyResource, Present } from '../resource/resource.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
-import { findNamesNotInHostsFile, hostNames, hostNamesAbsent } from './host-names.ts'
+import { hostNames, hostNamesAbsent } from './host-names.ts'
 
 suiteNeeds('linux')
 
@@ -39,7 +39,6 @@ it.each([
   const text = await readFile(path, 'latin1')
   expect(text).toContain('\n10.0.0.11 a.lab.test shop.lab.test\n10.0.0.12 a.lab.test shop.lab.test\n')
   expect(text.endsWith(others)).toBe(true)
-  expect(findNamesNotInHostsFile(['shop.lab.test', 'c.lab.test', 'lab'], path)).toEqual(['c.lab.test', 'lab'])
   expect(await converge(shop('one', ['shop.lab.test', 'a.lab.test']))).toEqual([])
   for (const lab of ['one', 'two']) expect(await converge(hostNamesAbsent(lab, path))).toHaveLength(1)
   expect(await readFile(path, 'latin1')).toBe(others)

@@ -1,10 +1,9 @@
-import { readFileSync } from 'node:fs'
 import { access, constants, open, readFile } from 'node:fs/promises'
 import { Late } from '../resource/late.ts'
 import { absent, onOperator, present, type Resource } from '../resource/resource.ts'
 import { compare, removal } from './content.ts'
 
-export const hostsFile = '/etc/hosts'
+const hostsFile = '/etc/hosts'
 
 interface HostNames {
   readonly lab: string
@@ -53,12 +52,6 @@ export const hostNamesAbsent = (lab: string, path = hostsFile): Resource<Lines, 
   diff: current => (current.is === 'present' && current.state.writable ? removal() : []),
   apply: () => write(path, lab, []),
 })
-
-/** Returns the names that are missing from this machine's /etc/hosts. */
-export function findNamesNotInHostsFile(names: readonly string[], path = hostsFile): readonly string[] {
-  const known = new Set(readFileSync(path, 'latin1').replace(/#.*/g, '').split(/\s+/))
-  return names.filter(name => !known.has(name))
-}
 
 const begin = (lab: string): string => `# Names of the lab ${lab}, written by andamio`
 const end = (lab: string): string => `# End of the lab ${lab}`

@@ -5,6 +5,7 @@ import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
 import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from './lab-systems.ts'
+import { type WebAccess, withBrowserUrls } from './web-names.ts'
 
 /** A TCP port that clients and browsers use. */
 export interface ClientPort {
@@ -42,5 +43,7 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
 }
 
 /** How to start using each system at this address. */
-export const usageHints = (run: Run, address: string): readonly string[] =>
-  systemsIn(run).flatMap(({ use }) => use.next?.(address, (...words) => commandFor(run.lab, ...words)) ?? [])
+export const usageHints = (run: Run, address: string, web?: WebAccess): readonly string[] =>
+  systemsIn(run)
+    .flatMap(({ use }) => use.next?.(address, (...words) => commandFor(run.lab, ...words)) ?? [])
+    .map(hint => (web ? withBrowserUrls(hint, web) : hint))

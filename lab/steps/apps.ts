@@ -14,7 +14,9 @@ import { manifestObjects } from '../../roles/manifests/role.ts'
 import { type ClientPort, clientPorts, listServices, serviceName } from '../inventory/client-ports.ts'
 import { objectsOf } from '../inventory/lab-apps.ts'
 import { chosenSystems, systems } from '../inventory/lab-systems.ts'
+import { toBrowserUrl } from '../inventory/web-names.ts'
 import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
+import { findWebAccess, forwardCommand, isForwardingAll } from './background-forward.ts'
 import { needCluster } from './login.ts'
 import { buildEnvironmentOf } from './mirror.ts'
 
@@ -94,12 +96,26 @@ export const appAddresses = (): Step =>
           `App ${system.name}:`,
           ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
           ...addresses.flatMap(({ command }) => (command ? `without /etc/hosts: ${command}` : [])).slice(0, 1),
+          ...(await describeBrowserUrls(run, objects)),
           `${commandFor(run.lab, 'logs', system.name)} for its logs`,
         ]
         run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
       }
     },
   })
+
+async function describeBrowserUrls(run: Run, objects: readonly AnyObject[]): Promise<readonly string[]> {
+  const routes = listRoutes(objects, manifestObjects(run.view(sharedTarget)))
+  const web = routes.length > 0 && (await findWebAccess(run))
+  if (!web) return []
+  const urls = routes.flatMap(({ host = 'localhost', path = '' }) => {
+    if (host === 'localhost') return `http://localhost:${web.port}${path}`
+    // A single label would be taken for a name in the lab's domain.
+    return host.includes('.') ? `${toBrowserUrl(host, web)}${path}` : []
+  })
+  const condition = (await isForwardingAll(run)) ? '' : `, after ${forwardCommand(run)}`
+  return [...new Set(urls)].map(url => `${url} in a browser${condition}`)
+}
 
 interface Address {
   readonly url: string

@@ -14,6 +14,7 @@ import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 import { clientAccessAbsent, nodesFact } from '../../roles/clients/role.ts'
 import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
+import { removeBackgroundForward } from './background-forward.ts'
 import { mergedContexts } from './kubeconfig.ts'
 
 /** This machine as a target of plays, reported under the name of the shared target. */
@@ -71,6 +72,7 @@ export function noClients(): Step {
         clientAccessAbsent(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
       if (run.isPartial) return
+      if (!run.options.check) await removeBackgroundForward(run)
       await playResources(run, title, sharedTarget, [
         ...files,
         ...mergedContexts(run).map(resource => ({ role: 'clients', resource })),

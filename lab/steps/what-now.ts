@@ -8,6 +8,7 @@ import type { Service } from '../../kube/api/objects.ts'
 import { clientPorts, listServices, usageHints } from '../inventory/client-ports.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
 import { hasCluster } from '../inventory/own-roles.ts'
+import { findWebAccess, forwardCommand, isForwardingAll } from './background-forward.ts'
 
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 export const whatNow = (): Step =>
@@ -29,6 +30,7 @@ export const whatNow = (): Step =>
           : []),
         `${commandFor(run.lab, 'status')} for what is there`,
         ...(run.lab.manualCluster ? [] : await clusterHints(run)),
+        ...(run.lab.provider === 'local' ? [`${commandFor(run.lab, 'stop')} before you log out or shut down`] : []),
       ]
       run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
     },
@@ -51,9 +53,8 @@ async function reachableHints(run: Run): Promise<readonly string[]> {
   const services = await listServices(run).catch(() => [])
   const ports = clientPorts(run, services.filter(answersOnEveryNode))
   const direct = await Promise.all(ports.map(({ target, port }) => run.ports.isDirect(target, port)))
-  if (direct.every(Boolean)) return usageHints(run, address)
-  return [
-    `${commandFor(run.lab, 'forward')} in another terminal, because this machine reaches the lab only by SSH`,
-    ...usageHints(run, loopback),
-  ]
+  const [isDirect, web] = [direct.every(Boolean), await findWebAccess(run)]
+  const hints = usageHints(run, isDirect ? address : loopback, web)
+  if ((isDirect && !web) || (await isForwardingAll(run))) return hints
+  return [`${forwardCommand(run)} first, for the addresses on this machine`, ...hints]
 }

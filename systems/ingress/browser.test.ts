@@ -24,12 +24,8 @@ test('this machine gets the names of the Ingress objects in all manifests', () =
   })
 })
 
-test('the last lines of a run say what this machine lacks', () => {
-  const text = describeAccess(viewOf(lab))
-  expect(text).toMatch(
-    /^https:\/\/releases.demo.test, https:\/\/updates.demo.test, in a browser that trusts .*\/ca.crt/,
-  )
-  expect(text).toContain('add this line to /etc/hosts: 10.55.0.11 releases.demo.test updates.demo.test')
+test('the last lines of a run name the pages', () => {
+  expect(describeAccess(viewOf(lab))).toBe('https://releases.demo.test, https://updates.demo.test in a browser')
 })
 
 test('refuses a domain that is none', () => {

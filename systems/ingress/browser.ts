@@ -1,9 +1,8 @@
 import { join } from 'node:path'
 import { labKey } from '../../engine/inventory/lab.ts'
 import { configFolder, configsFolder } from '../../engine/play/folders.ts'
-import { loopback, toUnprivilegedPort } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
-import { findNamesNotInHostsFile, hostNames, hostNamesAbsent, hostsFile } from '../../engine/resources/host-names.ts'
+import { hostNames, hostNamesAbsent } from '../../engine/resources/host-names.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
@@ -12,7 +11,7 @@ import type { Access } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 
-/** Certificate of the lab's CA, for browsers on this machine. */
+/** Certificate of the lab's CA, for `curl --cacert`. */
 const caFile = (lab: string): string => join(configFolder(lab), 'ca.crt')
 
 /** Writes the lab's CA certificate and its applications' hostnames for browsers on this machine. */
@@ -47,22 +46,10 @@ function listPages(view: RoleView) {
 const namesOf = (pages: readonly { readonly host: string }[]): readonly string[] =>
   [...new Set(pages.map(({ host }) => host))].sort()
 
-/** Says how to open the lab's applications, and what this user must add to the hosts file if it is not writable. */
-export function describeAccess(view: RoleView, node?: string): string {
-  const all = listPages(view)
-  const names = namesOf(all)
-  const secure = namesOf(all.filter(({ scheme }) => scheme === 'https'))
-  const [address = 'ADDRESS'] = view.lab.fact(ingressAddressesFact).value ?? []
-  const forwarded = node === loopback
-  const port = forwarded ? `:${toUnprivilegedPort(443)}` : ''
-  // Lines that `up` wrote have the hosts' own addresses.
-  const missing = forwarded && address !== loopback ? names : findNamesNotInHostsFile(names)
-  const pages =
-    secure.length === 0 ? 'the hostname of an Ingress' : secure.map(name => `https://${name}${port}`).join(', ')
-  return [
-    `${pages}, in a browser that trusts ${caFile(labKey(view.lab))} (docs/systems/platform.md)`,
-    ...(missing.length === 0
-      ? []
-      : [`add this line to ${hostsFile}: ${forwarded ? loopback : address} ${missing.join(' ')}`]),
-  ].join('\n')
+/** Names the lab's pages. It never advises trusting the lab's CA, which can sign for any site. */
+export function describeAccess(view: RoleView): string {
+  const names = namesOf(listPages(view))
+  if (names.length > 0) return `${names.map(name => `https://${name}`).join(', ')} in a browser`
+  const example = `shop.${domainOf(view)}`
+  return `https://${example} in a browser, once an Ingress has the host ${example}`
 }

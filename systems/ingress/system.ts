@@ -44,7 +44,7 @@ export default defineSystem({
         disturbs: 'This powers off a worker, and starts it again.',
         shows: 'The demo follows a request from the name server to a pod.',
       }),
-      next: node => describeAccess(view, node),
+      next: () => describeAccess(view),
     }
   },
   access: browserAccess,

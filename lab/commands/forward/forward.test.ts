@@ -1,6 +1,6 @@
 import { connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { listen } from '../../../engine/connection/testing/http.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { loopback } from '../../../engine/play/ports.ts'
@@ -18,6 +18,7 @@ suiteNeeds('ssh-keygen')
 async function openLab() {
   const port = await listen(createServer(socket => socket.end('hello')))
   const spec = { clusterIP: loopback, ports: [{ port, nodePort: port, protocol: 'TCP' }] }
+  const services = [{ metadata: { namespace: 'shop', name: 'web' }, spec }]
   const lab = labOf(['cp'], { 'control-plane': ['cp'] })
   const ports = Object.assign(directPorts(new Map([['cp', loopback]])), { isDirect: async () => true })
   const interrupt = new AbortController()
@@ -32,8 +33,7 @@ async function openLab() {
     ports,
     signal: interrupt.signal,
     view: (host: string) => inventoryView(lab, host),
-    api: async () =>
-      present({ reader: { list: async () => [{ metadata: { namespace: 'shop', name: 'web' }, spec }] } }),
+    api: async () => present({ reader: { list: async () => services } }),
   }
   const start = (...args: string[]) =>
     new Promise((emit, reject) =>
@@ -41,7 +41,7 @@ async function openLab() {
         .perform(partialRun({ ...run, emit }))
         .catch(reject),
     )
-  return { port, start }
+  return { port, start, run, services }
 }
 
 test.each(['', 'cp:', 'shop/web:'])('forwards LOCAL:%sPORT', async target => {
@@ -73,4 +73,20 @@ test.each([
     exit: 64,
     message: expect.stringContaining(message),
   })
+})
+
+test('with --skip-taken it warns of a port in use, and follows Services as they come and go', async () => {
+  const [{ port, run, services }, nodePort, emit] = [await openLab(), await findFreePort(), vi.fn()]
+  const listening = () => emit.mock.calls.findLast(([{ data }]) => data)?.[0].data
+  void forward([], { skipTaken: true, pollSeconds: 0.01 }).perform(partialRun({ ...run, emit }))
+  await expect.poll(listening).toMatchObject({ forwards: [], taken: [{ localPort: port }] })
+  expect(emit.mock.lastCall).toMatchObject([
+    { level: 'warning', text: expect.stringContaining(`${port} (shop/web) is in use`) },
+  ])
+  const spec = { clusterIP: loopback, ports: [{ port, nodePort, protocol: 'TCP' }] }
+  services.push({ metadata: { namespace: 'shop', name: 'new' }, spec })
+  await expect.poll(listening).toMatchObject({ forwards: [{ localPort: nodePort }] })
+  services.pop()
+  await expect.poll(listening).toMatchObject({ forwards: [] })
+  expect(await listen(createServer(), nodePort)).toBe(nodePort)
 })

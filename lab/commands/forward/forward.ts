@@ -1,18 +1,32 @@
-import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { loadExistingCa } from '../../../engine/pki/authority.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { apiPort, pickControlPlane } from '../../../kube/api/cluster.ts'
+import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
+import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
 import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
+import type { WebAccess } from '../../inventory/web-names.ts'
+import {
+  describeTaken,
+  type Forward,
+  hasDaemons,
+  hasIngress,
+  isForwardingAll,
+  type Listening,
+  listenForBrowsers,
+  otherLocalPort,
+  removeBackgroundForward,
+  startBackgroundForward,
+} from '../../steps/background-forward.ts'
 import { needsForward } from '../../steps/kubeconfig.ts'
-
-interface Forward extends ClientPort {
-  readonly localPort: number
-}
+import { createWebProxy } from './web-proxy.ts'
 
 /** An argument of `forward`: `[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT`. */
 interface PortSpec {
@@ -21,38 +35,127 @@ interface PortSpec {
   readonly port: number
 }
 
-/** Forwards local ports to the lab until the run is interrupted: the given ones, or all that clients use. */
-export function forward(args: readonly string[] = []): Step {
+/**
+ * Forwards local ports to the lab until the run is interrupted: the given ones, or all that clients use. Follows the
+ * Services as they come and go.
+ */
+export function forward(args: readonly string[] = [], { skipTaken = false, pollSeconds = 5 } = {}): Step {
   const specs = args.map(parsePortSpec)
   return defineStep({
     title: 'Forward ports',
     async perform(run: Run): Promise<void> {
-      const services = await listServices(run)
-      const offered = clientPorts(run, services)
-      const forwards =
-        specs.length > 0
-          ? specs.map(spec => ({ ...resolveSpec(run, spec, offered, services), localPort: spec.localPort }))
-          : [...offered, ...(await indirectApi(run))].map(each => ({
-              ...each,
-              localPort: toUnprivilegedPort(each.port),
-            }))
-      if (forwards.length === 0)
+      const isAll = specs.length === 0
+      if (isAll && !skipTaken && (await isForwardingAll(run))) return forwardInBackground().perform(run)
+      const api = isAll ? await indirectApi(run) : []
+      const wanted = await listForwards(run, specs, api)
+      if (wanted.length === 0 && !skipTaken)
         throw usageError({ message: 'The lab has no NodePort', next: 'Specify a port, such as 8080:default/web:80.' })
-      for (const each of forwards) await listen(run, each, forwards, args)
-      const lines = [
-        'Forwarding until Ctrl-C:',
-        ...forwards.map(each => `${`${loopback}:${each.localPort}`.padEnd(15)} -> ${describe(each)}`),
-        ...(specs.length > 0 ? [] : usageHints(run, loopback)),
-      ]
-      run.emit({
-        type: 'notice',
-        level: 'info',
-        text: lines.join('\n'),
-        data: { forwards: forwards.map(each => ({ ...each })) },
+      const listeners = new Listeners(run)
+      let state = await listeners.update(wanted, (one, error) => {
+        if (!skipTaken) throw portUnavailable(run, error, one, wanted, args)
       })
-      if (!run.signal.aborted) await once(run.signal, 'abort')
+      const web = isAll && hasIngress(run) ? { web: await serveBrowsers(run) } : {}
+      const announce = () => report(run, 'Forwarding until Ctrl-C:', { ...state, ...web }, isAll)
+      announce()
+      while (await sleep(pollSeconds * 1000, true, { signal: run.signal }).catch(() => false)) {
+        // The ports stay while the API is down, as in a drill. A restore may give it another CA.
+        const current = await listForwards(run, specs, api).catch(() => run.closeApi(cluster))
+        const before = state
+        if (current) state = await listeners.update(current)
+        if (!isDeepStrictEqual(state, before)) announce()
+      }
     },
   })
+}
+
+export function forwardInBackground(args: readonly string[] = []): Step {
+  // A typing error must not end the one that runs.
+  const specs = args.map(parsePortSpec)
+  if (!hasDaemons)
+    throw usageError({ message: '--background needs Linux', next: 'Leave it out, and use another terminal.' })
+  return defineStep({
+    title: 'Forward ports',
+    async perform(run: Run): Promise<void> {
+      if (specs.length > 0) await listForwards(run, specs, [])
+      const heading = `Forwarding in the background, also after the next up. To end it: ${commandFor(run.lab, 'forward', '--stop')}`
+      report(run, heading, await startBackgroundForward(run, args), specs.length === 0)
+    },
+  })
+}
+
+export function stopForward({ hasOtherArguments = false } = {}): Step {
+  if (hasOtherArguments)
+    throw usageError({ message: '--stop takes neither ports nor --background', next: 'Give --stop alone.' })
+  return defineStep({
+    title: 'Stop forwarding ports',
+    async perform(run: Run): Promise<void> {
+      await removeBackgroundForward(run)
+      run.emit({ type: 'notice', level: 'info', text: 'No port is forwarded in the background' })
+    },
+  })
+}
+
+function report(run: Run, heading: string, listening: Listening, withHints: boolean): void {
+  const { forwards, taken, web } = listening
+  const lines = [
+    heading,
+    ...forwards.map(each => `${`${loopback}:${each.localPort}`.padEnd(15)} -> ${describe(each)}`),
+    ...(withHints ? usageHints(run, loopback, web) : []),
+  ]
+  run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), data: JSON.parse(JSON.stringify(listening)) })
+  for (const each of taken) run.emit({ type: 'notice', level: 'warning', text: describeTaken(run, each) })
+}
+
+async function listForwards(
+  run: Run,
+  specs: readonly PortSpec[],
+  api: readonly ClientPort[],
+): Promise<readonly Forward[]> {
+  const services = await listServices(run)
+  const offered = clientPorts(run, services)
+  return specs.length > 0
+    ? specs.map(spec => ({ ...resolveSpec(run, spec, offered, services), localPort: spec.localPort }))
+    : [...offered, ...api].map(each => ({ ...each, localPort: toUnprivilegedPort(each.port) }))
+}
+
+/** The local ports that are open. Closing one leaves its connections alone. */
+class Listeners {
+  readonly #run: Run
+  readonly #open = new Map<string, AbortController>()
+
+  constructor(run: Run) {
+    this.#run = run
+  }
+
+  async update(wanted: readonly Forward[], onTaken?: (forward: Forward, error: Error) => void): Promise<Listening> {
+    for (const [key, listener] of this.#open) {
+      if (wanted.some(each => keyOf(each) === key)) continue
+      listener.abort()
+      this.#open.delete(key)
+    }
+    const isOpen = (each: Forward): boolean => this.#open.has(keyOf(each))
+    for (const each of wanted) if (!isOpen(each)) await this.#listen(each).catch(error => onTaken?.(each, error))
+    return { forwards: wanted.filter(isOpen), taken: wanted.filter(each => !isOpen(each)) }
+  }
+
+  async #listen(one: Forward): Promise<void> {
+    const warn = ({ message }: Error) =>
+      this.#run.emit({ type: 'notice', level: 'warning', text: `No connection to ${describe(one)}: ${message}` })
+    const listener = new AbortController()
+    await this.#run.ports.forward(one.localPort, one.target, one.port, warn, listener.signal)
+    this.#open.set(keyOf(one), listener)
+  }
+}
+
+const keyOf = ({ localPort, target, port }: Forward): string => `${localPort} ${target} ${port}`
+
+async function serveBrowsers(run: Run): Promise<WebAccess> {
+  const domain = domainOf(run.view(sharedTarget))
+  const { target = pickControlPlane(run) } = clientPorts(run, []).find(({ port }) => port === 443) ?? {}
+  const ca = (await loadExistingCa(run.stateFolder))?.certificate ?? ''
+  const server = createWebProxy({ domain, ca, connect: port => run.ports.connect(target, port) })
+  run.signal.addEventListener('abort', () => server.close().closeAllConnections())
+  return { domain, port: await listenForBrowsers(server) }
 }
 
 /** The API is forwarded only if the kubeconfig needs that: Docker Desktop's own Kubernetes has the same local port. */
@@ -101,28 +204,28 @@ function resolveSpec(
   })
 }
 
-/** Throws `local-port-unavailable`, with a command that uses another port. */
-async function listen(run: Run, one: Forward, all: readonly Forward[], args: readonly string[]): Promise<void> {
-  const { localPort, target, port } = one
-  const warn = ({ message }: Error) =>
-    run.emit({ type: 'notice', level: 'warning', text: `No connection to ${describe(one)}: ${message}` })
-  try {
-    await run.ports.forward(localPort, target, port, warn)
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    const corrected = all.map((each, index) => {
-      const spec = args[index] ?? String(each.port)
-      return each === one ? spec.replace(/^(\d+:)?/, `${10_000 + (localPort % 50_000)}:`) : spec
-    })
-    const advice = code === 'EADDRINUSE' ? `Stop the program that uses it (lsof -i :${localPort}), or use` : 'Use'
-    throw new AndamioError({
-      code: 'local-port-unavailable',
-      message: `Cannot forward the local port ${localPort} to ${describe(one)}`,
-      place: `${loopback}:${localPort}`,
-      cause: listenErrors[code ?? ''] ?? message,
-      next: `${advice} another port: ${commandFor(run.lab, 'forward', ...corrected)}`,
-    })
-  }
+/** Has a command that uses another port. */
+function portUnavailable(
+  run: Run,
+  error: Error,
+  one: Forward,
+  all: readonly Forward[],
+  args: readonly string[],
+): Error {
+  const { localPort } = one
+  const { code, message } = error as NodeJS.ErrnoException
+  const corrected = all.map((each, index) => {
+    const spec = args[index] ?? String(each.port)
+    return each === one ? spec.replace(/^(\d+:)?/, `${otherLocalPort(localPort)}:`) : spec
+  })
+  const advice = code === 'EADDRINUSE' ? `Stop the program that uses it (lsof -i :${localPort}), or use` : 'Use'
+  return new AndamioError({
+    code: 'local-port-unavailable',
+    message: `Cannot forward the local port ${localPort} to ${describe(one)}`,
+    place: `${loopback}:${localPort}`,
+    cause: listenErrors[code ?? ''] ?? message,
+    next: `${advice} another port: ${commandFor(run.lab, 'forward', ...corrected)}`,
+  })
 }
 
 const listenErrors: Readonly<Record<string, string>> = {

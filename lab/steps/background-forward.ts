@@ -1,0 +1,154 @@
+// `forward --background`: the same command as a daemon, which `stop` ends and `up` starts again.
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { readFile, rm } from 'node:fs/promises'
+import { createServer, type Server } from 'node:net'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { AndamioError, type ExitCode } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { loadExistingCa } from '../../engine/pki/authority.ts'
+import { sharedTarget } from '../../engine/play/hosts.ts'
+import { loopback } from '../../engine/play/ports.ts'
+import type { Run } from '../../engine/play/run.ts'
+import { defineStep, type Step } from '../../engine/play/step.ts'
+import { failureOf } from '../../engine/play/stop.ts'
+import { type Daemon, daemonState, isDaemonRunning, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
+import type { Event } from '../../engine/report/events.ts'
+import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
+import { type ClientPort, clientPorts } from '../inventory/client-ports.ts'
+import { systemsIn } from '../inventory/lab-systems.ts'
+import type { WebAccess } from '../inventory/web-names.ts'
+
+export interface Forward extends ClientPort {
+  readonly localPort: number
+}
+
+/** The `data` of the notice that `forward` emits when it listens, and after each change. */
+export interface Listening {
+  readonly forwards: readonly Forward[]
+  /** Those whose local port another program has. */
+  readonly taken: readonly Forward[]
+  readonly web?: WebAccess
+}
+
+const cli = fileURLToPath(new URL('../../playbooks/lib/cli.mjs', import.meta.url))
+const daemonId = ({ stateFolder }: Run): Pick<Daemon, 'name' | 'folder'> => ({
+  name: 'forward',
+  folder: join(stateFolder, 'forward'),
+})
+/** The arguments of the last `forward --background`. `up` starts it for as long as this file exists. */
+const portsFile = (run: Run): string => join(daemonId(run).folder, 'ports.json')
+const logFile = (run: Run): string => join(daemonId(run).folder, 'forward.log')
+
+async function readEvents(run: Run): Promise<readonly Event[]> {
+  const lines = (await readFile(logFile(run), 'utf8').catch(() => '')).split('\n').slice(0, -1)
+  return lines.filter(line => /^\{".*\}$/.test(line)).map(line => JSON.parse(line))
+}
+
+async function readListening(run: Run): Promise<Listening | undefined> {
+  const reports = (await readEvents(run)).flatMap(event =>
+    event.type === 'notice' && event.data?.forwards ? [event.data] : [],
+  )
+  return reports.at(-1) as Listening | undefined
+}
+
+/** Undefined unless it runs. */
+export const findBackgroundForward = async (run: Run): Promise<Listening | undefined> =>
+  (await isDaemonRunning(daemonId(run))) ? readListening(run) : undefined
+
+/** Leaves it running if nothing that it has read at its start has changed. Throws the daemon's own error. */
+export async function startBackgroundForward(run: Run, ports: readonly string[]): Promise<Listening> {
+  const hosts = [...run.found.values()].map(
+    found => found.is === 'running' && [found.address, found.endpoint.address, found.endpoint.port],
+  )
+  const ca = (await loadExistingCa(run.stateFolder))?.certificate
+  const args = ['--json', '--inventory', resolve(run.lab.file), ...(ports.length > 0 ? ports : ['--skip-taken'])]
+  const daemon: Daemon = {
+    ...daemonId(run),
+    title: 'forward',
+    command: [process.execPath, cli, 'forward', ...args],
+    settings: [JSON.stringify([ports, hosts, ca, clientPorts(run, []), domainOf(run.view(sharedTarget))])],
+    isReady: async () => (await readListening(run)) !== undefined,
+  }
+  if ((await daemonState(daemon)) !== 'running') {
+    await stopDaemon(daemon)
+    await rm(logFile(run), { force: true })
+  }
+  await startDaemon(daemon, run.signal).catch(async (error: unknown) => {
+    const end = (await readEvents(run)).find(event => event.type === 'run.end')
+    await stopDaemon(daemon)
+    throw end?.failure ? new AndamioError(end.failure, end.exit as ExitCode) : error
+  })
+  writeFileAtomically(portsFile(run), JSON.stringify(ports))
+  return (await readListening(run)) as Listening
+}
+
+/** Ends it for good. */
+export async function removeBackgroundForward(run: Run): Promise<void> {
+  await stopDaemon(daemonId(run))
+  await rm(daemonId(run).folder, { recursive: true, force: true })
+}
+
+export const pauseForward = (): Step =>
+  defineStep({
+    title: 'Stop forwarding ports',
+    async perform(run: Run): Promise<void> {
+      if (!run.options.check && !run.isPartial) await stopDaemon(daemonId(run))
+    },
+  })
+
+/** The lab works without it, so a failure only warns. */
+export const resumeForward = (): Step =>
+  defineStep({
+    title: 'Forward ports again',
+    async perform(run: Run): Promise<void> {
+      if (run.options.check || run.isPartial || !existsSync(portsFile(run))) return
+      try {
+        const { taken } = await startBackgroundForward(run, readJson<string[]>(portsFile(run)) ?? [])
+        for (const forward of taken) run.remind(describeTaken(run, forward))
+      } catch (error) {
+        run.signal.throwIfAborted()
+        run.remind(`No port is forwarded: ${failureOf(error).message}. To try again: ${forwardCommand(run)}`)
+      }
+    },
+  })
+
+export const otherLocalPort = (port: number): number => 10_000 + (port % 50_000)
+
+export const describeTaken = ({ lab }: Run, { localPort, port, description }: Forward): string =>
+  `The local port ${localPort} (${description}) is in use, and is forwarded once it is free. ` +
+  `For another port: ${commandFor(lab, 'forward', `${otherLocalPort(localPort)}:${port}`)}`
+
+/** Daemons are identified through /proc. */
+export const hasDaemons = process.platform === 'linux'
+
+export const forwardCommand = ({ lab }: Run): string =>
+  commandFor(lab, 'forward', ...(hasDaemons ? ['--background'] : []))
+
+/** Whether the background forward has all ports, so that a printed address needs no further step. */
+export const isForwardingAll = async (run: Run): Promise<boolean> =>
+  (await isDaemonRunning(daemonId(run))) && readJson<string[]>(portsFile(run))?.length === 0
+
+export const hasIngress = (run: Run): boolean => systemsIn(run).some(({ system }) => system.name === 'ingress')
+
+/** Takes the first free port from 8800 on, so that several labs can be open in a browser. */
+export async function listenForBrowsers(server: Server, port = 8800): Promise<number> {
+  try {
+    await once(server.listen(port, loopback), 'listening')
+    return port
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
+    return listenForBrowsers(server, port + 1)
+  }
+}
+
+/** Where the background forward serves the ingress, or would if it were started now. */
+export async function findWebAccess(run: Run): Promise<WebAccess | undefined> {
+  if (!hasIngress(run)) return undefined
+  const { web } = (await findBackgroundForward(run)) ?? {}
+  if (web) return web
+  const trial = createServer()
+  return { domain: domainOf(run.view(sharedTarget)), port: await listenForBrowsers(trial).finally(() => trial.close()) }
+}
