@@ -9,6 +9,7 @@ import type { RestoreSteps } from '../commands/backup/restore.ts'
 import { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'
 import { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
+import { resumeForward } from '../steps/background-forward.ts'
 import {
   encryptSecrets,
   joinControlPlanes,
@@ -32,6 +33,8 @@ import { needNoRestore } from '../steps/restore-marker.ts'
 import { askToRetire, retire } from '../steps/retire.ts'
 import { supply } from '../steps/supply.ts'
 import { surveyControlPlane } from '../steps/survey.ts'
+import { installTools } from '../steps/tools.ts'
+import { warnOfUnserved } from '../steps/unserved.ts'
 import { needUpstream } from '../steps/upstream.ts'
 import { awaitWorkloadStatus } from '../steps/workload-status.ts'
 
@@ -87,7 +90,14 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     removeOldBuilds(),
     credentials(),
   ],
-  finish: () => [...ownRoles.plays('Apply your roles', 'after-cluster'), checkControlPlane(), awaitRequests()],
+  finish: () => [
+    ...ownRoles.plays('Apply your roles', 'after-cluster'),
+    installTools(),
+    checkControlPlane(),
+    awaitRequests(),
+    warnOfUnserved(),
+    resumeForward(),
+  ],
 })
 
 /** A restore needs prepared nodes for its data, and the survey must see that data. So both come earlier than in `up`. */

@@ -15,12 +15,14 @@ import { nodeImages } from '../../roles/node-images/role.ts'
 import { nodeTools } from '../../roles/node-tools/role.ts'
 import { serviceNetwork } from '../../roles/service-network/role.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
+import { resumeForward } from './background-forward.ts'
 import { mirror } from './mirror.ts'
 import { storeProtection } from './protect.ts'
 import { needNoRestore } from './restore-marker.ts'
 import { confirmRetirement } from './retire.ts'
 import { adviseServiceSubnet } from './service-subnet.ts'
 import { supply } from './supply.ts'
+import { installTools } from './tools.ts'
 import { needUpstream } from './upstream.ts'
 
 /** None of these steps needs the API, which may be down on purpose. */
@@ -42,7 +44,9 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
     roles: [containerd, kubernetes, serviceNetwork, nodeImages, nodeTools],
   }),
   ...ownRoles.plays('Apply your roles', 'after-cluster'),
+  installTools(),
   removeUnlistedHosts(),
+  resumeForward(),
 ]
 
 const askToRemoveHosts = (): Step =>

@@ -25,8 +25,12 @@ export const base = defineRole({
     /** Minimum free space on it, also when the host is full of images. */
     minFreeMiB: 512,
     maxClockSkewSeconds: 30,
+    /** Editors and Kubernetes tools: `auto` (on hosts that andamio creates), `always` or `never`. */
+    tools: 'auto',
   },
-  resources: ({ minDiskGiB, minFreeMiB, maxClockSkewSeconds }, view) => {
+  resources: ({ minDiskGiB, minFreeMiB, maxClockSkewSeconds, tools }, view) => {
+    if (!['auto', 'always', 'never'].includes(tools))
+      throw new TypeError(`tools is ${tools}: write auto, always or never`)
     const time = timeSync()
     const resolvConf = view.lab.fact(resolverFact).value
     return [

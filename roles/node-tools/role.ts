@@ -9,13 +9,13 @@ import { file } from '../../engine/resources/file.ts'
 import { render } from '../../engine/resources/template.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { apiAddressOf, apiPort, controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { criSocket } from '../../kube/kubeadm/config.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { manifestsRoot } from '../../kube/manifest/folders.ts'
 import { listFolder } from '../../kube/manifest/read/files.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
 import { kubernetesImage, sourceOf } from '../../kube/source.ts'
 import { images } from '../../kube/versions.ts'
+import { copyEtcdToolsScript, crictlSettings } from './tools.ts'
 
 /** This role's files are written once: later edits by the user are kept. */
 export const nodeTools = defineRole({
@@ -24,7 +24,7 @@ export const nodeTools = defineRole({
   vars: {},
   resources: (_, view) => [
     crictl(view),
-    file({ path: '/etc/crictl.yaml', content: `runtime-endpoint: ${criSocket}\ntimeout: 30\n`, once: true }),
+    file({ ...crictlSettings, once: true }),
     etcdTools(),
     view.groups.includes(controlPlaneGroup) && [
       imagesPulled('of the control plane', [
@@ -47,16 +47,9 @@ function crictl(view: RoleView): AnyResource {
   return file({ path: '/usr/local/bin/crictl', content, mode: '0755', once: true })
 }
 
-/** Copied from etcd's image, so that etcdctl and etcdutl match etcd's version. */
 function etcdTools(): readonly AnyResource[] {
   const pulled = imagesPulled('of etcd', [images.etcd])
-  const run = sh`folder=$(mktemp -d)
-ctr --namespace k8s.io images mount ${images.etcd} "$folder" >/dev/null
-trap 'ctr --namespace k8s.io images unmount --rm "$folder" >/dev/null; rmdir "$folder"' EXIT
-for name in etcdctl etcdutl; do
-  install "$folder/usr/local/bin/$name" /usr/local/bin/.new; sync /usr/local/bin/.new
-  mv /usr/local/bin/.new "/usr/local/bin/$name"
-done`
+  const run = `${sh`image=${images.etcd}`}\n${copyEtcdToolsScript}`
   return [
     pulled,
     command({ id: 'install etcdctl and etcdutl', run, creates: '/usr/local/bin/etcdutl', after: [pulled] }),
