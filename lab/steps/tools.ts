@@ -10,7 +10,7 @@ import { formatNameRanges } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
-import { folderOf } from '../../mirror/step-key.ts'
+import { partFolder } from '../../mirror/lab-parts.ts'
 import { base } from '../../roles/base/role.ts'
 import {
   crictl,
@@ -76,8 +76,8 @@ export function chooseTools(run: Pick<Run, 'lab' | 'found' | 'stateFolder'>, vie
   ]
 }
 
-async function findCrictl({ lab }: Pick<Run, 'lab' | 'stateFolder'>): Promise<string> {
-  const path = join(await folderOf(cacheFolder(), crictlProgram), 'crictl')
+async function findCrictl({ lab, stateFolder }: Pick<Run, 'lab' | 'stateFolder'>): Promise<string> {
+  const path = join(await partFolder(cacheFolder(), stateFolder, crictlProgram), 'crictl')
   if (existsSync(path)) return path
   throw new Error(`the mirror does not have it; ${commandFor(lab, 'up', '--update')} adds it`)
 }

@@ -13,7 +13,7 @@ import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { manifestsRoot } from '../../kube/manifest/folders.ts'
 import { listFolder } from '../../kube/manifest/read/files.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'
-import { kubernetesImage, sourceOf } from '../../kube/source.ts'
+import { clusterImages, kubernetesImage, sourceOf } from '../../kube/source.ts'
 import { images } from '../../kube/versions.ts'
 import { copyEtcdToolsScript, crictlSettings } from './tools.ts'
 
@@ -56,8 +56,13 @@ function etcdTools(): readonly AnyResource[] {
   ]
 }
 
-function flannelManifest({ lab }: RoleView): AnyResource {
+function flannelManifest(view: RoleView): AnyResource {
   const texts = listFolder(join(manifestsRoot, 'flannel')).map(({ path }) => readFileSync(path, 'utf8'))
-  const content = render(texts.join('---\n'), { images, podSubnet, apiAddress: apiAddressOf(lab), apiPort })
+  const content = render(texts.join('---\n'), {
+    images: clusterImages(view),
+    podSubnet,
+    apiAddress: apiAddressOf(view.lab),
+    apiPort,
+  })
   return file({ path: '/opt/flannel.yaml', content, once: true })
 }
