@@ -48,7 +48,7 @@ export async function startTraefik({ api, controlPlane }: Cluster, view: RoleVie
 }
 
 /** What `up` prints about the apps, after a request to each address. */
-export async function printAddresses({ api }: Cluster, view: RoleView, isDirect = true) {
+export async function printAddresses({ api, controlPlane }: Cluster, view: RoleView, isDirect = true) {
   const printed = { info: '', warning: '' }
   async function connectToNode(_: string, hostPort: number) {
     const port = valuesAt(containerOf(view), 'ports').find(each => fieldAt(each, ['hostPort']) === hostPort)
@@ -57,6 +57,7 @@ export async function printAddresses({ api }: Cluster, view: RoleView, isDirect 
   await appAddresses().perform(
     partialRun({
       options: {},
+      stateFolder: controlPlane.folder,
       lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
       counts: new Map([['cluster', { changed: 1 }]]),
       view: () => view,
