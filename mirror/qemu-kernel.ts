@@ -20,6 +20,8 @@ export const qemuKernel: MirrorStep = {
   needs: [],
   debianPackages: ['kmod', 'debian-archive-keyring'],
   needsPlainPath: true,
+  fromDebian: true,
+  needsRestart: true,
   coldSeconds: 15,
   inputs: async () => ['revision 1', suiteName, metapackage, ...drivers, await readFile(initScript, 'utf8')],
   async build(work) {

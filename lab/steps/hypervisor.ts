@@ -1,5 +1,4 @@
 // Settles what local hosts run on. That comes before the mirror, which builds only the kernel that they need.
-import { existsSync } from 'node:fs'
 import { AndamioError } from '../../engine/errors.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget, throwIfBlocked } from '../../engine/play/hosts.ts'
@@ -7,6 +6,8 @@ import type { Run } from '../../engine/play/run.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { kernel } from '../../mirror/kernel.ts'
+import { findPart } from '../../mirror/lab-links.ts'
+import { readLabParts } from '../../mirror/lab-parts.ts'
 import { qemuKernel } from '../../mirror/qemu-kernel.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
@@ -47,11 +48,11 @@ export async function chooseHypervisor(run: Run, importArchive: () => Promise<vo
 }
 
 /** Any failure is only an obstacle, since the lab can do without QEMU. */
-async function tryQemu({ emit, signal }: Run): Promise<Obstacle | undefined> {
-  const findKernel = () => folderOf(cacheFolder(), qemuKernel)
+async function tryQemu(run: Run): Promise<Obstacle | undefined> {
+  const { emit, signal } = run
   try {
     if (isRoot()) await installLocalPackages(listQemuPackages(), emit)
-    if (!existsSync(await findKernel())) await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, [qemuKernel])
+    const qemu = await loadQemu(await provideKernel(run))
     emit({
       type: 'wait',
       host: sharedTarget,
@@ -59,10 +60,19 @@ async function tryQemu({ emit, signal }: Run): Promise<Obstacle | undefined> {
       limitSeconds: trialLimitSeconds(),
       seconds: 0,
     })
-    return await tryBoot(await loadQemu(await findKernel()), signal)
+    return await tryBoot(qemu, signal)
   } catch (error) {
     signal.throwIfAborted()
     const detail = error instanceof AndamioError ? (error.failure.stderr?.at(-1) ?? error.failure.cause) : undefined
     return { cause: `QEMU or its kernel is not available (${(error as Error).message}${detail ? `: ${detail}` : ''})` }
   }
+}
+
+/** Returns its folder. A lab that has run on QEMU before still has it, also without the cache. */
+async function provideKernel({ stateFolder, emit, signal }: Run): Promise<string> {
+  const part = readLabParts(stateFolder)?.parts[qemuKernel.name]
+  const kept = part && findPart(cacheFolder(), stateFolder, part)
+  if (kept) return kept
+  await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, [qemuKernel])
+  return folderOf(cacheFolder(), qemuKernel)
 }
