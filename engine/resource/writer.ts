@@ -244,6 +244,9 @@ if ! flock -w ${lockTrySeconds} 9; then
   echo 'andamio: host locked by a process that has just ended' >&2; exit 75
 fi`
 
+/** A shell condition for probes: a command of some run is writing on this host. */
+export const isLockedScript = sh`[ -e ${lockFile} ] && ! flock -ns 0 <${lockFile}`
+
 /** Releases the lock when only zombies are left of the process group `$0`. */
 const unlockAfterGroup = 'while grep -qs ") [^Z] [0-9]* $0 " /proc/[0-9]*/stat; do sleep 0.2; done; flock -u 9'
 

@@ -3,7 +3,8 @@ import { keepAttributes } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import { known } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present, type Resource } from '../resource/resource.ts'
+import { type Answer, absent, present, type Resource } from '../resource/resource.ts'
+import { isLockedScript } from '../resource/writer.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
@@ -31,7 +32,7 @@ export type ArchiveState = {
   readonly archive: string
   /** The options with which it was unpacked. */
   readonly options: string
-  readonly files: 'as unpacked' | 'modified'
+  readonly files: 'as unpacked' | 'modified' | 'being unpacked'
 }
 
 /**
@@ -53,19 +54,23 @@ function archiveOf(options: ArchiveOptions): Resource<ArchiveState> {
   const { id, record } = identify(path, name)
   const unpacker = unpackers[known(url)?.match(/\.(\w+)(\?.*)?$/)?.[1] ?? '']
   const programs = ['curl', ...(unpacker ? [unpacker] : [])].map(program => `program ${program}`)
+  const probe = archiveProbe(path, record)
+  const diff = (current: Answer<ArchiveState>) =>
+    current.is === 'present' ? compare({ ...desired, files: 'as unpacked' }, current.state) : compare(desired, {})
   return {
     kind: 'archive',
     id,
-    probe: withPrerequisites(archiveProbe(path, record), [
-      ...accountsOf(owner),
-      ...programs,
-      `trusted-path ${path}`,
-      `writable ${path}`,
-    ]),
-    diff: current =>
-      current.is === 'absent' ? compare(desired, {}) : compare({ ...desired, files: 'as unpacked' }, current.state),
+    probe: withPrerequisites(probe, [...accountsOf(owner), ...programs, `trusted-path ${path}`, `writable ${path}`]),
+    diff,
     refuse: (current, will) => findMissingPrerequisite(`archive ${id}`, current.lacks, will),
-    apply: async on => {
+    apply: async (on, current) => {
+      if (current.is === 'present' && current.state.files === 'being unpacked') {
+        // This waits for the host's lock, and so for the earlier run.
+        const output = await on.run(`set +e; export LC_ALL=C\n${readStateScript(path, record)}`, {
+          what: `look at ${path}`,
+        })
+        if (diff(probe.parse(output)).length === 0) return
+      }
       const script = sh`export LC_ALL=C; umask 022; folder=${path}; record=${record}
 ${raw(unpackScript(selection))}
 name=$(cat "$stage/folders" "$record/folders" 2>/dev/null | ${raw(findUntrustedLinks)})
@@ -124,13 +129,20 @@ const hashMetadataScript = sh`{
   cd "$folder" && xargs -0r stat -c '%f %u:%g %s %.9Y %n' <"$record/files" && xargs -0r stat -c %n <"$record/folders"
 } 2>&1 | sha256sum`
 
+const readStateScript = (path: string, record: string): string => sh`folder=${path}; record=${record}
+if [ -s "$record/state" ]; then cat "$record/state" && ${raw(hashMetadataScript)}; fi`
+
+/** A run that has lost its connection may still be downloading another version, which then replaces this one. */
 const archiveProbe = (path: string, record: string): HostProbe<ArchiveState> => ({
   of: 'host',
   keys: [],
   timeoutSeconds: 60,
-  script: () => sh`folder=${path}; record=${record}
-if [ -s "$record/state" ]; then cat "$record/state" && ${raw(hashMetadataScript)}; fi`,
+  script: () => sh`for stage in ${path}/.andamio-*/; do
+  if [ -d "$stage" ] && ${raw(isLockedScript)}; then echo busy; exit; fi
+done
+${raw(readStateScript(path, record))}`,
   parse: output => {
+    if (output === 'busy') return present({ archive: '', options: '', files: 'being unpacked' })
     const [archive = '', options = '', recorded, current] = output.split('\n')
     return output === ''
       ? absent

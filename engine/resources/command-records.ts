@@ -2,6 +2,7 @@
  * The files in which a host records that a command began, and how it ended (docs/adr/0039). A record has lines of
  * `NAME=VALUE`, and then one line for each status; the last one counts.
  */
+import { isLockedScript } from '../resource/writer.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { sha256 } from './content.ts'
 
@@ -43,7 +44,7 @@ export const readRecordsScript = (key: string): string => sh`for record in ${bas
   [ -f "$record" ] || continue
   words=; while read -r word || [ -n "$word" ]; do words="$words $word"; done <"$record" || exit
   echo "file=$record$words"
-  case $words in (*began) [ ! -e /run/lock/andamio ] || flock -n 0 </run/lock/andamio || echo locked ;; esac
+  case $words in (*began) if ${raw(isLockedScript)}; then echo locked; fi ;; esac
 done`
 
 /** Prints the record of an earlier release in the same form. Needs `$sums` and `$andamio_inputs`. */
@@ -79,6 +80,13 @@ export function writeRecordScript(file: string, header: RecordHeader, status: Co
 ) || { rm -f -- ${draft}; echo ${`The command was not started, because ${folder} cannot be written.`} >&2; exit 1; }`
 }
 
+/** systemd no longer answers when it kills the last processes. */
+const isShuttingDown = `case $(systemctl is-system-running 2>/dev/null) in
+  (stopping) true ;;
+  (running|degraded|starting|initializing|maintenance) false ;;
+  (*) [ $andamio_exit -gt 128 ] && [ -d /run/systemd/system ] ;;
+esac`
+
 interface Recording {
   readonly file: string
   readonly header: RecordHeader
@@ -101,7 +109,7 @@ ${sh`andamio_exit=$?
 if [ $andamio_exit = 0 ]; then
   ${raw(obsolete ? sh`rm -f -- ${[file, ...obsolete]}` : sh`echo succeeded >>${file}`)} && exit
   echo 'The command has succeeded, but the host could not record that.' >&2; exit 1
-elif [ "$(systemctl is-system-running 2>/dev/null)" = stopping ]; then :
+elif ${raw(isShuttingDown)}; then :
 elif ${raw(leftNothing)}; then echo left-nothing >>${file}
 else echo failed >>${file}
 fi
