@@ -8,7 +8,7 @@ const pages = [...list('.'), ...list('docs/', true).map(name => `docs/${name}`)]
 const read = (page: string | URL) => readFileSync(new URL(page, project), 'utf8')
 
 test('docs/testing.md has a row for each test of the release set', () => {
-  const calls = readFileSync(new URL('../release/tests.txt', import.meta.url), 'utf8').trim().split('\n')
+  const calls = read('release/tests.txt').trim().split('\n')
   const section = read('docs/testing.md')
     .split('\n## ')
     .find(text => text.startsWith('The release set'))

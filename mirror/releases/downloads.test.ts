@@ -152,6 +152,16 @@ test('Ctrl-C is no reason to compile, and the next run resumes', async () => {
   expect(await download(server, {}, { silenceSeconds: 600 })).toEqual(accepted)
 })
 
+test.each(['HEAD', 'GET'])('one refused %s is no reason to compile', async method => {
+  const respond = serving(packTool())
+  let refusals = 1
+  const server = await serve((request, response) => {
+    if (request.method === method && request.url === '/tool.tgz' && refusals-- > 0) response.writeHead(403).end()
+    else respond(request, response)
+  })
+  expect(await download(server)).toEqual(accepted)
+})
+
 test('goes through the proxy', async () => {
   useProxy(await serve(serving(packTool())))
   expect(await download('http://releases.test')).toEqual(accepted)
@@ -176,7 +186,7 @@ test("takes a program from an image's topmost layer that has it, if all digests 
   const pull = async (checksum: string, served = manifest) => {
     const server = await serve(
       servingFiles({
-        '/v2/a/b/manifests/v1': index,
+        [`/v2/a/b/manifests/${checksum}`]: index,
         [`/v2/a/b/manifests/sha256:${hash(manifest)}`]: served,
         ...Object.fromEntries(layers.map(layer => [`/v2/a/b/blobs/sha256:${hash(layer)}`, layer])),
       }),

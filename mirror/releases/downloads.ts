@@ -8,13 +8,13 @@ import { counted, megabytes } from '../../engine/report/text.ts'
 import { type BuildOptions, buildStep } from '../build-step.ts'
 import type { MirrorStep, StepWork } from '../step.ts'
 import { nameOf, type ReleasedPrograms, readPins } from './catalog.ts'
-import { fetchRelease, releaseLimits } from './fetch.ts'
+import { type FetchOptions, fetchRelease, releaseLimits } from './fetch.ts'
 import { locateRelease, type ReleaseFile } from './locate.ts'
 
 /** Where a part that has a release comes from: these files, or the compiler, for this reason. */
 export type Origin = { readonly step: MirrorStep; readonly release: ReleasedPrograms } & (
   | { readonly files: readonly ReleaseFile[] }
-  | { readonly reason: string }
+  | { readonly reason: string; readonly next?: string }
 )
 
 /** The announcement and the build share one answer, so a silent network costs its timeout once. */
@@ -37,23 +37,22 @@ export function findOrigins(
   )
 }
 
-const turnedOff = 'ANDAMIO_DOWNLOADS is off'
-
 async function findOrigin(
   step: MirrorStep,
   release: ReleasedPrograms,
   signal: AbortSignal,
   seconds: number,
 ): Promise<Origin> {
-  if (areDownloadsOff()) return { step, release, reason: turnedOff }
+  if (areDownloadsOff()) return { step, release, reason: 'ANDAMIO_DOWNLOADS is off' }
   const deadline = withTimeout(signal, seconds * 1000)
   try {
     const pin = release.checksum ?? readPins()[nameOf(release)]?.checksum
     return { step, release, files: (await locateRelease(release, pin, deadline)).files }
   } catch (error) {
     signal.throwIfAborted()
-    const cause = deadline.aborted ? `no response within ${seconds} s` : explainRequestError(error).cause
-    return { step, release, reason: `${new URL(release.url).host}: ${cause}` }
+    const { cause, next } = explainRequestError(error)
+    const reason = `${new URL(release.url).host}: ${deadline.aborted ? `no response within ${seconds} s` : cause}`
+    return { step, release, reason, next }
   }
 }
 
@@ -68,8 +67,8 @@ export function describeOrigins(origins: readonly Origin[]): readonly string[] {
   const list = (some: readonly Origin[]) => [...new Set(some.map(({ release }) => release.product))].join(', ')
   const bytes = downloads.flatMap(({ files }) => files).reduce((sum, file) => sum + file.bytes, 0)
   const reasons = [...new Set(compiled.map(({ reason }) => reason))].join('; ')
-  const advice =
-    reasons === turnedOff ? '' : ' A download is much quicker: check the connection (docs/guides/network.md).'
+  const next = compiled[0]?.next
+  const advice = next ? ` A download is much quicker. ${next}` : ''
   return [
     ...(downloads.length > 0
       ? [`To download from their makers${bytes ? ` (${megabytes(bytes)})` : ''}: ${list(downloads)}.`]
@@ -89,21 +88,46 @@ export async function downloadReleases(
   const sizes: number[] = []
   // A registry's token expires within minutes, so images come first.
   const rank = ({ release }: Origin): number => (release.format === 'image' ? 0 : 1)
-  for (const { step, release, files } of downloads.sort((one, other) => rank(one) - rank(other))) {
-    // All files of a release share the progress line of their step.
-    const report: Emit = event => event.type === 'progress' && !event.ended && emit({ ...event, task: step.name })
-    const build = async (work: StepWork): Promise<void> =>
-      void sizes.push(await fetchRelease(release, files, work, { ...options, emit: report, limits }))
+  const queue = downloads.sort((one, other) => rank(one) - rank(other))
+  const { length: firstAttempts } = queue
+  for (const [index, origin] of queue.entries()) {
+    const { step, release, files } = origin
     try {
-      await buildStep({ ...step, summary: `${nameOf(release)} from its makers`, build }, options)
+      sizes.push(await downloadStep(step, release, files, { ...options, limits }))
     } catch (error) {
       const failure = error instanceof AndamioError ? error.failure : undefined
       if (signal.aborted || failure?.code === 'disk-full') throw error
-      const text = `${release.url} is not used: ${failure?.cause ?? (error as Error).message}. ${nameOf(release)} is compiled instead.`
-      emit({ type: 'notice', level: 'warning', text })
+      // A failed transfer gets a second turn after the others, when the network may be back.
+      if (failure && index < firstAttempts) queue.push(origin)
+      else
+        emit({
+          type: 'notice',
+          level: 'warning',
+          text: describeFallback(release, failure?.cause ?? (error as Error).message),
+        })
     }
   }
   const bytes = sizes.reduce((sum, size) => sum + size, 0)
   const text = `Downloaded and verified ${counted(sizes.length, 'release')}, ${megabytes(bytes)}.`
   if (sizes.length > 0) emit({ type: 'notice', level: 'info', text, data: { downloadedBytes: bytes } })
+}
+
+const describeFallback = (release: ReleasedPrograms, cause: string): string =>
+  `${release.url} is not used: ${cause}. ${nameOf(release)} is compiled instead. To try the download again, press Ctrl-C and repeat the command.`
+
+/** Returns the size of its files. */
+async function downloadStep(
+  step: MirrorStep,
+  release: ReleasedPrograms,
+  files: readonly ReleaseFile[],
+  options: FetchOptions,
+): Promise<number> {
+  // All files of a release share the progress line of their step.
+  const emit: Emit = event => event.type === 'progress' && !event.ended && options.emit({ ...event, task: step.name })
+  let bytes = 0
+  async function build(work: StepWork): Promise<void> {
+    bytes = await fetchRelease(release, files, work, { ...options, emit })
+  }
+  await buildStep({ ...step, summary: `${nameOf(release)} from its makers`, build }, options)
+  return bytes
 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { basename } from 'node:path'
 import * as z from 'zod'
-import { type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
+import { type HttpResponse, httpGet, httpStream } from '../../engine/connection/http-get.ts'
 import { manifestTypes } from '../../kube/registry/client.ts'
 import { authorize } from '../../kube/registry/inspect.ts'
 import type { Release } from './catalog.ts'
@@ -32,13 +32,23 @@ export async function locateRelease(
   const { url, format } = release
   if (format === 'image') return locateLayers(url, pin, signal)
   const [{ headers }, checksum] = await Promise.all([
-    httpGet(url, signal, { method: 'HEAD' }).then(requireFile),
+    fetchHeaders(url, signal).then(requireFile),
     pin ?? fetchChecksum(release, signal),
   ])
   return { checksum, files: [{ url, checksum, bytes: Number(headers['content-length'] ?? 0) }] }
 }
 
-function requireFile(response: HttpResponse): HttpResponse {
+type Head = Omit<HttpResponse, 'body'>
+
+/** Some proxies refuse HEAD, so a GET has the last word. */
+async function fetchHeaders(url: string, signal: AbortSignal): Promise<Head> {
+  const head = await httpGet(url, signal, { method: 'HEAD' })
+  if (head.ok) return head
+  const { statusCode: status = 0, headers } = (await httpStream(url, signal)).destroy()
+  return { status, ok: status === 200, headers }
+}
+
+function requireFile<Response extends Head>(response: Response): Response {
   if (!response.ok) throw new Error(`HTTP status ${response.status}`)
   if (response.headers['content-type']?.includes('html'))
     throw new Error("the response is a web page, perhaps the network's login")
@@ -74,7 +84,7 @@ async function locateLayers(url: string, pin: string | undefined, signal: AbortS
     return { checksum, ...manifest.safeParse(JSON.parse(body.toString())).data }
   }
 
-  const index = await readManifest(tag, pin)
+  const index = await readManifest(pin ?? tag, pin)
   const ours = index.manifests?.find(({ platform }) => platform.os === 'linux' && platform.architecture === 'amd64')
   const { layers = [] } = ours ? await readManifest(ours.digest, ours.digest) : index
   if (layers.length === 0) throw new Error('the image has no layers for linux/amd64')

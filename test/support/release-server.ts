@@ -57,7 +57,7 @@ export async function startReleaseServer() {
     const hex = await hashOfFile(file, 'sha256', 'hex')
     const manifest = JSON.stringify({ layers: [{ digest: `sha256:${hex}`, size: statSync(file).size }] })
     files.set(url.replace(/manifests\/.*/, `blobs/sha256:${hex}`), product)
-    if (format === 'image') texts.set(url, manifest)
+    if (format === 'image') texts.set(url, manifest).set(url.replace(/[^/]+$/, sha256(manifest)), manifest)
     const checksum = format === 'image' ? sha256(manifest) : `sha256:${hex}`
     if (pins[nameOf(release)]) pins[nameOf(release)] = { checksum, from: 'the stand-in' }
     else texts.set(checksumUrl, `${hex}  ${basename(url)}\n`)
