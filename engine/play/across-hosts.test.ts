@@ -266,6 +266,18 @@ describe('around', () => {
     expect((await run(deploy)).changed).toEqual(['b b', 'lb ready b', ...stepsOf('a')])
   })
 
+  it('tells a drained host from one whose afterwards only notes the version', async () => {
+    for (const [name, content] of Object.entries({ 'a.v': '2', 'b.v': '1', 'b.state': 'drain' }))
+      writeFileSync(at(name), content)
+    const declare = ({ host }: RoleView) =>
+      around([release(host, '1')], {
+        on: 'lb',
+        before: [state(host, 'drain')],
+        afterwards: [state(host, 'ready'), release(`${host}.v`, '1')],
+      })
+    expect((await run(on('web', declare, 1))).changed[0]).toBe('b b')
+  })
+
   it('keeps the order if no host is in service yet', async () => {
     for (const host of ['a', 'b']) writeFileSync(at(`${host}.state`), 'drain')
     expect((await run(rollout('1'))).changed[0]).toBe('a a')

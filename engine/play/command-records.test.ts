@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { ResourceEnd } from '../report/events.ts'
-import type { AnyResource } from '../resource/resource.ts'
+import type { AnyResource, ResourceList } from '../resource/resource.ts'
 import { resources } from '../resources/catalogue.ts'
 import { command as builtInCommand } from '../resources/command.ts'
 import { sha256 } from '../resources/content.ts'
@@ -9,12 +9,12 @@ import { play } from './play.ts'
 import { defineRole } from './role.ts'
 import { performSteps } from './testing/runs.ts'
 
-const { command } = resources
+const { attempt, command, file } = resources
 const root = usePrivateRoot()
 beforeEach(() => root().sh('rm -rf /etc/t /var/lib/andamio; mkdir /etc/t; touch /etc/t/log'))
 
 /** Plays each role in a play of its own. */
-async function run(roles: Readonly<Record<string, AnyResource>>, check = false) {
+async function run(roles: Readonly<Record<string, AnyResource | ResourceList>>, check = false) {
   const steps = Object.entries(roles).map(([name, resource]) =>
     play(name, { on: 'all', roles: [defineRole({ name, resources: () => [resource] })] }),
   )
@@ -60,6 +60,17 @@ describe('after a failure that satisfies the guard', () => {
     expect([await log(), await root().sh('ls /var/lib/andamio/ran')]).toEqual([expected, ''])
   })
 
+  it.each([
+    ['replaces the path', { creates: '/etc/t/dump' }, '/etc/t/dump', [0, 0]],
+    ['leaves the path', { creates: '/etc/t/dump' }, '/etc/t/alert', [0, 70]],
+    ['fails', { done: 'test -e /etc/t/dump', reason: '' }, '/etc/t/no/folder', [70, 70]],
+  ])('a rescue that %s does not overwrite a later repair', async (_, guard, path, exits) => {
+    const roles = { app: attempt([command({ ...half, ...guard })], { rescue: [file({ path, content: 'default' })] }) }
+    const first = await run(roles)
+    await root().sh('echo repaired >/etc/t/dump')
+    expect([first.exit, (await run(roles)).exit, await root().sh('cat /etc/t/dump')]).toEqual([...exits, 'repaired'])
+  })
+
   it('a built-in role resumes', async () => {
     const roles = { base: builtInCommand({ ...half, creates: '/etc/t/dump' }) }
     expect([(await run(roles)).exit, (await run(roles)).exit]).toEqual([70, 0])
@@ -85,6 +96,12 @@ describe('roles with one id', () => {
       expect(exit).toBe(line.includes('bad') ? 70 : 0)
     }
     expect(await log()).toBe(expected)
+  })
+
+  it('a failure under a name that the playbook lacks may have been a later version', async () => {
+    for (const roles of [{ a: once('1') }, { b: once('bad') }]) await run(roles)
+    await answer('again', { a: once('1') })
+    expect(await log()).toBe('1 bad 1')
   })
 
   it('a record that another name has moved on from is in doubt', async () => {

@@ -1,4 +1,3 @@
-import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import { resources } from '../resources/catalogue.ts'
@@ -7,7 +6,7 @@ import { writeFiles } from '../testing/files.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import { runRole } from './testing/run-role.ts'
 
-const { file, folder } = resources
+const { command, directory, file, folder, read } = resources
 const root = usePrivateRoot()
 const from = useEmptyFolder()
 beforeEach(() => writeFiles(from, { 'a/página': '' }))
@@ -31,12 +30,31 @@ ln -s /srv/data link; mount --bind /srv/data disk`)
   )
 })
 
+test('prune leaves the path of creates, and the content of a declared directory that the source has too', async () => {
+  await root().sh('mkdir -p /srv/shop/a; touch /srv/shop/a/photo /srv/shop/db')
+  const { exit } = await runRole(root().connection, () => [
+    folder({ path: '/srv/shop', from, prune: true }),
+    directory({ path: '/srv/shop/a' }),
+    command({ id: 'db', run: 'false', creates: '/srv/shop/db' }),
+  ])
+  expect([exit, await root().sh('ls /srv/shop/a/photo')]).toEqual([0, '/srv/shop/a/photo'])
+})
+
+test('a path within a read needs keep', async () => {
+  const declare = (keep: readonly string[]) => () => [
+    folder({ path: '/srv/blog', from, prune: true, keep }),
+    read({ id: 'name', script: 'echo data.db' }, name => [file({ path: `/srv/blog/${name}`, content: '' })]),
+  ]
+  expect((await runRole(root().connection, declare([]))).failure?.message).toContain('within a read')
+  expect((await runRole(root().connection, declare(['*.db']))).exit).toBe(0)
+})
+
 test.each([
   [{ from: 'empty' }, 'has no files'],
   [{ from: 'missing' }, 'ENOENT'],
   [{ from: 'a', path: '/etc' }, 'top-level'],
   [{ from: 'a', keep: ['/srv/app/uploads'] }, 'within the folder'],
 ])('prune refuses %j', (options, message) => {
-  mkdirSync(join(from, 'empty/assets'), { recursive: true })
+  writeFiles(from, { 'empty/assets/.gitkeep': '' })
   expect(() => folder({ path: '/srv/app', prune: true, ...options, from: join(from, options.from) })).toThrow(message)
 })

@@ -92,6 +92,12 @@ test('builds again if something else has changed its result, but not after a lat
   expect((await run(steps)).outcomes).toBe('changed ok')
 })
 
+test('what a step after the deployment builds is not deployed by the next run', async () => {
+  const steps = [build(), upload(), local('Test', { cwd, always: true }, $ => $`echo debug >dist`)]
+  await run(steps)
+  expect((await run(steps)).outcomes).toBe('changed ok changed')
+})
+
 test('its planned change depends on its sources, and not on a secret', async () => {
   const plan = async (token: string) => {
     const step = local('Build', { cwd, sources: ['src'], env: { TOKEN: new Secret(token) } }, $ => $`true`)

@@ -26,7 +26,6 @@ import {
 import { playResources } from './play.ts'
 import { callerLocation, PlaybookError } from './playbook-error.ts'
 import { findSkippedWriter } from './role-evaluation.ts'
-import type { Run } from './run.ts'
 import { defineStep, type Step } from './step.ts'
 
 /** zx's `$`. Its own declarations need types that a project may not have, so these name the usual members. */
@@ -103,12 +102,13 @@ export function local(title: string, options: LocalOptions, work: Work): Step {
         },
         async apply() {
           const output = await execute(title, options, work, place)
-          for (const [earlier, itsOptions] of finishedSteps.get(run) ?? []) await recordResult(earlier, itsOptions)
+          // It may have added to the results of the steps just before it, as a build adds a cache to node_modules.
+          for (const accept of run.acceptLocalResults) await accept()
           return output
         },
       }
       await playResources(run, title, sharedTarget, [{ role: '', resource }])
-      finishedSteps.set(run, new Map(finishedSteps.get(run)).set(file, options))
+      run.acceptLocalResults.push(() => recordResult(file, options))
       if (isDone || !run.options.check || (options.always && run.playbook.tells === 'drift')) return
       run.skippedLocal = title
       run.ahead.discard()
@@ -118,9 +118,6 @@ export function local(title: string, options: LocalOptions, work: Work): Step {
 
 type Progress = 'done' | 'due' | 'in doubt'
 type LocalState = { readonly progress: Progress; readonly sources: string | null }
-
-/** By their records. A later step may add to their results, as a build adds a cache to node_modules. */
-const finishedSteps = new WeakMap<Run, ReadonlyMap<string, LocalOptions>>()
 
 const optionNames: readonly (keyof LocalOptions)[] = [
   'creates',

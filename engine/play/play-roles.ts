@@ -16,6 +16,7 @@ import {
 } from '../resource/resource.ts'
 import { refuseDrainOfAll, refuseSharedFetch, refuseUnknownHosts } from './across-hosts.ts'
 import { HostAroundHooks } from './around-hooks.ts'
+import { declarationsOn } from './declarations.ts'
 import { declaredAt, PlaybookError, playbookFailure, reportRoleWarnings } from './playbook-error.ts'
 import type { PrefetchedState } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
@@ -77,13 +78,14 @@ export async function playList(
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
   let turn: 'not needed' | 'needed' | 'taken' = 'not needed'
+  const declarations = declarationsOn(run, target)
   const roleOf = new Map<AnyResource, string>()
   const parentOf = new Map<AnyResource, AnyResource>()
   const eventFields = ({ kind, id }: Ref, role: string) => ({ play, host: target, role, kind, id })
   function validateResource(resource: AnyResource, role: string): void {
     refuseUnknownHosts(run, resource)
     refuseSharedFetch(run, target, resource)
-    if (!surrounds) reportSharedRecord(run, target, { role, resource })
+    if (!surrounds) declarations.add({ role, resource }, parentOf.get(resource))
     if (resource.around && isUnbatched?.(role)) refuseDrainOfAll(target, resource)
     if (resource.around && turn === 'not needed') turn = 'needed'
   }
@@ -134,9 +136,9 @@ export async function playList(
           reportRoleWarnings(run)
           validateFreshAfter(admitted, [...roleOf.keys()])
           for (const child of admitted) {
-            validateResource(child, role)
             roleOf.set(child, role)
             parentOf.set(child, parent)
+            validateResource(child, role)
           }
           return admitted
         },
@@ -230,15 +232,6 @@ export async function playList(
       : eventFields({ kind: 'play', id: play }, '')
     run.emit({ type: 'resource.end', ...named, outcome: 'failed', changes: [], seconds, failure })
   }
-}
-
-/** Only warns: a playbook may mean to install one version and then another. */
-function reportSharedRecord(run: Run, host: string, { role, resource }: RoleResource): void {
-  if (resource.kind !== 'command' || !resource.watches || resource.attempt) return
-  const [key, definition] = [JSON.stringify([host, role, resource.id]), JSON.stringify(resource.wish)]
-  const text = `The role ${role} has two commands with the id "${resource.id}", so both run every time. Give each its own id.`
-  if ((run.commandDefinitions.get(key) ?? definition) !== definition && !run.reminders.includes(text)) run.remind(text)
-  run.commandDefinitions.set(key, definition)
 }
 
 const earlyChanges = (answers: ReadonlyMap<AnyResource, Answer<Json>>): readonly Change[] =>

@@ -92,6 +92,7 @@ export async function playInBatches(
 ): Promise<void> {
   const rollout = new Rollout(run, targets, batches, work)
   run.values.beginPlay()
+  run.acceptLocalResults = []
   await withPlay(run, title, targets, () => rollout.play())
   if (run.skippedFetch === 'this play') {
     run.skippedFetch = 'earlier play'

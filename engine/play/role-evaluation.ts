@@ -61,12 +61,10 @@ export function prepareList(run: Run, target: string, wanted: readonly RoleResou
   }
   // A step that runs every time is no drift, and neither is the absence of its temporary file.
   const skipsRoutine = run.playbook.tells === 'drift' && wanted.some(({ resource }) => resource.always)
-  const rescued = new Set(wanted.flatMap(({ resource: { attempt } }) => (attempt?.isFallback ? attempt.block : [])))
   return mergeDuplicates(wanted).map(({ role, resource }): RoleResource => {
     if (skipsRoutine && resource.isSettled)
       return { role, resource: { ...resource, diff: current => remainingChanges(resource, current) } }
-    const hasRescue = resource.attempt?.isFallback === false && rescued.has(resource.attempt.block)
-    const probe = resource.site && resource.probeFor?.({ role, hasRescue, listAll })
+    const probe = resource.site && resource.probeFor?.({ role, listAll })
     return { role, resource: probe ? { ...resource, probe } : resource }
   })
 }

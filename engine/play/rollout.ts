@@ -38,7 +38,7 @@ export class Rollout {
   readonly #targets: readonly string[]
   readonly #batches: Batches
   readonly #playHost: PlayHost
-  readonly #dueCounts = new Map<string, Promise<number>>()
+  readonly #ranks = new Map<string, Promise<number>>()
   #index = 0
 
   constructor(run: Run, targets: readonly string[], batches: Batches, playHost: PlayHost) {
@@ -108,7 +108,7 @@ export class Rollout {
       run.emit({
         type: 'notice',
         level: 'info',
-        text: `Still drained, so played first: ${formatNameRanges(listWaiting())}`,
+        text: `Drained or not finished, so played first: ${formatNameRanges(listWaiting())}`,
       })
     while (listWaiting().length > 0 && !this.#hasStopped) await this.#playBatch(listWaiting())
     const excluded = drained.filter(host => !run.takesPart(host))
@@ -119,14 +119,14 @@ export class Rollout {
   /** Compares with the batch, because a part of `afterwards` may be due for all hosts, as in a first deployment. */
   async #findDrained(batch: readonly string[], others: readonly string[]): Promise<readonly string[]> {
     if (others.length === 0) return []
-    const counts = await pLimit(this.#run.options.forks).map([...batch, ...others], host => {
+    const ranks = await pLimit(this.#run.options.forks).map([...batch, ...others], host => {
       // An error here is one that the host's own turn reports.
-      const count = this.#dueCounts.get(host) ?? countDue(this.#run, host, this.#batches.roles).catch(() => 0)
-      this.#dueCounts.set(host, count)
-      return count
+      const rank = this.#ranks.get(host) ?? rankDrain(this.#run, host, this.#batches.roles).catch(() => 0)
+      this.#ranks.set(host, rank)
+      return rank
     })
-    const least = Math.min(...counts.splice(0, batch.length))
-    return others.filter((_, index) => (counts[index] ?? 0) > least)
+    const least = Math.min(...ranks.splice(0, batch.length))
+    return others.filter((_, index) => (ranks[index] ?? 0) > least)
   }
 }
 
@@ -145,20 +145,37 @@ async function confirmExcess(run: Run, excluded: readonly string[], members: num
   if (!run.reminders.includes(text)) run.remind(text)
 }
 
-/** Counts the resources in the `afterwards` of a host's roles that differ. Never contacts that host if it is left out. */
-async function countDue(run: Run, host: string, roles: readonly AnyRole[]): Promise<number> {
+/**
+ * How clearly a host is drained; 0 if it is not. A part of `before` that still holds outweighs all that is due of
+ * `afterwards`, which may also note the version. Never contacts the host if it is left out.
+ */
+async function rankDrain(run: Run, host: string, roles: readonly AnyRole[]): Promise<number> {
   const mayAsk = (other: string) => other !== host || run.takesPart(host)
-  const declared = mayAsk(host) ? await evaluateRoles(run, host, roles) : listDeclared(run, host, roles)
+  const evaluated = mayAsk(host) && (await evaluateRoles(run, host, roles).catch(() => undefined))
+  const declared = evaluated || listDeclared(run, host, roles)
   const listed = declared.map(({ resource }) => resource)
   const all = mayAsk(host) && !listed.some(({ around }) => around) ? await expandReads(run, host, listed) : listed
-  const counts = [...new Set(all.flatMap(({ around = [] }) => around))].flatMap(({ on, afterwards }) =>
-    on.filter(mayAsk).map(async other => {
-      const states = (await expandReads(run, other, afterwards)).filter(one => !isCondition(one) && !one.always)
-      const answers = await probeKnown(run, other, states)
-      return answers.filter(([resource, answer]) => resource.diff(answer, { change: () => false }).length > 0).length
+  const ranks = [...new Set(all.flatMap(({ around = [] }) => around))].flatMap(surround =>
+    surround.on.filter(mayAsk).map(async other => {
+      const [before, afterwards] = await Promise.all([
+        countStates(run, other, surround.before),
+        countStates(run, other, surround.afterwards),
+      ])
+      return afterwards.due === 0 ? 0 : before.held + afterwards.due / (afterwards.due + 1)
     }),
   )
-  return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0)
+  return (await Promise.all(ranks)).reduce((sum, rank) => sum + rank, 0)
+}
+
+async function countStates(
+  run: Run,
+  host: string,
+  list: readonly AnyResource[],
+): Promise<{ held: number; due: number }> {
+  const states = (await expandReads(run, host, list)).filter(one => !isCondition(one) && !one.always && !one.expand)
+  const answers = await probeKnown(run, host, states)
+  const due = answers.filter(([resource, answer]) => resource.diff(answer, { change: () => false }).length > 0).length
+  return { held: answers.length - due, due }
 }
 
 async function expandReads(run: Run, host: string, list: readonly AnyResource[]): Promise<readonly AnyResource[]> {

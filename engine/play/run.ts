@@ -73,8 +73,8 @@ export class Run implements RunCore {
   )
   /** The host from which each local file is fetched. */
   readonly fetchedFrom = new Map<string, string>()
-  /** The definition of each command with `freshAfter` that was played, by its host, role and id. */
-  readonly commandDefinitions = new Map<string, string>()
+  /** For each local step since the last play: takes what its result has become for its own work. */
+  acceptLocalResults: (() => Promise<void>)[] = []
   found: ReadonlyMap<string, Found> = new Map()
   /** In check mode: the last local step that would have run. Roles may read files that it has not written. */
   skippedLocal: string | undefined

@@ -54,7 +54,7 @@ export function clipMiddle(text: string, width: number): string {
 }
 
 /** A command that ends a line: alone, after a colon, or with its label in a table. */
-const finalCommand = /(^|(?<!\S)\S+ {2,}|(?<=: ))npx (?!.*[.,;]( |$)).*$|^sudo .*$/
+const finalCommand = /(^|(?<!\S)\S+ {2,}|(?<=: ))npx (?!.*[.,;]( |$)).*$|^(sudo|echo|rm) .*$/
 
 function splitWords(line: string): readonly string[] {
   const command = finalCommand.exec(line)

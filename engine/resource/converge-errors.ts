@@ -1,6 +1,6 @@
 /** The errors that `converge` itself throws. */
 import { lastLines } from '../connection/failures.ts'
-import { AndamioError } from '../errors.ts'
+import { AndamioError, exitCode } from '../errors.ts'
 import type { Change, Failure } from '../report/events.ts'
 import type { AnyResource } from './resource.ts'
 
@@ -13,6 +13,15 @@ export class NotConverged extends AndamioError {
     this.resource = resource
   }
 }
+
+/**
+ * Only a failure of the resource itself can be rescued: not a lost host or lease, an outdated plan, a question to the
+ * user or a bug.
+ */
+export const isRescuable = (error: unknown): error is AndamioError =>
+  error instanceof AndamioError &&
+  error.exit === exitCode.failed &&
+  !['plan-outdated', 'command-in-doubt'].includes(error.failure.code)
 
 export function notConverged(resource: AnyResource, remaining: readonly Change[], output?: string): AndamioError {
   const differences = remaining.map(

@@ -1,9 +1,9 @@
 import type { UploadEntry } from '../connection/connection.ts'
-import { AndamioError, exitCode } from '../errors.ts'
+import { AndamioError } from '../errors.ts'
 import type { Change, Failure, Json, Outcome } from '../report/events.ts'
 import { runBatch, takeWhile } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
-import { notConverged, stateUnknown } from './converge-errors.ts'
+import { isRescuable, notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
 import type { Probeable } from './probe-runner.ts'
 import {
@@ -11,7 +11,9 @@ import {
   type Answer,
   type AnyResource,
   type AroundHooks,
+  hasSideEffects,
   isCondition,
+  isScripted,
   type Present,
   type Ref,
   remainingChanges,
@@ -183,16 +185,6 @@ const refersTo = (refs: readonly Ref[] | undefined, { kind, id }: Ref): boolean 
 const differs = (resource: AnyResource, current: Present<Json> | Absent): boolean =>
   resource.diff(current, noEarlierChanges).length > 0
 
-/** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
-const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
-
-/** Whether the resource's state is the result of a script, which may read any file. */
-const isScripted = (resource: AnyResource): boolean => isCondition(resource) || resource.kind === 'command'
-
-/** Only a failure of the resource itself can be rescued: not a lost host or lease, an outdated plan or a bug. */
-const isRescuable = (error: unknown): error is AndamioError =>
-  error instanceof AndamioError && error.exit === exitCode.failed && error.failure.code !== 'plan-outdated'
-
 /** One pass over a list, with what is known about each resource so far. */
 class ListRun {
   readonly #target: ListTarget
@@ -211,6 +203,8 @@ class ListRun {
   /** Keys of the resources that a `freshAfter` names. */
   readonly #watched = new Set<string>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
+  /** The resource at which the last attempt has failed. */
+  #toRescue: AnyResource | undefined
   /** Results of batch members, held until their turn in the list to be reported. */
   readonly #batch = new Map<AnyResource, Promise<ConvergeResult>>()
   #hasApplied = false
@@ -314,6 +308,7 @@ class ListRun {
     } catch (error) {
       if (!isRescuable(error)) throw error
       this.#attempts.set(attempt.block, 'failed')
+      this.#toRescue = resource
       if (!check) await this.#refresh(this.#list.slice(index + 1))
       return { outcome: 'ok', changes: [], ignored: error.failure }
     }
@@ -385,6 +380,10 @@ class ListRun {
     else if (!target.check) await resource.adopt?.(() => target.writerFor(resource, []), current)
     const children = resource.expand?.(current) ?? []
     if (children.length > 0) await this.#insert(index + 1, target.onExpand?.(resource, children) ?? children)
+    const [{ attempt }, failed] = [resource, this.#toRescue]
+    const endsRescue = attempt?.isFallback && this.#list[index + 1]?.attempt?.block !== attempt.block
+    if (endsRescue && !target.check)
+      await failed?.onRescued?.(await target.writerFor(failed, []), this.#answerOf(failed))
   }
 
   async #recordChange(resource: AnyResource, index: number): Promise<void> {

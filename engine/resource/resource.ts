@@ -42,8 +42,6 @@ interface Dependencies<S> {
 /** The user's role that declares a resource. */
 export interface Declarer {
   readonly role: string
-  /** The resource is within an `attempt` that has a `rescue`. */
-  readonly hasRescue?: boolean
   /** What all roles of the playbook declare for the same host, apart from what is within a `read`. Slow. */
   listAll(): readonly { readonly role: string; readonly resource: AnyResource }[]
 }
@@ -61,6 +59,10 @@ interface Declaration {
    * resource only if all of this is equal.
    */
   readonly wish?: Json
+  /** A path that belongs to it, if that is not its id. */
+  readonly creates?: string
+  /** Whether it removes this path, unless it knows of a resource that declares it. */
+  prunes?(path: string): boolean
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined
   /** Applied alone, it would undo other roles' declarations, so it is merged across all plays of `roles:`. */
@@ -114,6 +116,8 @@ interface Scheduling<S, W> {
    * written in one upload, which saves two round trips each. Undefined if `apply` does more.
    */
   puts?(current: Present<S> | Absent): UploadEntry | undefined
+  /** Called when it has failed in an `attempt` whose `rescue` has then succeeded. */
+  onRescued?(on: W, before: Answer<S>): Promise<void>
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
   adopt?(writer: () => Promise<W>, current: Present<S> | Absent): Promise<void>
 }
@@ -169,6 +173,12 @@ export type AnyResource = Resource<any, any>
 
 /** A wait or an assertion: it changes nothing, so no plan forbids it. */
 export const isCondition = ({ kind }: Ref): boolean => kind === 'wait' || kind === 'assertion'
+
+/** A package, a command or a service may alter anything on its host; writing a file alters only that file. */
+export const hasSideEffects = ({ kind, puts }: AnyResource): boolean => kind !== 'file' && puts === undefined
+
+/** Whether the resource's state is the result of a script, which may read any file. */
+export const isScripted = (resource: AnyResource): boolean => isCondition(resource) || resource.kind === 'command'
 
 /** The members of a resource that is applied in every run. */
 export const everyRun = {

@@ -58,10 +58,13 @@ export function judgeByRecords(evidence: Evidence): Verdict {
   if (match.status === 'began') return { is: 'unfinished', header, doubt: doubt('outcome') }
   if (match.status !== 'succeeded') return { is: 'unfinished', header }
 
-  // A role that shared this record has since begun another definition: a later version, or a command of its own.
+  // A role that shared this record, or has not finished, has since begun another definition. That may be a later
+  // version under another name, or a command of its own.
   const successor = others.find(
-    ({ origin, sequence, definition }) =>
-      origin === match.origin && sequence > match.sequence && definition !== version.definition,
+    ({ origin, status, sequence, definition }) =>
+      (origin === match.origin || status !== 'succeeded') &&
+      sequence > match.sequence &&
+      definition !== version.definition,
   )
   const namesake = successor && evidence.findNamesakes().find(other => other.role === successor.role)
   if (namesake?.isSame) return { is: 'due', header }

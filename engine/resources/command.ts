@@ -163,6 +163,7 @@ else LC_ALL=C stat -- ${creates} 2>&1 | grep -qE 'No such file|Not a directory' 
   const mayRemove = ({ kind, id }: Ref) => (kind === 'file' || kind === 'directory') && isWithin(creates, id)
   return {
     ...behaviour,
+    creates,
     // Only the existence of the path matters, so the type of its state is irrelevant.
     probe: probe as Command['probe'] & typeof probe,
     refuse: (current, will) => (will.earlier?.().some(mayRemove) ? undefined : behaviour.refuse?.(current, will)),
@@ -230,12 +231,9 @@ const fileOf = ({ key, creates }: Guard, role: string): string => recordFile(key
 function recordAttempts(options: Common, guard: Guard): Behaviour {
   const { id } = options
   const { creates, hashInputs = '' } = guard
-  const probe: HostProbe<CommandState> = { of: 'host', keys: [], script: guard.script, parse: guard.parse }
   return {
-    probe,
-    // A rescue deals with the failure, often by satisfying `done` or `get` in another way.
-    probeFor: declarer =>
-      declarer.hasRescue && !creates && !hashInputs ? probe : probeWithRecords(options, guard, declarer),
+    probe: { of: 'host', keys: [], script: guard.script, parse: guard.parse },
+    probeFor: declarer => probeWithRecords(options, guard, declarer),
     diff(current) {
       const [state, changes] = [verdictOf(current)?.is, guard.diff(current)]
       if (state !== 'unfinished' && state !== 'running') return changes
@@ -253,6 +251,14 @@ function recordAttempts(options: Common, guard: Guard): Behaviour {
       if (!adopted) return
       const script = writeRecordScript(fileOf(guard, adopted.role), adopted, 'succeeded')
       await execute(await writer(), options, `${hashInputs}\n${script}`)
+    },
+    // After a rescue the guard counts again, unless it would find just what the failed command has left.
+    async onRescued(on, before) {
+      const role = verdictOf(before)?.header.role
+      if (role === undefined || hashInputs) return
+      const file = fileOf(guard, role)
+      const isLeft = creates ? sh`[ -z "$(find ${creates} -cnewer ${file} -print -quit 2>&1)" ]` : 'false'
+      await on.run(`${isLeft} || ${sh`rm -f -- ${file}`}`, { what: `record the rescue of ${id}` })
     },
     async apply(on, current) {
       let verdict = verdictOf(current)

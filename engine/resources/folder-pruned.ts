@@ -3,7 +3,7 @@ import { dirname } from 'node:path/posix'
 import type { Change } from '../report/events.ts'
 import { counted } from '../report/text.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, type Declarer, present, type Resource } from '../resource/resource.ts'
+import { type AnyResource, absent, type Declarer, present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { unescapeMount } from './path-state.ts'
 import { findMissingPrerequisite, isWithin, withPrerequisites } from './prerequisites.ts'
@@ -14,12 +14,20 @@ type Extras = readonly string[]
 const toBytes = (name: string): string => Buffer.from(name).toString('latin1')
 const toText = (name: string): string => Buffer.from(name, 'latin1').toString()
 
+/** The probes of the directories that `folder` copies. One that a role declares itself keeps its content. */
+export const copiedDirectories = new WeakSet<object>()
+
+/** The paths that a resource may stand for on its host. The id of an archive is `PATH (NAME)`. */
+export const pathsOf = ({ id, creates }: AnyResource): readonly string[] =>
+  creates ? [creates] : [id.replace(/ \(.*\)$/, ''), id]
+
 /** `copied` has the absolute paths of all that the source has. */
 export function folderPruned(path: string, copied: readonly string[], keep: readonly string[]): Resource<Extras> {
   if (dirname(path) === '/') throw new TypeError(`folder: ${path} is a top-level directory, which is never pruned`)
   const patterns = keep.map(checkPattern)
   const namesBelow = (top: string, paths: readonly string[]) =>
     paths.flatMap(other => (other.startsWith(`${top}/`) ? toBytes(other.slice(top.length + 1)) : []))
+  const copies = new Set(copied)
   const wanted = new Set(namesBelow(path, copied))
 
   function parse(output: string, declarer: Declarer | undefined): Extras {
@@ -29,12 +37,13 @@ export function folderPruned(path: string, copied: readonly string[], keep: read
     const marked = (mark: string) => entries.flatMap(entry => (entry.startsWith(mark) ? entry.slice(1) : []))
     const extras = marked('-').filter(name => !wanted.has(name))
     if (extras.length === 0) return []
-    // The id of an archive is `PATH (NAME)`.
-    const declared = declarer?.listAll().flatMap(({ resource: { id } }) => [id, id.replace(/ \(.*\)$/, '')]) ?? []
+    const declared = declarer?.listAll().map(({ resource }) => resource) ?? []
+    const isCopy = ({ id, kind, probe }: AnyResource) =>
+      copies.has(id) && (kind === 'file' || copiedDirectories.has(probe))
     const kept = [
       ...marked('+'),
       ...namesBelow(real, mounts.map(unescapeMount)),
-      ...namesBelow(path, declared).filter(name => !wanted.has(name)),
+      ...namesBelow(path, declared.filter(resource => !isCopy(resource)).flatMap(pathsOf)),
     ]
     const isKept = (name: string) => kept.some(other => isWithin(name, other) || isWithin(other, name))
     return extras
@@ -60,6 +69,10 @@ export function folderPruned(path: string, copied: readonly string[], keep: read
     id: path,
     probe: probeFor(),
     probeFor,
+    prunes: other =>
+      isWithin(other, path) &&
+      !copies.has(other) &&
+      !patterns.some(pattern => covers(pattern, `.${other.slice(path.length)}`)),
     diff: current => (current.is === 'present' ? describeRemovals(path, current.state) : []),
     refuse: (current, will) => findMissingPrerequisite(path, current.lacks, will),
     adviseOn: () => `Something else writes into ${path}. List its files in the option keep.`,
@@ -72,6 +85,10 @@ cd ${path}; echo "$list" | base64 -d | xargs -0r rm -df --`
     },
   }
 }
+
+/** Whether a pattern of `find -path` matches a name, or a folder above it. */
+const covers = (pattern: string, name: string): boolean =>
+  new RegExp(`^${pattern.replace(/[.+^${}()|\]]/g, '\\$&').replaceAll('*', '.*')}(/|$)`).test(name)
 
 function checkPattern(pattern: string): string {
   const name = typeof pattern === 'string' ? pattern.replace(/^\.\/|\/$/g, '') : ''

@@ -7,7 +7,7 @@ import type { AnyResource, Resource } from '../resource/resource.ts'
 import { directory, symlink } from './directory.ts'
 import { fileOf, pathProbe } from './file.ts'
 import type { FilePart } from './file-part.ts'
-import { folderPruned } from './folder-pruned.ts'
+import { copiedDirectories, folderPruned } from './folder-pruned.ts'
 import { adaptToHost, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
@@ -25,12 +25,16 @@ export interface FolderOptions extends PreserveOption {
   readonly fileMode?: string
   /**
    * Removes everything in `path` that the local folder does not have, like `rsync --delete`; a plan names each path.
-   * Mounts, and paths that other resources declare, stay. A local folder without files is refused.
+   * Mounts stay, and so does what the playbook's other resources declare outside a `read`. A local folder without files
+   * is refused.
    */
   readonly prune?: boolean
   /** Paths within the folder that `prune` leaves alone, such as `uploads`. `*` matches anything. */
   readonly keep?: readonly string[]
 }
+
+/** A folder with only these is empty, like `dist` in a fresh clone. */
+const placeholders = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store'])
 
 /** One fragment hashes all files of a play, with the longest timeout of its probes. */
 const timeoutSeconds = 300
@@ -42,7 +46,7 @@ const timeoutSeconds = 300
 export function folder({ prune = false, keep = [], ...options }: FolderOptions): Resource<PathState>[] {
   const copies = copyTree(options)
   if (!prune) return copies
-  if (copies.every(({ kind }) => kind === 'directory')) {
+  if (copies.every(({ kind, id }) => kind === 'directory' || placeholders.has(posix.basename(id)))) {
     const error = new TypeError(
       `folder: ${options.from} has no files, so prune would remove everything in ${options.path}`,
     )
@@ -82,8 +86,10 @@ function copyTree(options: FolderOptions): Resource<PathState>[] {
     entry.isDirectory() ? copyTree({ ...options, path: remotePath, from: localPath }) : [],
   )
   const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
+  const probe = { ...pathProbe(path, ownerPair(owner)), timeoutSeconds }
+  copiedDirectories.add(probe)
   // Files of one directory follow each other, so that they are sent together.
-  return [{ ...top, probe: { ...pathProbe(path, ownerPair(owner)), timeoutSeconds } }, ...files, ...folders]
+  return [{ ...top, probe }, ...files, ...folders]
 }
 
 /** With this many files, memory use peaks before the run would switch to a small heap. */

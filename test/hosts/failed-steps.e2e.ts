@@ -3,11 +3,14 @@
  * Argument: a commit whose package is tested instead.
  */
 import { get } from 'node:http'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { sh } from '../../engine/shell/sh.ts'
 import { guideFiles } from '../support/ansible/guide.ts'
 import { say } from '../support/log.ts'
 import { startNativeHosts } from '../support/native-host.ts'
+import { project } from '../support/run-playbook.ts'
 import { createProjectOf } from '../support/steps/release.ts'
 
 const [{ hosts, sshConfig, remove }, user] = await Promise.all([
@@ -40,12 +43,9 @@ async function useRole(list: string): Promise<void> {
   await user.write('lab.yaml', inventoryOf('{ role: ./app.mjs, on: h1 }'))
 }
 
-async function usePlaybook(steps: readonly string[], project = user): Promise<void> {
-  await project.write('lab.yaml', inventoryOf(''))
-  await project.write(
-    'site.mjs',
-    `${imports}\nawait playbook('site', { summary: '' }, ({ local, play }) => [${steps}])`,
-  )
+async function usePlaybook(steps: readonly string[]): Promise<void> {
+  await user.write('lab.yaml', inventoryOf(''))
+  await user.write('site.mjs', `${imports}\nawait playbook('site', { summary: '' }, ({ local, play }) => [${steps}])`)
 }
 const playOf = (name: string, list: string) => `play('${name}', { on: 'h1', roles: [${roleOf(name, list)}] })`
 const accept = (output: string) => h1.sh(/echo done .*/.exec(output)?.[0] ?? 'false')
@@ -247,6 +247,18 @@ test('always: a local step runs every time', async () => {
   await usePlaybook(["local('Smoke test', { always: true }, $ => $`printf x >>smoked`)"])
   await run(`${site} && ${site}`)
   expect(await run('cat smoked')).toBe('xx')
+})
+
+test('the types accept a role without a summary, and an exported function that returns a resource', async () => {
+  await user.write(
+    'typed.ts',
+    `${imports}
+export const motd = () => r.file({ path: '/etc/motd', content: '' })
+export const smoke = () => r.around([r.command({ id: 'smoke', run: ':', always: true })], { on: 'lb', before: [], afterwards: [] })
+export default defineRole({ name: 'typed', resources: () => [motd(), smoke()] })`,
+  )
+  const tsc = join(project, 'node_modules/.bin/tsc')
+  await run(sh`mkdir typed; mv typed.ts typed; cd typed; ${tsc} --init && ${tsc}`)
 })
 
 test('a bind mount converges, and follows its source', async () => {
