@@ -6,11 +6,11 @@
 lab: vagrant
 provider: vagrant
 source: upstream
-vagrant:
-  box: debian/bookworm64 # the last day of Vagrant's registry is 2026-12-31: then give the URL or path of a .box file
-  # boxSha256: ... # of that file
-  # hypervisor: libvirt # default: Vagrant's choice
-  # network: 192.168.56.0/24 # of the hosts' second network cards; default: a free one that VirtualBox allows
+# vagrant:
+#   hypervisor: libvirt # default: Vagrant's choice
+#   box: ./my.box # a URL or a file; default: made from Debian's cloud image, with qemu-img
+#   boxSha256: ... # of that file
+#   network: 192.168.56.0/24 # of the hosts' second network cards; default: a free one that VirtualBox allows
 hosts:
   cp: { groups: [control-plane], memory: 3G, cpus: 2 }
   worker1: { groups: [workers], memory: 2G, cpus: 1 }

@@ -68,6 +68,7 @@ export class TestMachine {
 
   constructor() {
     for (const name of ['STATE', 'CONFIG']) vi.stubEnv(`XDG_${name}_HOME`, join(this.folder, name))
+    vi.stubEnv('VAGRANT_HOME', writeFolder({ 'boxes/debian-VAGRANTSLASH-bookworm64/12.1/virtualbox/box.ovf': '' }))
     this.#sshd.listen(0, '127.0.0.1')
     onTestFinished(() => void this.#sshd.close())
   }

@@ -1,4 +1,4 @@
-// The box of new machines: from a URL or a file with its checksum, or by name from Vagrant's registry.
+// The box of new machines: from a URL or a file with its checksum, by name from a registry, or made here.
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -10,8 +10,12 @@ import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { isOlder } from '../shared/call-tool.ts'
 import { resolveInventoryPath } from '../static/static.ts'
+import { cloudImageUrl, fetchImageChecksum } from './cloud-image.ts'
 
 export const defaultBox = 'debian/bookworm64'
+
+/** Takes the place of the default box, unless Vagrant has that or a registry of the user's may: see cloud-box.ts. */
+export const cloudBox: Box = { name: 'andamio-debian-12' }
 
 export const boxAdvice =
   "Set vagrant: { box: URL or FILE, boxSha256: ... } (docs/guides/vagrant.md); the last day of Vagrant's public registry is 2026-12-31. --inventory multipass and docker need no box."
@@ -26,7 +30,8 @@ const vagrantHome = (): string => process.env.VAGRANT_HOME || join(homedir(), '.
 
 /** Vagrant skips download and checksum for a box name that it already has, so the name contains the checksum. */
 export function boxOf({ settings, file }: Pick<LabHosts, 'settings' | 'file'>): Box {
-  const { box = defaultBox, boxSha256 } = settings as SettingsOf<'vagrant'>
+  const { box = defaultBox, boxSha256, hypervisor } = settings as SettingsOf<'vagrant'>
+  if (box === defaultBox && !process.env.VAGRANT_SERVER_URL && !isInstalled({ name: box }, hypervisor)) return cloudBox
   if (boxSha256 === undefined) return { name: box }
   const sha256 = boxSha256.toLowerCase()
   const url = isUrl(box) ? box : resolve(resolveInventoryPath(box, file))
@@ -37,16 +42,28 @@ export function boxOf({ settings, file }: Pick<LabHosts, 'settings' | 'file'>): 
  * Version of the box for new machines: the newest one downloaded, because our Vagrantfile does not look for updates.
  * Undefined if there is none. Reads Vagrant's folder, because the program takes seconds to answer.
  */
-export function installedVersion({ name }: Box): string | undefined {
-  const folder = name.replaceAll('/', '-VAGRANTSLASH-').replaceAll(':', '-VAGRANTCOLON-')
-  const versions = foldersIn(join(vagrantHome(), 'boxes', folder)).filter(version => /^\d/.test(version))
-  return versions.sort((one, other) => (isOlder(one, other) ? 1 : -1))[0]
-}
+export const installedVersion = (box: Box): string | undefined =>
+  listVersions(box).sort((one, other) => (isOlder(one, other) ? 1 : -1))[0]
+
+/** Since Vagrant 2.4, the hypervisor's folder may be within one for the architecture. */
+export const isInstalled = (box: Box, hypervisor = ''): boolean =>
+  listVersions(box).some(version =>
+    ['', 'amd64', 'arm64', 'unknown'].some(arch => existsSync(join(folderOf(box), version, arch, hypervisor))),
+  )
+
+const folderOf = ({ name }: Box): string =>
+  join(vagrantHome(), 'boxes', name.replaceAll('/', '-VAGRANTSLASH-').replaceAll(':', '-VAGRANTCOLON-'))
+
+const listVersions = (box: Box): string[] => foldersIn(folderOf(box)).filter(version => /^\d/.test(version))
 
 /** Says where Vagrant will find the box. Throws `box-unavailable` if it certainly will not. */
 export async function checkBox(box: Box, signal: AbortSignal): Promise<string> {
   const { name, download } = box
   if (installedVersion(box) !== undefined) return `Vagrant has ${name}`
+  if (box === cloudBox) {
+    await fetchImageChecksum(cloudImageUrl, signal)
+    return `up makes it from ${cloudImageUrl}`
+  }
   if (download && !isUrl(download.url)) return checkFile(download.url, download.sha256)
   const registry = process.env.VAGRANT_SERVER_URL || 'https://vagrantcloud.com'
   // Versions of Vagrant differ in the path that they ask for.

@@ -117,6 +117,15 @@ export class VagrantClient {
     }
   }
 
+  async addBox(name: string, file: string): Promise<void> {
+    await this.#run(['box', 'add', '--name', name, file, '--machine-readable'], limits.up)
+  }
+
+  /** Writes a machine of VirtualBox into a box file. */
+  async packageMachine(name: string, vagrantfile: string, file: string): Promise<void> {
+    await this.#run(['package', '--base', name, '--vagrantfile', vagrantfile, '--output', file], limits.up)
+  }
+
   async halt(name: string): Promise<void> {
     await this.#enqueue(() => this.#run(['halt', name, '--machine-readable'], limits.halt))
   }

@@ -78,6 +78,12 @@ export const readConfiguredSize = (
   host: string,
 ): { readonly memory: number; readonly cpus: number } | undefined => readJson(machineFileOf(folder, host))
 
+/** The box in a host's file; undefined if there is none. */
+export function readConfiguredBox(folder: string, host: string): Box | undefined {
+  const machine = readJson<Pick<Box, 'download'> & { readonly box: string }>(machineFileOf(folder, host))
+  return machine && { name: machine.box, ...(machine.download && { download: machine.download }) }
+}
+
 /** Hosts of the inventory, then those that have left it but are still in the project. */
 export const listProjectHosts = (folder: string, hosts: readonly { readonly name: string }[]): readonly string[] => {
   const files = foldersIn(join(folder, 'machines')).filter(file => file.endsWith('.json'))

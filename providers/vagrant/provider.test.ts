@@ -10,6 +10,7 @@ import { type CallTool, toolMissing } from '../shared/call-tool.ts'
 import { createTestContext } from '../testing/context.ts'
 import { convergePlan } from '../testing/converge-plan.ts'
 import { vagrant } from './client.ts'
+import { findCloudBoxBlocker } from './cloud-box.ts'
 import { vagrantProvider } from './provider.ts'
 import { exitsWith, type FakeMachine, FakeVagrant } from './testing/fake-vagrant.ts'
 import { guestAt } from './testing/guest.ts'
@@ -23,6 +24,9 @@ let there: FakeVagrant
 beforeEach(() => {
   state = join(home, 'test')
   project = join(state, 'vagrant')
+  vi.stubEnv('VAGRANT_HOME', join(home, 'vagrant.d'))
+  // With a registry of the user's, Vagrant gets the default box itself.
+  vi.stubEnv('VAGRANT_SERVER_URL', 'https://boxes.test')
   simulate({})
 })
 
@@ -165,7 +169,6 @@ it('predicts some answers of a missing machine with the default box, and only th
 
 it('records the answers of the first machine of a box, by the version of the box', async () => {
   const boxes = join(home, 'vagrant.d/boxes/debian-VAGRANTSLASH-bookworm64')
-  vi.stubEnv('VAGRANT_HOME', join(home, 'vagrant.d'))
   const swap = ['swap', 'off'] as const
   const told = new Map([[{ kind: 'swap', id: 'off' }, present({ active: [], atBoot: true })]])
   const first = provider()
@@ -180,6 +183,27 @@ it('records the answers of the first machine of a box, by the version of the box
   expect(provider().pristine('worker1', ...swap)).toEqual(present({ active: [], atBoot: true }))
   mkdirSync(join(boxes, '12.20250301.1'))
   expect(provider().pristine('worker1', ...swap)).toBeUndefined()
+})
+
+it('without a registry, makes a box only for new machines, and only if Vagrant has none', async () => {
+  await convergePlan(provider().create())
+  vi.stubEnv('VAGRANT_SERVER_URL', undefined)
+  expect(await convergePlan(provider().create())).toEqual([])
+  const makesBox = (hypervisor: string) =>
+    provider(two, { hypervisor })
+      .create()
+      .shared.some(({ kind }) => kind === 'vagrant-box')
+  expect(makesBox('virtualbox')).toBe(true)
+  mkdirSync(join(home, 'vagrant.d/boxes/debian-VAGRANTSLASH-bookworm64/12.1/amd64/virtualbox'), { recursive: true })
+  expect([makesBox('virtualbox'), makesBox('libvirt')]).toEqual([false, true])
+})
+
+it.each([
+  ['parallels', 'x64'],
+  ['virtualbox', 'arm64'],
+])('asks for a box for %s on %s', async (hypervisor, arch) => {
+  const failure = { code: 'box-unavailable', next: expect.stringContaining('boxSha256') }
+  expect(await findCloudBoxBlocker(hypervisor, arch)).toMatchObject(failure)
 })
 
 it('does not use the network of another lab', async () => {

@@ -10,7 +10,7 @@ import type { AnyResource } from '../../engine/resource/resource.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { labLayout, sizeToBytes } from '../../engine/state/layout.ts'
 import { readRecord } from '../../engine/state/subnet.ts'
-import { type CallTool, isOlder, type Polling, toolTooOld } from '../shared/call-tool.ts'
+import { type CallTool, isOlder, once, type Polling, toolTooOld } from '../shared/call-tool.ts'
 import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { noHostKey } from '../shared/keys.ts'
 import {
@@ -20,8 +20,10 @@ import {
   preflightChecks,
 } from '../shared/preflight.ts'
 import { resolveInventoryPath } from '../static/static.ts'
-import { boxOf, defaultBox, installedVersion } from './box.ts'
+import { type Box, boxOf, cloudBox, defaultBox, installedVersion, isInstalled } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
+import { cloudBoxResource, findCloudBoxBlocker } from './cloud-box.ts'
+import { cloudImageUrl } from './cloud-image.ts'
 import { findMachines, isMachineCreated } from './find.ts'
 import { pinnedHostKeys } from './host-key.ts'
 import { haltedVagrantMachine, noSuchMachine, noVagrantMachine, vagrantMachine } from './machine.ts'
@@ -32,6 +34,7 @@ import {
   noVagrantfile,
   noVagrantNetwork,
   projectFolder,
+  readConfiguredBox,
   readConfiguredSize,
   vagrantfile,
   vagrantNetwork,
@@ -66,6 +69,21 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
     subnet: settings.network,
   }
   const box = boxOf(lab)
+  const isStock = isGenerated && [defaultBox, cloudBox.name].includes(box.name)
+  /** Which box is the default depends on Vagrant's list, which must not change an existing machine. */
+  const boxFor = (host: string): Box =>
+    (isStock && isMachineCreated(folder, host) && readConfiguredBox(folder, host)) || box
+  const needsCloudBox = () =>
+    isGenerated && box === cloudBox && lab.selected.some(host => !isMachineCreated(folder, host))
+  const hypervisor = once(() => findHypervisor(client))
+  const cloudBoxSpec = {
+    imageUrl: cloudImageUrl,
+    folder: join(cacheFolder, 'vagrant', 'downloads', lab.name),
+    findHypervisor: () => hypervisor().catch(() => undefined),
+    client,
+    emit,
+    signal: signal ?? new AbortController().signal,
+  }
   const fresh = new Set<string>()
   const wasCreated = (machine: string) => () => isMachineCreated(folder, machine)
   const machineSpecOf = (name: string, machine: string) => ({
@@ -88,9 +106,13 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
   return {
     name: 'vagrant',
     ...(isGenerated ? {} : { hostsStay: true }),
-    ...preflightChecks(stateFolder, () =>
-      findBlockers(client, isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))),
-    ),
+    ...preflightChecks(stateFolder, async () => {
+      const machines = isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))
+      const blockers = await findBlockers(client, machines, hypervisor)
+      if (blockers.length > 0 || !needsCloudBox() || isInstalled(cloudBox, await hypervisor())) return blockers
+      const blocker = await findCloudBoxBlocker(await hypervisor())
+      return blocker ? [blocker] : []
+    }),
     async unappliedDifferences() {
       const selected = hosts.filter(({ name }) => isGenerated && lab.selected.includes(name))
       return describeSizeDifferences(
@@ -113,7 +135,9 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
     // Undefined: the address depends on the hypervisor, and this machine's firewall may block it.
     operatorAddress: () => undefined,
     create: () => ({
-      shared: isGenerated ? [vagrantNetwork(network), vagrantfile(folder)] : [],
+      shared: isGenerated
+        ? [...(needsCloudBox() ? [cloudBoxResource(cloudBoxSpec)] : []), vagrantNetwork(network), vagrantfile(folder)]
+        : [],
       hosts: new Map(
         hosts.map(({ name, machine, memory = '', cpus = 1 }): [string, AnyResource[]] => [
           name,
@@ -125,7 +149,7 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
                     host: name,
                     memory,
                     cpus,
-                    box,
+                    box: boxFor(name),
                   }),
                 ]
               : []),
@@ -156,7 +180,7 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
         return version === undefined ? undefined : `${box.name} ${version}`
       },
       fresh,
-      predict: isGenerated && box.name === defaultBox ? predictStockImageProbe : predictCustomImageProbe,
+      predict: isStock ? predictStockImageProbe : predictCustomImageProbe,
     }),
   }
 }
@@ -190,14 +214,13 @@ export const describeSizeDifferences = (folder: string, specs: readonly SizeSpec
 export async function findBlockers(
   client: VagrantClient,
   machines: readonly { readonly host: string; readonly machine: string }[],
+  hypervisor: () => Promise<string> = () => findHypervisor(client),
 ): Promise<readonly Failure[]> {
   try {
-    const [version, blocker] = await Promise.all([
-      client.version(),
-      machines.length === 0 ? findHypervisorBlocker(folder => client.forFolder(folder)) : undefined,
-    ])
+    const search = machines.length === 0 ? hypervisor() : undefined
+    const [version] = await Promise.all([client.version(), search?.catch(() => undefined)])
     if (isOlder(version, vagrant.minimum.version)) return [toolTooOld(vagrant, version)]
-    if (machines.length === 0) return blocker ? [blocker] : []
+    if (search) return await search.then(() => [])
     const defined = await client.machines()
     const missing = machines.find(({ machine }) => !defined.has(machine))
     return missing ? [noSuchMachine(missing.host, missing.machine, [...defined.keys()]).failure] : []
@@ -210,24 +233,22 @@ export async function findBlockers(
 const minimalVagrantfile = 'Vagrant.configure("2") { |config| config.vm.define "one" }\n'
 
 /**
- * Finds out why Vagrant cannot create machines here, before the project exists. Asks in a temporary folder with a
- * minimal project of one machine, which gives the same error.
+ * The hypervisor that Vagrant will use; throws if it has none that works. The project may not exist yet, so this asks
+ * in a temporary folder with a minimal project of one machine.
  */
-async function findHypervisorBlocker(inFolder: (folder: string) => VagrantClient): Promise<Failure | undefined> {
+async function findHypervisor(project: VagrantClient): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-vagrant-'))
   try {
     await writeFile(join(folder, 'Vagrantfile'), minimalVagrantfile)
-    const client = inFolder(folder)
-    if ((await client.machines()).get('one')?.provider !== 'libvirt') return undefined
+    const client = project.forFolder(folder)
+    const { provider = '' } = (await client.machines()).get('one') ?? {}
+    if (provider !== 'libvirt') return provider
     // The plugin reports itself usable without libvirt, and connects only to look up a machine id.
     const data = join(folder, '.vagrant/machines/one/libvirt')
     await mkdir(data, { recursive: true })
     await writeFile(join(data, 'id'), randomUUID())
     await client.machines(true)
-    return undefined
-  } catch (error) {
-    if (error instanceof AndamioError) return explainMissingHypervisor(error.failure)
-    throw error
+    return provider
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

@@ -2,8 +2,11 @@
  * The provider `vagrant` with real Vagrant, libvirt and QEMU: one machine from a box file, with Debian's kernel and
  * AppArmor. It is emulated, which needs no KVM but is too slow for a control plane, so a standalone kubelet runs the pod.
  * Needs root and the packages that .ci/long installs.
+ *
+ * With `--default-box`, the inventory names no box, and up makes one from a stand-in for Debian's cloud image.
  */
-import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import { appendFile, copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import type { Server } from 'node:https'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
@@ -14,8 +17,10 @@ import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { imagesOf } from '../../kube/versions.ts'
 import { folderOf } from '../../mirror/step-key.ts'
+import { runLocalScript } from '../../providers/local/command.ts'
 import { labEndpoint } from '../../providers/shared/keys.ts'
-import { libvirtBox } from '../support/libvirt/box.ts'
+import { libvirtBox, libvirtCloudImage } from '../support/libvirt/box.ts'
+import { serveCloudImage } from '../support/libvirt/image-server.ts'
 import { configureLibvirt, connectUpstream, startLibvirtd, stopLibvirtd, virsh } from '../support/libvirt/libvirtd.ts'
 import { say } from '../support/log.ts'
 import { changedIds, failures, findMispredicted, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
@@ -25,6 +30,7 @@ import { runOn } from '../support/system-ssh.ts'
 
 suiteNeeds('root', 'vagrant', 'libvirtd', 'virsh', 'qemu-system-x86_64', 'dnsmasq', 'iptables')
 
+const isDefaultBox = process.argv.includes('--default-box')
 const lab = 'libvirt'
 const address = '192.168.56.10'
 const nodePlaybook = 'test/support/guests/node.mjs'
@@ -41,6 +47,7 @@ const env = {
 }
 const stateFolder = join(env.XDG_STATE_HOME, 'andamio', lab)
 let upstream: SecondUpstream | undefined
+let imageServer: Server | undefined
 let plan: PlaybookResult
 let built: readonly string[]
 
@@ -60,19 +67,27 @@ const listCreated = async (): Promise<string> => virsh('list --all --name; net-l
 
 async function expectOnlyBox(): Promise<void> {
   expect(await listCreated()).toBe('')
-  expect(await readdir('/var/lib/libvirt/images')).toEqual([expect.stringContaining('vagrant_box_image')])
+  expect(await readdir('/var/lib/libvirt/images')).toEqual(
+    Array(isDefaultBox ? 2 : 1).fill(expect.stringContaining('vagrant_box_image')),
+  )
 }
 
 beforeAll(async () => {
   await configureLibvirt(folder)
   upstream = await connectUpstream(lab, folder)
   await mkdir(env.VAGRANT_HOME)
-  const box = join(await folderOf(cacheFolder(), libvirtBox), 'debian.box')
+  const box = join(await folderOf(cacheFolder(), isDefaultBox ? libvirtCloudImage : libvirtBox), 'debian.box')
+  if (isDefaultBox) {
+    await runLocalScript('unpacking the image', sh`mkdir ${folder}/image && tar -xf ${box} -C ${folder}/image`)
+    imageServer = await serveCloudImage(join(folder, 'image/box.img'), env.NODE_EXTRA_CA_CERTS)
+  }
   const document = {
     lab,
     provider: 'vagrant',
     source: 'upstream',
-    vagrant: { hypervisor: 'libvirt', box, boxSha256: await readFile(`${box}.sha256`, 'utf8') },
+    ...(!isDefaultBox && {
+      vagrant: { hypervisor: 'libvirt', box, boxSha256: await readFile(`${box}.sha256`, 'utf8') },
+    }),
     hosts: { cp: { groups: ['control-plane', 'storage'], memory: '2G', cpus: 2 } },
     groups: { cluster: { children: ['control-plane'] } },
     vars: { upstream: upstream.variables, 'file-manager': { variant: 'none' } },
@@ -80,7 +95,10 @@ beforeAll(async () => {
   await writeFile(inventory, stringify(document))
 })
 
-afterAll(() => upstream?.end())
+afterAll(async () => {
+  imageServer?.close()
+  await upstream?.end()
+})
 
 step('without libvirtd, the run says how to start it, and changes nothing', async () => {
   const refused = await run(70, nodePlaybook)
@@ -106,6 +124,12 @@ step(
   'the run creates the machine and applies the roles of a node, as predicted',
   async () => {
     await copyFile(new URL('../support/libvirt/Vagrantfile', import.meta.url), join(env.VAGRANT_HOME, 'Vagrantfile'))
+    if (isDefaultBox) {
+      // The stand-in has no boot loader, so libvirt loads its kernel.
+      await appendFile(join(env.VAGRANT_HOME, 'Vagrantfile'), `load '${folder}/image/Vagrantfile'\n`)
+      // The run without KVM has made the box.
+      plan = await run(3, nodePlaybook, '--check')
+    }
     built = changedIds(await run(0, nodePlaybook))
     expect(findMispredicted(plan, built)).toEqual([])
     expect(await virsh('dominfo', `andamio-${lab}-cp`)).toMatch(/CPU\(s\): +2\n.*Max memory: +2097152 KiB/s)

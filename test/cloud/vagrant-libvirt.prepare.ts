@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
-import { libvirtBox } from '../support/libvirt/box.ts'
+import { libvirtBox, libvirtCloudImage } from '../support/libvirt/box.ts'
 import { say } from '../support/log.ts'
 import { addBaseImages } from '../support/second-upstream/docker-hub.ts'
 
 const emit: Emit = event => event.type === 'progress' && say(`${event.task}: ${event.detail ?? event.ended}`)
 const options = { cacheFolder: cacheFolder(), emit, signal: new AbortController().signal }
 await buildMirror(options)
-await buildMirror(options, [libvirtBox])
+await buildMirror(options, [libvirtBox, libvirtCloudImage])
 const store = await mkdtemp(join(tmpdir(), 'andamio-images-'))
 await addBaseImages(store, cacheFolder())
 await rm(store, { recursive: true })

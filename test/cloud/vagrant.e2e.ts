@@ -29,7 +29,8 @@ const lab = await GuestLab.make(
 )
 // Vagrant writes to its home folder, so it gets its own.
 const home = join(lab.folder, 'home')
-Object.assign(process.env, lab.env, { VAGRANT_HOME: home })
+// The plugin needs no box. With a registry of the user's, andamio makes none.
+Object.assign(process.env, lab.env, { VAGRANT_HOME: home, VAGRANT_SERVER_URL: 'https://boxes.invalid' })
 const project = join(lab.stateFolder, 'vagrant')
 const vagrant = (words: string, folder = project) =>
   runLocalScript(`vagrant ${words}`, `cd '${folder}' && vagrant ${words}`, { timeoutSeconds: 300 })

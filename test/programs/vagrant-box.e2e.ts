@@ -1,6 +1,6 @@
 /** The real Vagrant takes a box from a URL or a file, and verifies it, with a provider that creates no machine. */
 import { execFile } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test, vi } from 'vitest'
@@ -11,11 +11,12 @@ import { labLayout } from '../../engine/state/layout.ts'
 import { writeRecord } from '../../engine/state/subnet.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { boxOf, checksumAdvice, installedVersion } from '../../providers/vagrant/box.ts'
-import { vagrant } from '../../providers/vagrant/client.ts'
+import { boxOf, checksumAdvice, cloudBox, installedVersion, isInstalled } from '../../providers/vagrant/box.ts'
+import { VagrantClient, vagrant } from '../../providers/vagrant/client.ts'
+import { cloudBoxResource } from '../../providers/vagrant/cloud-box.ts'
 import { machineFile, vagrantfile } from '../../providers/vagrant/project.ts'
 
-suiteNeeds('vagrant', 'curl')
+suiteNeeds('vagrant', 'curl', 'qemu-img', 'blkid')
 
 const folder = useEmptyFolder()
 const exec = promisify(execFile)
@@ -58,4 +59,30 @@ test.each(['a URL', 'a file'] as const)('adds a box from %s', async from => {
 test('refuses a download with another checksum', async () => {
   const { stderr } = await up('a URL', 'a'.repeat(64)).catch(error => error)
   expect(vagrant.errorAdvice?.find(({ when }) => when.test(stderr))?.next, stderr).toBe(checksumAdvice)
+})
+
+test('makes the default box for libvirt from a cloud image', async () => {
+  const path = (name: string) => join(folder, name)
+  vi.stubEnv('VAGRANT_HOME', path('home'))
+  await exec('qemu-img', ['create', '-f', 'qcow2', path('image'), '3G'])
+  const checksums = `${await hashOfFile(path('image'), 'sha512', 'hex')}  debian.qcow2\n`
+  const server = await serve(({ url }, response) =>
+    response.end(url === '/SHA512SUMS' ? checksums : readFileSync(path('image'))),
+  )
+  const downloads = path('Prácticas, 2º')
+  await cloudBoxResource({
+    imageUrl: `${server}/debian.qcow2`,
+    folder: downloads,
+    client: new VagrantClient(folder),
+    findHypervisor: async () => 'libvirt',
+    emit: () => undefined,
+    signal: new AbortController().signal,
+  }).apply(undefined, absent)
+  expect([isInstalled(cloudBox, 'libvirt'), existsSync(downloads)]).toEqual([true, false])
+
+  const box = path(`home/boxes/${cloudBox.name}/0/libvirt`)
+  expect((await exec('qemu-img', ['info', `${box}/root.qcow2`])).stdout).toContain('virtual size: 100 GiB')
+  await exec('qemu-img', ['convert', '-O', 'raw', `${box}/seed.qcow2`, path('seed')])
+  expect((await exec('blkid', ['--probe', path('seed')])).stdout).toMatch(/ LABEL="CIDATA".* TYPE="vfat"/)
+  expect(readFileSync(path('seed'), 'latin1')).toContain('vagrant insecure public key')
 })

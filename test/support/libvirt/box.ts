@@ -8,8 +8,8 @@ import type { MirrorStep } from '../../../mirror/step.ts'
 const script = fileURLToPath(new URL('./build-box.sh', import.meta.url))
 
 /** Creates `debian.box` and `debian.box.sha256`. */
-export const libvirtBox: MirrorStep = {
-  name: 'stand-in-libvirt-box',
+const boxStep = (flavour: 'box' | 'cloud'): MirrorStep => ({
+  name: `stand-in-libvirt-${flavour}`,
   summary: "Vagrant box for libvirt, with Debian's kernel and AppArmor",
   needs: [hostImages.bookworm.lab],
   debianPackages: ['qemu-utils', 'vagrant'],
@@ -18,6 +18,10 @@ export const libvirtBox: MirrorStep = {
   async build({ run, outputOf, scratch, out }) {
     const diskImage = join(outputOf(hostImages.bookworm.lab), 'image.ext4')
     const stdin = sourcesFor(await machineArchives(), 'bookworm')
-    await run('unshare', ['--mount', 'sh', script, diskImage, scratch, join(out, 'debian.box')], { stdin })
+    await run('unshare', ['--mount', 'sh', script, diskImage, scratch, join(out, 'debian.box'), flavour], { stdin })
   },
-}
+})
+
+export const libvirtBox = boxStep('box')
+/** Its `box.img` stands in for Debian's cloud image. */
+export const libvirtCloudImage = boxStep('cloud')

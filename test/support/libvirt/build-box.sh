@@ -1,6 +1,7 @@
 #!/bin/sh
 # Turns the disk image of local hosts into a box for vagrant-libvirt. Needs a mount namespace of its own.
-#   build-box.sh DISK_IMAGE SCRATCH_FOLDER BOX <APT_SOURCES
+#   build-box.sh DISK_IMAGE SCRATCH_FOLDER BOX [cloud] <APT_SOURCES
+# With `cloud`, its disk is like a cloud image: it has cloud-init, and no user for Vagrant.
 set -eu
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C
 cd "$2"
@@ -21,6 +22,7 @@ printf '%s\n' virtio_pci virtio_blk virtio_net crc32c_generic ext4 >usr/share/in
 chroot . dpkg --force-hold --purge containerd.io
 chroot . apt-get update
 INITRD=No chroot . apt-get install -y -o Dpkg::Options::=--force-unsafe-io apparmor linux-image-amd64 systemd-timesyncd
+[ "${4:-}" != cloud ] || INITRD=No chroot . apt-get install -y cloud-init netplan.io
 chroot . update-initramfs -c -k all
 chroot . apt-get clean
 # The machine does not reach Debian's archive.
@@ -42,10 +44,16 @@ ExecStart=ssh-keygen -q -t ed25519 -N "" -f /etc/ssh/ssh_host_ed25519_key
 end
 chroot . systemctl add-wants ssh.service host-key.service
 
-chroot . useradd --create-home --shell /bin/bash vagrant
-echo 'vagrant ALL=(ALL) NOPASSWD:ALL' >etc/sudoers.d/vagrant
-install -D -m 0600 "$(dpkg --listfiles vagrant | grep -m1 '/vagrant\.pub$')" home/vagrant/.ssh/authorized_keys
-chroot . chown -R vagrant: /home/vagrant
+if [ "${4:-}" = cloud ]; then
+  rm etc/systemd/network/eth0.network etc/systemd/system/ssh.service.wants/host-key.service
+  # The machine reaches no archive, so it must not get sources.
+  echo 'apt: { preserve_sources_list: true }' >etc/cloud/cloud.cfg.d/90-apt.cfg
+else
+  chroot . useradd --create-home --shell /bin/bash vagrant
+  echo 'vagrant ALL=(ALL) NOPASSWD:ALL' >etc/sudoers.d/vagrant
+  install -D -m 0600 "$(dpkg --listfiles vagrant | grep -m1 '/vagrant\.pub$')" home/vagrant/.ssh/authorized_keys
+  chroot . chown -R vagrant: /home/vagrant
+fi
 touch etc/.updated var/.updated
 
 cd ..
