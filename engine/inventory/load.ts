@@ -19,6 +19,8 @@ export interface OpenOptions {
 export type LoadOptions = OpenOptions & ParseOptions
 
 export interface InventoryFile {
+  /** Absolute, or relative to `cwd`. */
+  readonly file: string
   readonly text: string
   /** Validates the inventory and selects its hosts. Throws one usage error (exit 64) with all problems. */
   parse(options: ParseOptions): LabHosts
@@ -37,7 +39,7 @@ export async function openInventory(nameOrPath: string, options: OpenOptions): P
     import('./parse.ts'),
   ])
   const text = decodeTextFile(bytes)
-  return { text, parse: parseOptions => parseInventory(displayPath(file, options.cwd), text, parseOptions) }
+  return { file, text, parse: parseOptions => parseInventory(displayPath(file, options.cwd), text, parseOptions) }
 }
 
 const pipeContents = new Map<string, Buffer>()

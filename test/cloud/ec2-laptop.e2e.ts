@@ -4,6 +4,7 @@
  * is on the free plan, and each instance is a local host. Needs root.
  *
  * With `--open-network`, the laptop reaches every port that the security groups allow.
+ * With `--smoke`, it ends with a run of `smoke` on the same inventory.
  * With `--pause`, it waits for an answer after a failed step, and before it removes the lab. `--base NAME[=LIKE]` adds
  * a base image to the stand-in for Docker Hub, for trying applications on the paused lab.
  */
@@ -11,10 +12,11 @@
 import assert from 'node:assert'
 import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { afterAll, expect } from 'vitest'
-import { labLayout } from '../../engine/state/layout.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
+import { foldersIn, type LabLayout, labLayout } from '../../engine/state/layout.ts'
 import { hostTag, readTags } from '../../providers/ec2/resource-info.ts'
 import { accountState } from '../support/ec2/account-state.ts'
 import { checkipName, startCheckip } from '../support/ec2/checkip.ts'
@@ -31,6 +33,7 @@ import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
 const { values: options } = parseArgs({
   options: {
     'open-network': { type: 'boolean' },
+    smoke: { type: 'boolean' },
     pause: { type: 'boolean' },
     base: { type: 'string', multiple: true },
   },
@@ -41,6 +44,10 @@ const folder = await mkdtemp(join(tmpdir(), 'andamio-ec2-laptop-'))
 await chmod(folder, 0o755)
 const stateFolder = join(homeIn(join(folder, 'laptop')), '.local/state/andamio/lab')
 const layout = labLayout(stateFolder)
+function currentLayout(): LabLayout {
+  const smoke = foldersIn(dirname(stateFolder)).find(key => key.startsWith('smoke-'))
+  return smoke ? labLayout(join(dirname(stateFolder), smoke)) : layout
+}
 /** The memory of the inventory's instance types. */
 const hosts = { cp: '4G', worker1: '2G', worker2: '2G', worker3: '2G', nfs: '1G' }
 const cloud = await openCloud({
@@ -48,7 +55,7 @@ const cloud = await openCloud({
   name,
   hosts,
   cpus: { cp: 2 },
-  as: host => ({ knownHostsFile: layout.host(host).knownHosts, identityFile: layout.loginKey }),
+  as: host => ({ knownHostsFile: currentLayout().host(host).knownHosts, identityFile: currentLayout().loginKey }),
   sshOnly: !isOpen,
   refuses: freePlan,
   bases: (options.base ?? []).map(base => base.split('=')).map(([name = '', like = name]) => ({ name, like })),
@@ -200,6 +207,15 @@ step('only programs that a Mac has were started', async () => {
   const others = started.filter(program => !['esbuild', 'kubectl', 'node', 'ssh'].includes(program))
   figure('Linux-only programs', others.length, { atMost: 0 }, '')
 })
+
+if (options.smoke)
+  step('smoke passes, and leaves nothing', async () => {
+    const command = ['andamio', 'smoke', '--inventory', 'ec2', '--yes']
+    const { exit, stdout, stderr } = await runForText(laptop.enter, command, { timeoutSeconds: 3500 })
+    expect(exit, stderr).toBe(0)
+    expect(stdout.match(/\| passed \|/g), stdout).toHaveLength(7)
+    expect((await accountState(cloud.account)).tagged).toEqual([])
+  })
 
 afterAll(async () => {
   checkip.close()

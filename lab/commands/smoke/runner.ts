@@ -1,0 +1,62 @@
+// Runs playbooks as child processes, and outlives their interrupts.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { exitCode } from '../../../engine/errors.ts'
+import type { Event } from '../../../engine/report/events.ts'
+import type { PlaybookRun, Runner, Stage } from './stages.ts'
+
+/** SIGHUP is a closed terminal. */
+const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
+export class PlaybookRunner implements Runner {
+  isInterrupted = false
+  readonly #inventory: string
+  #current: { readonly stage: Stage; readonly child: ChildProcess } | undefined
+
+  constructor(inventory: string) {
+    this.#inventory = inventory
+    for (const signal of signals) process.on(signal, this.#interrupt)
+  }
+
+  /** Shows the playbook's usual output on stderr. */
+  async run(stage: Stage): Promise<PlaybookRun> {
+    process.stderr.write(`\n==> ${stage.name}\n`)
+    const file = fileURLToPath(new URL(`../../../playbooks/${stage.playbook}.mjs`, import.meta.url))
+    // Detached, so that Ctrl-C reaches only this process, which decides whether to pass it on.
+    const child = spawn(process.execPath, [file, '--inventory', this.#inventory, '--json', ...stage.flags], {
+      stdio: ['inherit', 'pipe', 'inherit'],
+      detached: true,
+    })
+    this.#current = { stage, child }
+    const events: Event[] = []
+    createInterface({ input: child.stdout }).on('line', line => {
+      const event = parseEvent(line)
+      if (event) events.push(event)
+      else process.stderr.write(`${line}\n`)
+    })
+    const [exit] = await once(child, 'close').catch(() => [])
+    this.#current = undefined
+    return { exit: exit ?? (this.isInterrupted ? exitCode.interrupted : exitCode.failed), events }
+  }
+
+  close(): void {
+    for (const signal of signals) process.off(signal, this.#interrupt)
+  }
+
+  readonly #interrupt = (): void => {
+    this.isInterrupted = true
+    if (this.#current?.stage.playbook === 'down') process.stderr.write('The hosts are being removed: please wait.\n')
+    else this.#current?.child.kill('SIGINT')
+  }
+}
+
+/** Undefined for what a role prints, and for the cut line of a killed run. */
+function parseEvent(line: string): Event | undefined {
+  try {
+    return /^\{"(at|type)":/.test(line) ? JSON.parse(line) : undefined
+  } catch {
+    return undefined
+  }
+}

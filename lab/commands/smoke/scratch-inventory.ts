@@ -1,0 +1,53 @@
+// A copy of an inventory for a lab that shares no host with the original.
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { type Document, isMap, parseDocument } from 'yaml'
+import { fileUnwritable, usageError } from '../../../engine/errors.ts'
+import { openInventory } from '../../../engine/inventory/load.ts'
+import { labsFolder } from '../../../engine/play/folders.ts'
+
+export interface ScratchInventory {
+  readonly lab: string
+  readonly provider: string
+  readonly file: string
+}
+
+const builtinFolder = fileURLToPath(new URL('../../../inventory', import.meta.url))
+
+/** The copy of a user's file is written beside it, because the paths in an inventory are relative to it. */
+export async function writeScratchInventory(nameOrPath: string): Promise<ScratchInventory> {
+  const original = await openInventory(nameOrPath, { cwd: process.cwd(), builtinFolder })
+  const document = parseDocument(original.text, { merge: true })
+  // Throws, with line and column. All other mistakes are left to the plan.
+  if (document.errors.length > 0 || !isMap(document.contents)) original.parse({ roleVars: {} })
+  const { provider, vagrant, protect } = document.toJS()
+  if (provider === 'static' || vagrant?.folder !== undefined)
+    throw usageError({
+      code: 'hosts-stay',
+      message: 'The hosts of this inventory exist already, so a test would change them and could not remove them',
+      place: nameOrPath,
+      next: 'Use an inventory whose hosts andamio creates. For these hosts, run doctor, up --check and verify.',
+    })
+  const lab = `smoke-${randomBytes(3).toString('hex')}`
+  document.set('lab', lab)
+  if (protect) document.set('protect', false)
+  if (provider === 'vagrant') dropAddresses(document)
+  const folder = dirname(resolve(original.file))
+  const file = join(folder === builtinFolder ? `${labsFolder()}-smoke` : folder, `.${lab}.yaml`)
+  try {
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
+    writeFileSync(file, document.toString({ lineWidth: 0 }), { mode: 0o600, flag: 'wx' })
+  } catch (error) {
+    throw fileUnwritable(file, error as Error)
+  }
+  return { lab, provider, file }
+}
+
+/** Other providers refuse a network that is in use. Vagrant would give two labs the same addresses. */
+function dropAddresses(document: Document): void {
+  if (document.hasIn(['vagrant', 'network'])) document.deleteIn(['vagrant', 'network'])
+  const hosts = document.get('hosts')
+  for (const { value } of isMap(hosts) ? hosts.items : []) if (isMap(value)) value.delete('address')
+}

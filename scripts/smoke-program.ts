@@ -1,0 +1,82 @@
+/** `andamio smoke`: takes a copy of an inventory through a lab's whole life, as a user would. */
+import { rmSync, writeFileSync } from 'node:fs'
+import { AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
+import { commandFor } from '../engine/inventory/command-for.ts'
+import { promptYesNo } from '../engine/play/confirm.ts'
+import { RunStopped } from '../engine/play/stop.ts'
+import { formatReport } from '../lab/commands/smoke/report.ts'
+import { PlaybookRunner } from '../lab/commands/smoke/runner.ts'
+import { type ScratchInventory, writeScratchInventory } from '../lab/commands/smoke/scratch-inventory.ts'
+import { runStages, type StageResult } from '../lab/commands/smoke/stages.ts'
+import { runScript, scriptCommand } from './program.ts'
+
+const about = {
+  examples: [
+    '--inventory ec2                          names the price, and asks first',
+    '--inventory docker --yes --out smoke.md  in a CI',
+  ],
+  exits: [0, 64, 70, 130],
+} as const
+
+type Flags = { readonly inventory: string; readonly out?: string; readonly yes?: true }
+
+/** Main program of scripts/smoke.mjs. Returns its exit status. */
+export function smokeProgram(args: readonly string[]): Promise<number> {
+  const program = scriptCommand(
+    'smoke',
+    'Runs the plan, up, verify, a second up, stop, up and down, and writes a report. The hosts are removed after a failure too.',
+  )
+    .requiredOption('-i, --inventory <name|path>', 'the inventory to copy; its own lab is left alone')
+    .option('--out <file>', "the report, in Markdown, which must not exist yet; default: the test lab's name")
+    .option('-y, --yes', 'do not ask before hosts are created')
+  return runScript(program, about, args, () => smoke(program.opts<Flags>()))
+}
+
+async function smoke({ inventory, out, yes }: Flags): Promise<number> {
+  const scratch = await writeScratchInventory(inventory)
+  const report = out ?? `${scratch.lab}.md`
+  const runner = new PlaybookRunner(scratch.file)
+  let results: readonly StageResult[] = []
+  const mayHaveHosts = () => results.some(({ name, verdict }) => name === 'down' && verdict !== 'passed')
+  try {
+    createReport(report)
+    const confirm = async (price: string | undefined) => (yes ? undefined : askToStart(scratch, price))
+    results = await runStages(runner, confirm).catch(error => {
+      rmSync(report)
+      throw error
+    })
+  } finally {
+    runner.close()
+    if (!mayHaveHosts()) rmSync(scratch.file, { force: true })
+  }
+  const text = formatReport(scratch, results)
+  process.stdout.write(`\n${text}\nReport: ${report}\n`)
+  writeFileSync(report, text)
+  if (mayHaveHosts())
+    throw new AndamioError({
+      code: 'lab-remains',
+      message: `The test lab ${scratch.lab} could not be removed, and may still have hosts`,
+      next: `Fix the error above, then run: ${commandFor({ asked: { inventory: scratch.file } }, 'down', '--yes')}`,
+    })
+  if (results.some(({ verdict }) => verdict === 'failed')) return exitCode.failed
+  return runner.isInterrupted ? exitCode.interrupted : exitCode.done
+}
+
+/** Before the test, so that a mistyped path costs neither its result nor an existing file. */
+function createReport(file: string): void {
+  try {
+    writeFileSync(file, '', { flag: 'wx' })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw fileUnwritable(file, error as Error)
+    throw usageError({ message: `${file} exists already`, next: 'Delete it, or set --out to another file.' })
+  }
+}
+
+async function askToStart({ lab, provider }: ScratchInventory, price: string | undefined): Promise<void> {
+  const question = `${price ?? `Provider ${provider} has no running costs.`}\nCreate the lab ${lab}, test it and remove it? (yes/no) `
+  const failure = { code: 'not-confirmed', message: 'No host was created', next: 'Answer yes, or give --yes.' }
+  const isConfirmed = await promptYesNo(question, new AbortController().signal).catch(error => {
+    throw error instanceof RunStopped ? new AndamioError(failure, error.exit) : error
+  })
+  if (!isConfirmed) throw usageError(failure)
+}

@@ -1,0 +1,4 @@
+/** Installs moto. */
+import { startMoto } from '../support/ec2/moto.ts'
+
+await (await startMoto()).stop()
