@@ -63,7 +63,7 @@ export interface DockerMachine {
    */
   start(upstream?: StandIn): Promise<void>
   /** Runs a script as root on the host. */
-  sh(script: string): Promise<string>
+  sh(script: string, limitSeconds?: number): Promise<string>
   /** Removes the lab, if a failure has left it, and the host. */
   remove(): Promise<void>
 }
@@ -105,7 +105,8 @@ export async function dockerMachine(
     async start(upstream) {
       env[engines[engine].variable] = await startEngine(engine, host, folder, upstream)
     },
-    sh: async script => runOn((await host.provider.find()).get('dock'), sh`sudo -n sh -euc ${script}`, 600),
+    sh: async (script, limitSeconds = 600) =>
+      runOn((await host.provider.find()).get('dock'), sh`sudo -n sh -euc ${script}`, limitSeconds),
     async remove() {
       // Also ends the mirror's servers on this machine, which would be in the way of the next lab.
       if (existsSync(inventory)) await run('down', '--yes')
