@@ -72,6 +72,7 @@ export const commands = {
     }),
     drift: { summary: 'list what differs from the inventory, for cron and CI' },
     diagnose: playbook('collect states and logs in one archive', () => import('../commands/diagnose/diagnose.ts')),
+    smoke: script("test an inventory's provider with a lab that is removed afterwards", 'smoke-program.ts'),
   }),
   ...group('Teaching', {
     demo: playbook('show the systems at work', () => import('../commands/demo/demo.ts')),
