@@ -101,7 +101,7 @@ export const optionalStepsOf = (lab: LabHosts): readonly MirrorStep[] =>
 const buildsPackages = ({ missing }: PartsPlan): boolean => missing.some(({ name }) => name === apt.name)
 
 /** Adds the optional steps to the first build, which needs the internet anyway, so the mirror later works offline. */
-const withOptionalSteps = ({ lab }: Run, plan: PartsPlan): readonly MirrorStep[] => [
+export const withOptionalSteps = ({ lab }: Run, plan: PartsPlan): readonly MirrorStep[] => [
   ...plan.missing,
   ...(buildsPackages(plan) ? optionalStepsOf(lab).filter(({ name }) => !(name in plan.record.parts)) : []),
 ]

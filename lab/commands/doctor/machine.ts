@@ -21,7 +21,7 @@ import { describeChoice, findChoice } from '../../../providers/local/hypervisor.
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
 import { checkImageBuilder } from '../../steps/image-builder.ts'
-import { describeImport, findArchiveToImport, planMirror } from '../../steps/mirror.ts'
+import { describeImport, findArchiveToImport, planMirror, withOptionalSteps } from '../../steps/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 
@@ -73,7 +73,9 @@ export const machineChecks: readonly Check[] = [
     title: 'The mirror is built, or can be built',
     async look(run) {
       if (run.lab.provider !== 'local') return `not needed for provider ${run.lab.provider}`
-      const { steps, missing } = await planMirror(run)
+      const plan = await planMirror(run)
+      const missing = withOptionalSteps(run, plan)
+      const steps = [...new Set([...plan.steps, ...missing])]
       if (missing.length === 0) return `all ${steps.length} parts are built`
       const archive = await findArchiveToImport(run)
       // If this machine still needs the provider's setup, the `provider` check reports that.
