@@ -63,8 +63,8 @@ async function tryQemu(run: Run): Promise<Obstacle | undefined> {
     return await tryBoot(qemu, signal)
   } catch (error) {
     signal.throwIfAborted()
-    const detail = error instanceof AndamioError ? (error.failure.stderr?.at(-1) ?? error.failure.cause) : undefined
-    return { cause: `QEMU or its kernel is not available (${(error as Error).message}${detail ? `: ${detail}` : ''})` }
+    const lastLine = error instanceof AndamioError ? error.failure.stderr?.at(-1) : undefined
+    return { cause: `QEMU or its kernel is not available (${lastLine ?? (error as Error).message})` }
   }
 }
 

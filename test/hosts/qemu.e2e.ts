@@ -1,5 +1,5 @@
 /** Two emulated QEMU hosts of an ordinary user, and one of root, without a cluster. The test itself needs root. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, vi } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
@@ -12,7 +12,7 @@ import { describeExit, recordedProcess } from '../../providers/local/host-proces
 import { withKvmStandIn } from '../support/kvm-stand-in.ts'
 import { useNewLab } from '../support/lab-fixture.ts'
 import { runScript, useOrdinaryUser } from '../support/ordinary-user.ts'
-import { changedIds, startCommand } from '../support/run-playbook.ts'
+import { changedIds, failures, startCommand } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 import { runOn } from '../support/system-ssh.ts'
 import { until } from '../support/until.ts'
@@ -21,6 +21,7 @@ suiteNeeds('/usr/bin/qemu-system-x86_64', 'setfacl')
 
 const user = useOrdinaryUser([kernel, hostImages.bookworm.base])
 const emulated = [...user.within, 'ANDAMIO_ACCELERATOR=tcg']
+const offline = ['unshare', '--net', 'sh', '-euc', 'ip link set lo up; exec "$@"', 'sh', ...emulated]
 const inventory = join(user.home, 'lab.yaml')
 const layout = labLayout(join(user.home, '.local/state/andamio/emulated'))
 const addresses = { a: '10.55.92.10', b: '10.55.92.11' }
@@ -46,8 +47,14 @@ const on = async (host: string, script: string) =>
 const pidOf = async (host: string) =>
   (await recordedProcess(layout.host(host)))?.pid ?? expect.unreachable('no process')
 
-step('a new lab whose KVM fails says why, and runs on User Mode Linux', async () => {
+step("a new lab that cannot download Debian's kernel runs on User Mode Linux", async () => {
   describeLab()
+  const { exit, stderr } = await run(offline, 'up', '--limit', 'a')
+  expect([exit, stderr]).toEqual([0, expect.stringContaining('User Mode Linux, because QEMU or its kernel')])
+  await succeed('down', '--yes')
+})
+
+step('a new lab whose KVM fails says why, and runs on User Mode Linux', async () => {
   const { exit, stderr } = await run(withKvmStandIn(user, 'an ACL'), 'up', '--limit', 'a')
   expect([exit, stderr]).toEqual([0, expect.stringContaining('User Mode Linux, because a trial boot failed')])
   await succeed('down', '--yes')
@@ -77,6 +84,16 @@ step('without KVM, up names the key that starts the lab with its files', async (
     on('a', 'apt-get install -qq nfs-kernel-server'),
     on('b', 'apt-get install -qq nfs-common apparmor'),
   ])
+})
+
+step('up fails for as long as a file system does not grow', async () => {
+  await on('a', 'chmod -x /usr/sbin/resize2fs')
+  await succeed('stop', '--limit', 'a')
+  describeLab('hypervisor: uml', 'disk: 18G')
+  for (const attempt of ['first', 'second'])
+    expect(failures(await run(emulated, 'up')), attempt).toContain('command-failed')
+  await on('a', 'chmod +x /usr/sbin/resize2fs')
+  expect(changedIds(await succeed('up'))).toEqual(['a local-host a'])
 })
 
 step('the lab changes back once it is stopped, and a disk with a recorded error grows', async () => {
@@ -163,7 +180,6 @@ step('after a kernel panic and a power cut, the lab starts without its cache and
   await expect.poll(user.listProcesses).toEqual([])
   await user.sh('rm -r ~/.cache/andamio/mirror')
   describeLab()
-  const offline = ['unshare', '--net', 'sh', '-euc', 'ip link set lo up; exec "$@"', 'sh', ...emulated]
   const andamio = (command: string) => sh`node playbooks/lib/cli.mjs ${command} -i ${inventory}`
   const script = `${andamio('up')} --limit a >&2; ${andamio('ssh')} a -- 'uname -r; sudo cat /root/note'`
   expect(await runScript(offline, script)).toMatch(/-cloud-amd64\nsynced$/)
@@ -172,7 +188,7 @@ step('after a kernel panic and a power cut, the lab starts without its cache and
 step('down leaves nothing', async () => {
   await succeed('down', '--yes')
   await expect.poll(user.listProcesses).toEqual([])
-  expect(readdirSync(join(user.home, '.local/state/andamio'))).toEqual([])
+  expect(await user.sh('find ~/.local/state -type f')).toBe('')
 })
 
 describe("root's lab", () => {
