@@ -210,3 +210,13 @@ test('stop ends the background forward, and up brings it back', async () => {
   await lab.succeed('up')
   expect(await type(`await ${request}`)).toBe('OK')
 })
+
+// Last, because `up` does not manage etcd's data in another folder.
+test('a snapshot of etcd is restored with an editor', async () => {
+  await type(
+    `kubectl create cm before; on_node ${etcdctl} snapshot save etcd.db; kubectl delete cm before
+on_node sudo etcdutl snapshot restore etcd.db --data-dir /var/lib/etcd-restored --bump-revision 1000000000 --mark-compacted`,
+  )
+  await type('on_node sudo vim /etc/kubernetes/manifests/etcd.yaml', vim('%s,path: /var/lib/etcd$,&-restored,'))
+  expect(await type('await on_node kubectl get cm before --request-timeout 5s')).toMatch(/^before /m)
+})
