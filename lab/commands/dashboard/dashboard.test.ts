@@ -28,7 +28,7 @@ test.each([
   await dashboard().perform(run)
   const events = emit.mock.calls.flat()
   expect(events).toMatchObject([{ data: { url, token: 'for 3600', expires: 'then' } }])
-  expect(JSON.stringify(events).includes('forward')).toBe(!isDirect)
+  expect(JSON.stringify(events)).toMatch(/forward.*Open http:\/\/monitoring.localhost:\d+\/#workloads/)
 })
 
 test.each([

@@ -8,6 +8,8 @@ import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
 import { minTokenMinutes, viewer } from '../../../systems/monitoring/viewer.ts'
 import { clientPorts } from '../../inventory/client-ports.ts'
+import { toBrowserUrl } from '../../inventory/web-names.ts'
+import { findWebAccess, forwardCommand, isForwardingAll } from '../../steps/background-forward.ts'
 
 const maxTokenMinutes = 24 * 60
 const httpsPort = 443
@@ -36,16 +38,21 @@ export function dashboard(minutes = '60'): Step {
       const isDirect = await run.ports.isDirect(ingress.target, httpsPort)
       const host = `monitoring.${domainOf(run.view(sharedTarget))}`
       const url = `https://${host}${isDirect ? '' : `:${toUnprivilegedPort(httpsPort)}`}/#workloads`
-      const forwarding =
-        `The lab is reachable only by SSH: make ${host} resolve to 127.0.0.1, ` +
-        `and keep this running: ${commandFor(run.lab, 'forward')}`
+      const web = await findWebAccess(run)
+      const browserUrl = web ? `${toBrowserUrl(host, web)}/#workloads` : url
       const lines = [
-        ...(isDirect ? [] : [forwarding]),
-        `Open ${url} and paste this token. It is read-only in the cluster, may silence alerts, and expires at ${expires}.`,
+        ...((await isForwardingAll(run)) ? [] : [`First run: ${forwardCommand(run)}`]),
+        `Open ${browserUrl} and paste this token. It is read-only in the cluster, may silence alerts, and expires at ${expires}.`,
         '',
         token,
       ]
-      run.emit({ type: 'notice', level: 'info', shown: true, text: lines.join('\n'), data: { url, token, expires } })
+      run.emit({
+        type: 'notice',
+        level: 'info',
+        shown: true,
+        text: lines.join('\n'),
+        data: { url, browserUrl, token, expires },
+      })
     },
   })
 }
