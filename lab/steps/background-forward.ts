@@ -68,7 +68,8 @@ export async function startBackgroundForward(run: Run, ports: readonly string[])
   const daemon: Daemon = {
     ...daemonId(run),
     title: 'forward',
-    command: [process.execPath, cli, 'forward', ...args],
+    // Its advice has paths that are relative to this folder.
+    command: ['env', `--chdir=${process.cwd()}`, process.execPath, cli, 'forward', ...args],
     settings: [JSON.stringify([ports, hosts, ca, clientPorts(run, []), domainOf(run.view(sharedTarget))])],
     isReady: async () => (await readListening(run)) !== undefined,
   }

@@ -68,7 +68,7 @@ set -- -q -y -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o DPkg::Lock::T
 timeout 120 apt-get "$@" update || :
 set -- "$@" -o Dpkg::Options::=--force-confold --no-install-recommends --no-upgrade --no-remove install ${names}
 timeout 300 apt-get --download-only "$@"
-apt-get --no-download "$@"`
+apt-get "$@"`
   return on.run(script, { what: `install ${names.join(' ')}`, timeoutSeconds: 1800 })
 }
 

@@ -7,21 +7,25 @@
 import assert from 'node:assert'
 import { join } from 'node:path'
 import { expect } from 'vitest'
+import { findFreePort } from '../../engine/connection/testing/port.ts'
 import { cacheFolder } from '../../engine/play/folders.ts'
+import { httpStatus } from '../../engine/process/daemon.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { runTool } from '../../kube/images/tool.ts'
 import { stepsToBuild } from '../../mirror/build-mirror.ts'
+import { crictlProgram } from '../../mirror/go-modules.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { causesIn, FileUser, followNext, warningsIn } from '../support/day/student.ts'
 import { readExecLog } from '../support/exec-log.ts'
 import { smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure } from '../support/log.ts'
-import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
+import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
 import { changedIds, type PlaybookResult, secondsOfPlay } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const isTrixie = process.argv.includes('trixie')
-const user = process.argv.includes('root') ? undefined : useOrdinaryUser(wholeMirror, 'student')
+const user = process.argv.includes('root') ? undefined : useOrdinaryUser([...wholeMirror, crictlProgram], 'student')
 const lab = useNewLab({ name: 'e2e', from: 'local', user, inventory: isTrixie ? { local: { release: 'trixie' } } : {} })
 const hosts = ['cp', 'worker1', 'worker2', 'worker3', 'nfs']
 const up = (...args: readonly string[]): Promise<PlaybookResult> => lab.run('up', ...args)
@@ -150,6 +154,21 @@ step('a worker can be removed again', async () => {
     'the storage access ends after its node was drained, not before',
   )
   figure('changes of the next up', changedIds(await up()).length, { atMost: 0 }, 'changes')
+})
+
+step('a student has tools on the nodes, a namespace that lasts, and ports in the background', async () => {
+  const andamio = (name: string, ...args: readonly string[]) =>
+    runScript(lab.within, sh`node playbooks/lib/cli.mjs ${name} --inventory ${lab.inventory} ${args}`)
+  const onNode = 'which vim nano less jq etcdctl && etcdutl version && sudo crictl ps && kubectl get nodes'
+  expect.soft(await andamio('ssh', 'cp', '--', onNode).catch(String)).toMatch(/kube-apiserver.*worker1 +Ready/s)
+
+  await andamio('kubectl', 'config', 'set-context', '--current', '--namespace=kube-system')
+  expect.soft(await andamio('kubectl', 'get', 'deployments')).toContain('coredns')
+
+  // It stays, for `down` to end it.
+  const port = await findFreePort()
+  await lab.succeed('forward', '--background', `${port}:30080`)
+  await expect.poll(() => httpStatus(`http://127.0.0.1:${port}/healthz`)).toBe(200)
 })
 
 step('down leaves nothing', async () => {
