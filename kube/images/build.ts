@@ -1,12 +1,14 @@
-import { copyFile, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { copyFile, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import { defineFact } from '../../engine/play/fact.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
+import { identify } from '../../engine/process/identity.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
 import { loadImage } from './archive.ts'
+import { BuildCache } from './build-cache.ts'
 import { buildOptions, withProgress } from './buildah.ts'
 import { compressLayers } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
@@ -15,6 +17,7 @@ import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
 import { packageSources, withoutLogins } from './package-sources.ts'
 import type { GoToolchainSource } from './program.ts'
+import type { PullOptions } from './pulled-bases.ts'
 import { areBuildsUntrusted, openStore, removeStore } from './store.ts'
 import { runTool, tryTool } from './tool.ts'
 
@@ -24,8 +27,9 @@ export interface BuildEnvironment {
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
   readonly cache?: ImageCache
-  /** Folder for the layers of users' images, so that an edit repeats only the instructions that it affects. */
+  /** Folder of the build cache, so that an edit repeats only the instructions that it affects. */
   readonly layerFolder?: string
+  readonly registries?: PullOptions['registries']
   /** Without it, Go programs need an installed Go. */
   readonly go?: GoToolchainSource
   readonly emit?: Emit
@@ -42,7 +46,7 @@ export async function withBuiltImage(
 ): Promise<void> {
   const cached = await environment.cache?.find(context)
   if (cached) return use(cached)
-  const folder = await mkdtemp(join(tmpdir(), 'andamio-image-'))
+  const folder = await createBuildFolder()
   try {
     const uncompressed = await (context.saved
       ? loadImage(context.saved, folder)
@@ -54,6 +58,19 @@ export async function withBuiltImage(
   } finally {
     await removeStore(folder)
   }
+}
+
+/** Not in /tmp, which may be in memory. No reboot empties the cache, so this removes what killed builds have left. */
+async function createBuildFolder(): Promise<string> {
+  const parent = join(cacheFolder(), 'builds')
+  await mkdir(parent, { recursive: true, mode: 0o700 })
+  for (const name of await readdir(parent)) {
+    const [pid = 0, began = 0] = name.split('-').map(Number)
+    // A container that shares the cache has other process ids.
+    const isAbandoned = Date.now() - began > 3600 * 1000 && !(await identify(pid))
+    if (isAbandoned) await removeStore(join(parent, name)).catch(() => undefined)
+  }
+  return mkdtemp(join(parent, `${process.pid}-${Date.now()}-`))
 }
 
 async function buildImage(context: ImageContext, folder: string, environment: BuildEnvironment): Promise<Image> {
@@ -75,7 +92,7 @@ const buildersFor = ({ bases }: ImageContext, { baseFolder }: BuildEnvironment):
 
 async function buildFromBaseImages(
   request: ImageContext & BuildRequest,
-  { baseFolder, layerFolder, emit, signal }: BuildEnvironment,
+  { baseFolder, layerFolder, registries, emit, signal }: BuildEnvironment,
 ): Promise<void> {
   const bases = new Map<string, string>()
   for (const base of request.bases) {
@@ -85,11 +102,11 @@ async function buildFromBaseImages(
   const text = await readFile(request.dockerfile, 'utf8')
   const isShipped = bundledFolders.some(folder => request.dockerfile.startsWith(folder))
   // buildah loses the SHELL setting between the layers of an OCI image.
-  const keepsLayers = layerFolder !== undefined && !isShipped && !/^\s*SHELL\b/im.test(text)
-  const layerCache = keepsLayers ? { folder: await rotateLayerStore(layerFolder), tag: request.tag } : undefined
+  const layerKey = isShipped || /^\s*SHELL\b/im.test(text) ? undefined : request.tag
+  const cache = layerFolder === undefined ? undefined : new BuildCache(layerFolder)
   await withProgress(emit, request.name, onStep =>
     buildDockerfile(
-      { ...request, file: request.dockerfile, text, bases, layerCache },
+      { ...request, file: request.dockerfile, text, bases, cache, layerKey, registries, signal },
       (program, args, options) => runTool(program, args, { ...longTimeout, ...options, ...(signal && { signal }) }),
       onStep,
     ),
@@ -98,15 +115,6 @@ async function buildFromBaseImages(
 
 /** Users do not edit the bundled images, so their layers are not worth the disk space. */
 const bundledFolders = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
-
-/** Deletes the stores of earlier weeks: every edit adds layers, and pulled base images become outdated. */
-async function rotateLayerStore(folder: string): Promise<string> {
-  const week = String(Math.floor(Date.now() / (7 * 24 * 3600 * 1000)))
-  await mkdir(folder, { recursive: true, mode: 0o700 })
-  for (const name of await readdir(folder))
-    if (!name.startsWith(`${week}-`)) await rm(join(folder, name), { recursive: true, force: true })
-  return join(folder, week)
-}
 
 /** The builds that an image needs on this machine. */
 export const buildsFor = (context: ImageContext): readonly ImageContext[] =>

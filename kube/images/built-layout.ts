@@ -27,25 +27,37 @@ async function readLayout(folder: string) {
   return { entry: manifests[0], manifest, config: await readJson<Config>(blobFile(folder, manifest.config.digest)) }
 }
 
-type SharedLayers = ReadonlyMap<string, { readonly layer: Descriptor; readonly file: string }>
+/** A base image of the mirror is an OCI layout. A pulled one is not, because it would lose its `ONBUILD` and `SHELL`. */
+export interface BaseFolder {
+  readonly folder: string
+  readonly transport: 'oci' | 'dir'
+}
+
+type SharedLayer = { readonly layer: Descriptor; readonly file: string }
+type SharedLayers = ReadonlyMap<string, SharedLayer>
+
+const gzipLayer = 'application/vnd.oci.image.layer.v1.tar+gzip'
 
 /**
  * Compressed layers of the base images, by diff ID. buildah stores only the uncompressed layers, and would
  * compress them again for each image. It skips a layer whose blob file already exists in the output layout: an empty
  * file is enough, and `finalizeLayout` puts the compressed layer in its place.
  */
-export async function readBaseLayers(bases: ReadonlyMap<string, string>): Promise<SharedLayers> {
-  const layouts = await Promise.all(
-    [...bases.values()].map(async folder => ({ folder, ...(await readLayout(folder)) })),
-  )
-  return new Map(
-    layouts.flatMap(({ folder, manifest, config }) =>
-      manifest.layers.map((layer, index) => [
-        config.rootfs.diff_ids[index] ?? '',
-        { layer, file: blobFile(folder, layer.digest) },
-      ]),
-    ),
-  )
+export async function readBaseLayers(bases: readonly BaseFolder[]): Promise<SharedLayers> {
+  const shared = new Map<string, SharedLayer>()
+  for (const { folder, transport } of bases) {
+    const fileOf = ({ digest }: Descriptor) =>
+      transport === 'oci' ? blobFile(folder, digest) : join(folder, digest.replace('sha256:', ''))
+    const manifest =
+      transport === 'oci'
+        ? (await readLayout(folder)).manifest
+        : await readJson<Manifest>(join(folder, 'manifest.json'))
+    const { rootfs } = await readJson<Config>(fileOf(manifest.config))
+    for (const [index, layer] of manifest.layers.entries())
+      if (layer.mediaType.endsWith('gzip'))
+        shared.set(rootfs.diff_ids[index] ?? '', { layer: { ...layer, mediaType: gzipLayer }, file: fileOf(layer) })
+  }
+  return shared
 }
 
 /** Lets buildah skip these layers when it writes to `folder`. */

@@ -1,23 +1,20 @@
 import { existsSync } from 'node:fs'
-import { cp, readdir, readFile, rm } from 'node:fs/promises'
+import { cp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { sha256 } from '../../engine/resources/content.ts'
-import { findMirrorBaseImage, mirrorAdvice } from './base-images.ts'
-import { outputOf, pullFailed, retryPull } from './build-failures.ts'
+import { hashOf } from '../../engine/state/hash.ts'
+import { findMirrorBaseImage } from './base-images.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, writeFileWithParents } from './buildah.ts'
-import { assertNoSecrets, finalizeLayout, readBaseLayers, stubBaseLayers } from './built-layout.ts'
+import { assertNoSecrets, type BaseFolder, finalizeLayout, readBaseLayers, stubBaseLayers } from './built-layout.ts'
 import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
 import { type PackageSources, packageSources, sourcesFolder, withoutLogins } from './package-sources.ts'
-import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store, type StoreOptions } from './store.ts'
+import { fetchBase, type PullOptions } from './pulled-bases.ts'
+import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store } from './store.ts'
 
 /** A build of a Dockerfile with base images. */
-export interface DockerfileBuildOptions extends StoreOptions {
-  /** The Dockerfile's path, for errors. */
-  readonly file: string
+export interface DockerfileBuildOptions extends PullOptions {
   readonly text: string
   /** Prepared build context. */
   readonly context: string
-  readonly platform: string
   /** Folder to create: an OCI image layout. */
   readonly into: string
   /** Values for `ARG`. */
@@ -25,7 +22,11 @@ export interface DockerfileBuildOptions extends StoreOptions {
   readonly target?: string | undefined
   /** Folders of base images (OCI image layouts) by their fully qualified names. The others are pulled. */
   readonly bases?: ReadonlyMap<string, string>
+  /** Set if `cache` is to keep the layers. It changes with every file of the context. */
+  readonly layerKey?: string | undefined
 }
+
+type Base = BaseImage & BaseFolder
 
 /**
  * Builds an image with buildah, which needs no daemon. `RUN` is confined (store.ts), and uses the package sources of
@@ -36,79 +37,94 @@ export async function buildDockerfile(
   run: RunBuilder,
   onStep: (step: BuildStep) => void = () => undefined,
 ): Promise<void> {
-  const { file, scratch, into, bases = new Map() } = request
+  const { file, scratch, into } = request
   const sources = areBuildsUntrusted() ? withoutLogins(await packageSources()) : await packageSources()
   const settings = join(scratch, 'settings')
   try {
     for (const [name, content] of Object.entries(sources.files))
       await writeFileWithParents(join(settings, name), content)
-    const store = await openStore(request, run)
     const images = baseImages(readDockerfile(request.text, file), file, request.platform, request.args, request.target)
-    await importBases(store, images, request)
-    await build(store, request, { images, sources }, onStep)
-    const shared = await readBaseLayers(bases)
-    await stubBaseLayers(into, shared)
-    await store.buildah(['push', '--quiet', nameInStore(request), `oci:${into}`], { visiblePaths: [into] })
+    const bases = await fetchBases(images, request, run, onStep)
+    const shared = await withStore(bases, request, run, onStep, async store => {
+      await importBases(store, bases, scratch)
+      await build(store, request, { images, sources }, onStep)
+      const layers = await readBaseLayers(bases)
+      await stubBaseLayers(into, layers)
+      await store.buildah(['push', '--quiet', nameInStore, `oci:${into}`], { visiblePaths: [into] })
+      return layers
+    })
     await finalizeLayout(into, [...Object.keys(sources.variables), ...Object.keys(request.args ?? {})], shared)
     await assertNoSecrets(into, sources.secrets, file, shared)
   } finally {
-    for (const name of ['settings', 'store', 'run', 'base']) await removeStore(join(scratch, name))
+    for (const name of ['settings', 'store', 'run', 'base', 'pulled']) await removeStore(join(scratch, name))
+    // The next build tries again.
+    await request.cache?.trim().catch(() => undefined)
   }
 }
 
-const nameInStore = ({ layerCache }: DockerfileBuildOptions): string =>
-  `localhost/andamio-build/image:${layerCache?.tag ?? 'latest'}`
+const nameInStore = 'localhost/andamio-build/image:latest'
+
+async function fetchBases(
+  images: readonly BaseImage[],
+  request: DockerfileBuildOptions,
+  run: RunBuilder,
+  onStep: (step: BuildStep) => void,
+): Promise<readonly Base[]> {
+  const bases: Base[] = []
+  for (const [reference, image] of new Map(images.map(each => [each.reference, each]))) {
+    const mirrored = request.bases?.get(reference)
+    const folder = mirrored ?? join(request.scratch, 'pulled', String(bases.length))
+    if (!mirrored) {
+      onStep({ detail: `FROM ${image.written}` })
+      await fetchBase(image, folder, request, run)
+    }
+    bases.push({ ...image, folder, transport: mirrored ? 'oci' : 'dir' })
+  }
+  return bases
+}
+
+/** Builds on the same base images share a store. An untrusted build could change it, and gets one of its own. */
+async function withStore<T>(
+  bases: readonly Base[],
+  request: DockerfileBuildOptions,
+  run: RunBuilder,
+  onStep: (step: BuildStep) => void,
+  use: (store: Store) => Promise<T>,
+): Promise<T> {
+  const { cache, layerKey: tag, platform } = request
+  if (!cache || !tag || areBuildsUntrusted()) return use(await openStore(request, run))
+  const versions = bases.map(async ({ reference, folder, transport }) => {
+    const manifest = await readFile(join(folder, transport === 'oci' ? 'index.json' : 'manifest.json'), 'utf8')
+    return `${reference} ${manifest}`
+  })
+  const key = hashOf([platform, ...(await Promise.all(versions)).sort()])
+  const onWait = () => onStep({ detail: 'waiting for another build on the same base images' })
+  return cache.use(`store-${key}`, { ...request, onWait }, async folder =>
+    use(await openStore({ ...request, layerCache: { folder, tag } }, run)),
+  )
+}
 
 /**
  * Imports the base images into buildah's store, under fully qualified names. The build then never pulls: it would
- * resolve a short name differently from Docker. A persistent store imports each image once, as Docker's does.
+ * resolve a short name differently from Docker.
  */
-async function importBases(store: Store, images: readonly BaseImage[], request: DockerfileBuildOptions): Promise<void> {
-  for (const [reference, base] of new Map(images.map(image => [image.reference, image]))) {
-    const origin = `${request.platform} ${request.bases?.get(reference) ?? reference}`
-    const record = store.layerCache && join(store.layerCache.folder, baseRecords, sha256(reference))
-    if (record && (await readFile(record, 'utf8').catch(() => '')) === origin) continue
-    if (record) await rm(record, { force: true })
-    await importBase(store, base, request)
-    if (record) await writeFileWithParents(record, origin)
+async function importBases({ buildah, layerCache }: Store, bases: readonly Base[], scratch: string): Promise<void> {
+  const record = layerCache && join(layerCache.folder, 'imported')
+  if (record && existsSync(record)) return
+  const copy = join(scratch, 'base')
+  for (const base of bases) {
+    await cp(base.folder, copy, { recursive: true })
+    // buildah makes a name from the path, and refuses a path with capitals or `/.`.
+    const id = await buildah(['pull', '--quiet', `${base.transport}:base`], { cwd: scratch, visiblePaths: [copy] })
+    await buildah(['tag', id.trim(), isPinned(base) ? aliasOf(base) : base.reference])
+    await rm(copy, { recursive: true, force: true })
   }
+  if (record) await writeFile(record, '')
 }
 
 /** A copy of an image has another digest, so one that is pinned by its digest needs another name in the store. */
 const isPinned = ({ reference }: BaseImage): boolean => reference.includes('@')
 const aliasOf = ({ reference }: BaseImage): string => `localhost/andamio-base:${reference.slice(-64)}`
-
-/** Folder in a store that says where its base images came from. */
-const baseRecords = 'andamio-bases'
-
-/** Whether one of the stores in this folder has pulled a base image before. */
-export async function hasPulled(layerFolder: string, reference: string): Promise<boolean> {
-  const stores = await readdir(layerFolder).catch(() => [])
-  return stores.some(store => existsSync(join(layerFolder, store, baseRecords, sha256(reference))))
-}
-
-async function importBase(
-  { buildah, download }: Store,
-  base: BaseImage,
-  { bases, scratch, platform, file }: DockerfileBuildOptions,
-): Promise<void> {
-  const { reference } = base
-  const folder = bases?.get(reference)
-  const copy = join(scratch, 'base')
-  if (folder !== undefined) await cp(folder, copy, { recursive: true })
-  else
-    await retryPull(() => download(reference, platform, copy)).catch(error => {
-      const alternative = mirrorAdvice(reference)
-      throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
-    })
-  // buildah makes a name from the path, and refuses a path with capitals or `/.`.
-  const id = await buildah(['pull', '--quiet', folder ? 'oci:base' : 'dir:base'], {
-    cwd: scratch,
-    visiblePaths: [copy],
-  })
-  await buildah(['tag', id.trim(), isPinned(base) ? aliasOf(base) : reference])
-  await rm(copy, { recursive: true, force: true })
-}
 
 async function build(
   store: Store,
@@ -132,7 +148,7 @@ async function build(
       '--platform',
       platform,
       '--tag',
-      nameInStore(request),
+      nameInStore,
       '--file',
       dockerfile,
     ],

@@ -1,6 +1,6 @@
 // buildah on this machine: its store, and the sandbox that it runs in.
 import { mkdir, rm, symlink } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import { isRoot } from '../../engine/process/identity.ts'
@@ -29,8 +29,6 @@ export interface Store {
   /** The requested layer cache, if this store uses it. */
   readonly layerCache: StoreOptions['layerCache']
   readonly buildah: Buildah
-  /** Pulls an image into a new folder, for the transport `dir`. Not confined, because it needs the user's logins. */
-  download(reference: string, platform: string, into: string): Promise<void>
 }
 
 /** `visiblePaths` are the only paths that a confined command sees. They must be copies, because it can change them. */
@@ -52,10 +50,7 @@ type Mode = 'confined' | 'isolated' | 'unshared' | 'none'
  * whole image for each container. Throws `no-image-builder` if an untrusted build cannot be confined.
  */
 export async function openStore({ scratch, layerCache, warn }: StoreOptions, run: RunBuilder): Promise<Store> {
-  // buildah refuses to start without netavark, which Debian only recommends, though a build in a chroot never runs it.
-  await mkdir(join(scratch, 'run'))
-  await symlink('/bin/false', join(scratch, 'run', 'netavark'))
-
+  await createRuntimeFolder(scratch)
   let cause = ''
   async function tryStore(...choice: Choice): Promise<Store | undefined> {
     const store = createStore(scratch, run, ...choice)
@@ -70,56 +65,65 @@ export async function openStore({ scratch, layerCache, warn }: StoreOptions, run
     }
   }
 
-  // An ordinary user could not delete a persistent store with `rm -r`, and an untrusted build could change it.
-  const cache = isRoot() && !areBuildsUntrusted() ? layerCache : undefined
-  const tryDrivers = async (mode: Mode) => (await tryStore(mode, 'overlay', cache)) ?? tryStore(mode, 'vfs')
+  const tryDrivers = async (mode: Mode) => (await tryStore(mode, 'overlay', layerCache)) ?? tryStore(mode, 'vfs')
   const confined = await tryDrivers(areBuildsUntrusted() ? 'isolated' : 'confined')
   if (confined) return confined
-  const next = 'Install rootlesskit, uidmap and slirp4netns, and permit user namespaces: docs/guides/local.md.'
   if (areBuildsUntrusted())
     throw new AndamioError({
       code: 'no-image-builder',
       message: 'Builds cannot be confined on this machine',
       cause,
-      next,
+      next: sandboxAdvice,
     })
-  warn?.(`Builds are not confined, so a Dockerfile's RUN can reach your files (${cause}). ${next}`)
+  warn?.(`Builds are not confined, so a Dockerfile's RUN can reach your files (${cause}). ${sandboxAdvice}`)
   return (isRoot() && (await tryDrivers('unshared'))) || createStore(scratch, run, 'none', 'vfs')
+}
+
+async function createRuntimeFolder(scratch: string): Promise<void> {
+  // buildah refuses to start without netavark, which Debian only recommends, though a build in a chroot never runs it.
+  if (await mkdir(join(scratch, 'run'), { recursive: true }))
+    await symlink('/bin/false', join(scratch, 'run', 'netavark'))
+}
+
+/**
+ * Writes the image that `buildah pull` gets with these arguments into a folder, for the transport `dir`. Not confined,
+ * because it needs the user's logins.
+ */
+export async function downloadImage(
+  source: readonly string[],
+  into: string,
+  scratch: string,
+  run: RunBuilder,
+): Promise<void> {
+  const folder = join(scratch, 'download')
+  await createRuntimeFolder(folder)
+  try {
+    const overlay = createStore(folder, run, isRoot() ? 'unshared' : 'none', 'overlay')
+    const { buildah } = await overlay.buildah(['containers']).then(
+      () => overlay,
+      () => createStore(folder, run, 'none', 'vfs'),
+    )
+    const id = await buildah(['pull', '--quiet', ...source])
+    await buildah(['push', '--quiet', '--disable-compression=false', id.trim(), `dir:${into}`])
+  } finally {
+    await removeStore(folder)
+  }
 }
 
 type Choice = [mode: Mode, driver: 'overlay' | 'vfs', cache?: Store['layerCache']]
 
 function createStore(scratch: string, run: RunBuilder, ...[mode, driver, cache]: Choice): Store {
   // With and without the sandbox, a store's files have different owners.
-  const folder = cache ? `${cache.folder}-${mode}` : join(scratch, 'store')
-  const runtime = join(scratch, 'run')
-  const runIn =
-    (mode: Mode, data: string): Buildah =>
-    (args, { visiblePaths = [], ...options } = {}) => {
-      const store = [
-        '--root',
-        join(data, driver),
-        '--runroot',
-        join(runtime, basename(data)),
-        '--storage-driver',
-        driver,
-      ]
-      const [program = '', ...rest] = [
-        ...enterSandbox(mode, data, [runtime, ...visiblePaths]),
-        'buildah',
-        ...store,
-        ...args,
-      ]
-      const env = { ...options.env, BUILDAH_ISOLATION: 'chroot', CONTAINERS_HELPER_BINARY_DIR: runtime }
-      return run(program, rest, { ...options, env }).catch(error => Promise.reject(toBuildahError(error, args)))
-    }
+  const folder = cache ? join(cache.folder, mode) : join(scratch, 'store')
+  const [data, runtime] = [join(folder, 'buildah'), join(scratch, 'run')]
+  const store = ['--root', join(data, driver), '--runroot', join(runtime, 'buildah'), '--storage-driver', driver]
   return {
     layerCache: cache && { folder, tag: cache.tag },
-    buildah: runIn(mode, join(folder, 'buildah')),
-    async download(reference, platform, into) {
-      const buildah = runIn(isRoot() && mode !== 'none' ? 'unshared' : 'none', join(scratch, 'store', 'downloads'))
-      const id = await buildah(['pull', '--quiet', '--platform', platform, reference])
-      await buildah(['push', '--quiet', '--disable-compression', id.trim(), `dir:${into}`])
+    buildah(args, { visiblePaths = [], ...options } = {}) {
+      const prefix = enterSandbox(mode, data, [runtime, ...visiblePaths])
+      const [program = '', ...rest] = [...prefix, 'buildah', ...store, ...args]
+      const env = { ...options.env, BUILDAH_ISOLATION: 'chroot', CONTAINERS_HELPER_BINARY_DIR: runtime }
+      return run(program, rest, { ...options, env }).catch(error => Promise.reject(toBuildahError(error, args)))
     },
   }
 }
@@ -138,17 +142,21 @@ function toBuildahError(error: unknown, args: readonly string[]): unknown {
 
 function enterSandbox(mode: Mode, store: string, visiblePaths: readonly string[]): readonly string[] {
   if (mode === 'none') return []
-  if (mode === 'unshared') return unshareCommand
-  return [
-    ...(isRoot() ? unshareCommand : ['rootlesskit', '--pidns']),
-    'bash',
-    sandbox,
-    mode,
-    store,
-    ...visiblePaths,
-    '--',
-  ]
+  return mode === 'unshared' ? unshareCommand : sandboxCommand(mode, store, visiblePaths)
 }
+
+/** The words before a command that is to run in sandbox.sh. */
+export const sandboxCommand = (
+  mode: 'confined' | 'isolated' | 'disposable',
+  store: string,
+  lent: readonly string[],
+): readonly string[] => [
+  ...(isRoot() ? unshareCommand : ['rootlesskit', '--pidns']),
+  ...['bash', sandbox, mode, store, ...lent, '--'],
+]
+
+export const sandboxAdvice =
+  'Install rootlesskit, uidmap, slirp4netns and pivot_root (in util-linux-extra), and permit user namespaces: docs/guides/local.md.'
 
 /** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */
 export async function removeStore(folder: string): Promise<void> {

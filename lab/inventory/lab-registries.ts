@@ -14,10 +14,11 @@ import type { Run } from '../../engine/play/run.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { nearestImage } from '../../kube/images/base-images.ts'
+import { BuildCache } from '../../kube/images/build-cache.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { normalizeImageName } from '../../kube/images/dockerfile.ts'
-import { hasPulled } from '../../kube/images/dockerfile-build.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { hasPulled } from '../../kube/images/pulled-bases.ts'
 import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
 import { imageOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
@@ -104,6 +105,7 @@ async function selectMissing(
   ].map(normalizeImageName)
   const view = run.view(sharedTarget)
   const cache = new ImageCache(join(cacheFolder(), 'images', run.lab.source))
+  const buildCache = new BuildCache(join(cacheFolder(), 'layers', run.lab.source))
   const lacking: AppImageUse[] = []
   for (const use of uses) {
     const { declared, dockerfile, reference } = use
@@ -111,7 +113,7 @@ async function selectMissing(
     const built = builds.filter(({ context }) => context.dockerfile === dockerfile).map(({ context }) => context)
     const isBuilt = built.every(image => cache.has(image) || present.some(name => name?.endsWith(`:${image.tag}`)))
     const isPresent = dockerfile
-      ? isBuilt || (await hasPulled(join(cacheFolder(), 'layers', run.lab.source), reference))
+      ? isBuilt || hasPulled(buildCache, reference, platformOf(view))
       : present.includes(reference)
     if (!isPresent) lacking.push(use)
   }
@@ -127,11 +129,8 @@ function listPulled(pod: AnyObject): readonly string[] {
     .map(imageOf)
 }
 
-/** This machine pulls base images itself, without the settings of the hosts. */
-const settingsFor = ({ dockerfile, reference }: AppImageUse, { registries }: UpstreamAccess): PullSettings => {
-  const settings = registries[registryOf(reference)] ?? {}
-  return dockerfile && settings.mirror ? {} : settings
-}
+const settingsFor = ({ reference }: AppImageUse, { registries }: UpstreamAccess): PullSettings =>
+  registries[registryOf(reference)] ?? {}
 
 const queryKeyOf = ({ dockerfile, reference }: AppImageUse): string => `${dockerfile ? 'base' : 'pod'} ${reference}`
 
@@ -195,7 +194,7 @@ function adjustForPuller(
   const { mirror, login } = settingsFor(use, access)
   const isOfficial = use.reference.startsWith('docker.io/library/')
   if (result.is === 'unreachable') {
-    const hasOwnRoute = use.dockerfile ? hasBuildahMirror() : lab.source !== 'mirror' || access.proxy || mirror
+    const hasOwnRoute = mirror || (use.dockerfile ? hasBuildahMirror() : lab.source !== 'mirror' || access.proxy)
     return hasOwnRoute ? { is: 'unknown', why: `${result.why} on this machine` } : result
   }
   if (result.is === 'unknown' || result.is === 'foreign') return result

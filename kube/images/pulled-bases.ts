@@ -1,0 +1,113 @@
+// Base images that the mirror lacks: this machine pulls them once, and keeps them in the build cache.
+import { copyFile, link, mkdir, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { hashOf } from '../../engine/state/hash.ts'
+import { basicAuthorization } from '../registry/authorization.ts'
+import type { PullSettings } from '../registry/inspect.ts'
+import { mirrorAdvice } from './base-images.ts'
+import type { BuildCache, EntryName } from './build-cache.ts'
+import { outputOf, pullFailed, registryOf, retryPull } from './build-failures.ts'
+import { writeFileWithParents } from './buildah.ts'
+import type { BaseImage } from './dockerfile.ts'
+import { areBuildsUntrusted, downloadImage, type RunBuilder } from './store.ts'
+
+export interface PullOptions {
+  /** The Dockerfile's path, for errors. */
+  readonly file: string
+  readonly platform: string
+  /** Empty folder for temporary files. */
+  readonly scratch: string
+  readonly cache?: BuildCache | undefined
+  /** Reads `upstream.registries` of the inventory. */
+  readonly registries?: (() => Readonly<Record<string, PullSettings>>) | undefined
+  readonly signal?: AbortSignal | undefined
+  readonly warn?: ((text: string) => void) | undefined
+}
+
+/** A tag is pulled again after this time. */
+const freshDays = 7
+
+/** Written last. Its time is that of the last attempt to pull. */
+const stamp = 'pulled'
+
+/** The user's own base images may have needed a login, so untrusted builds have their own. */
+const entryOf = (reference: string, platform: string): EntryName =>
+  `base-${hashOf([reference, platform, areBuildsUntrusted() ? 'anonymous' : 'own'])}`
+
+export const hasPulled = (cache: BuildCache, reference: string, platform: string): boolean =>
+  cache.has(entryOf(reference, platform), stamp)
+
+/** Creates the folder `into`, for the transport `dir`. Its files must not be changed. Throws as `pullFailed`. */
+export async function fetchBase(base: BaseImage, into: string, options: PullOptions, run: RunBuilder): Promise<void> {
+  const { cache, platform, signal, warn } = options
+  if (!cache) return pull(base, into, options, run)
+  await cache.use(entryOf(base.reference, platform), options, async folder => {
+    const [kept, stampFile] = [join(folder, 'image'), join(folder, stamp)]
+    const pulled = await stat(stampFile).catch(() => undefined)
+    const isPinned = base.reference.includes('@')
+    if (pulled && (isPinned || Date.now() - pulled.mtimeMs < freshDays * 24 * 3600 * 1000)) return linkFiles(kept, into)
+    try {
+      await pull(base, into, options, run)
+    } catch (error) {
+      if (!pulled || signal?.aborted) throw error
+      warn?.(`The base image ${base.written} could not be updated, so builds use the earlier one for another week`)
+      await utimes(stampFile, new Date(), new Date())
+      return linkFiles(kept, into)
+    }
+    await rm(stampFile, { force: true })
+    await linkFiles(into, kept)
+    await writeFile(stampFile, `${base.reference}\n`)
+  })
+}
+
+async function linkFiles(from: string, into: string): Promise<void> {
+  await rm(into, { recursive: true, force: true })
+  await mkdir(into, { recursive: true })
+  for (const name of await readdir(from))
+    await link(join(from, name), join(into, name)).catch(() => copyFile(join(from, name), join(into, name)))
+}
+
+/** If the inventory's mirror or login fails, this machine asks the registry itself, with its own settings. */
+async function pull(base: BaseImage, into: string, options: PullOptions, run: RunBuilder): Promise<void> {
+  const { reference } = base
+  const { file, platform, scratch, signal, warn } = options
+  const download = (source: readonly string[]) =>
+    retryPull(() => downloadImage(['--platform', platform, ...source], into, scratch, run))
+  const settings = options.registries?.()[registryOf(reference)]
+  const access = join(scratch, 'access')
+  await mkdir(into, { recursive: true })
+  try {
+    if (settings) return await download(await writeAccess(reference, settings, access))
+  } catch (error) {
+    signal?.throwIfAborted()
+    const server = settings?.mirror ?? `${registryOf(reference)}, with the inventory's settings,`
+    warn?.(`${server} did not serve ${base.written}: ${outputOf(error).at(-1) ?? error}`)
+  } finally {
+    await rm(access, { recursive: true, force: true })
+  }
+  await download([reference]).catch(error => {
+    const alternative = mirrorAdvice(reference)
+    throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
+  })
+}
+
+/** Writes the login and the CA into `folder`, and returns the arguments of `buildah pull`. */
+async function writeAccess(
+  reference: string,
+  { mirror, login, ca }: PullSettings,
+  folder: string,
+): Promise<readonly string[]> {
+  const registry = registryOf(reference)
+  const { host, pathname, protocol } = new URL(mirror ?? `https://${registry}`)
+  const [authFile, certificates] = [join(folder, 'auth.json'), join(folder, 'certs')]
+  const auth = login && !areBuildsUntrusted() && basicAuthorization(login).replace('Basic ', '')
+  await mkdir(folder, { mode: 0o700 })
+  if (auth) await writeFile(authFile, JSON.stringify({ auths: { [host]: { auth } } }), { mode: 0o600 })
+  if (ca) await writeFileWithParents(join(certificates, 'ca.crt'), ca)
+  return [
+    ...(auth ? [`--authfile=${authFile}`] : []),
+    ...(ca ? [`--cert-dir=${certificates}`] : []),
+    ...(protocol === 'http:' ? ['--tls-verify=false'] : []),
+    host + pathname.replace(/^\/v2(?=\/|$)|\/$/g, '') + reference.slice(registry.length),
+  ]
+}
