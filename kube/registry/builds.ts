@@ -1,9 +1,11 @@
 // The builds that andamio has pushed to the lab's registry. A tag does not tell who pushed it, so they are recorded in the
 // state folder. An image without a record is never deleted.
+
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { readPrivateJson, writePrivateFile } from '../../engine/pki/authority.ts'
+import { defineFact } from '../../engine/play/fact.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { isCustom } from '../api/kinds.ts'
 import type { ClusterReader } from '../api/reader.ts'
@@ -88,6 +90,11 @@ const scriptFor = (call: string, builds: readonly Build[]): string =>
 
 export const registryGcScript = (folder: string, builds: readonly Build[]): string =>
   scriptFor(sh`collect_registry ${folder}`, builds)
+
+export const uploadRemovalScript = (folder: string): string => scriptFor(sh`remove_uploads ${folder}`, [])
+
+/** Frees the space that a failed push has taken in the lab's registry. Never rejects. */
+export const uploadRemovalFact = defineFact<() => Promise<void>>('upload removal')
 
 export const nodeGcScript = (builds: readonly Build[]): string =>
   scriptFor(sh`collect_node ${labRegistry.name}`, builds)

@@ -23,6 +23,20 @@ unlink_missing_layers() {
   done
 }
 
+find_uploads() {
+  find repositories -name _manifests -prune -o -path '*/_uploads/*' -prune "$@"
+}
+
+# On a full disk the registry cannot cancel an upload, and keeps its file open.
+remove_uploads() {
+  cd "$1/docker/registry/v2" || return
+  [ -n "$(find_uploads -print)" ] || return 0
+  trap 'systemctl start docker-registry' EXIT
+  trap 'exit 1' HUP INT PIPE TERM
+  systemctl stop docker-registry
+  find_uploads -exec rm -r {} +
+}
+
 # The collector would delete layers under a push that completes meanwhile, so that listener stops. Pulls go on.
 collect_registry() {
   cd "$1/docker/registry/v2" || return
@@ -30,6 +44,9 @@ collect_registry() {
   trap 'rm -f "$list" "$references"; systemctl start docker-registry' EXIT
   trap 'exit 1' HUP INT PIPE TERM
   systemctl stop docker-registry
+  find_uploads -exec rm -r {} +
+  # After a first push that failed, the collector would not find its folders.
+  [ -d blobs ] || return 0
   unlink_builds
   docker-registry garbage-collect /etc/docker/registry/push.yml >/dev/null
   unlink_missing_layers

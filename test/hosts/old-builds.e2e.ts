@@ -2,6 +2,7 @@
  * The removal of old builds, on a native host with the real registry and containerd. The cluster is a list of objects;
  * test/api/losses.e2e.ts has a real rollout history.
  */
+
 import { randomBytes } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,6 +18,7 @@ import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { imageContext } from '../../kube/images/context.ts'
+import { push as pushImage } from '../../kube/images/image.ts'
 import { pinBuilds, readBuildLog } from '../../kube/registry/builds.ts'
 import { RegistryClient } from '../../kube/registry/client.ts'
 import { labRegistry, openRegistryIdentity, registryFact } from '../../kube/registry/identity.ts'
@@ -120,7 +122,7 @@ async function perform(work: (run: Run) => Promise<void>, check = false): Promis
 async function pushEdit(run: Run): Promise<void> {
   const edit = built.length - 1
   vi.mocked(imageContext).mockReturnValue({ ...probe, name: 'web', tag: tagOf(edit) })
-  run.setFact(builderFact, () => push('web', tagOf(edit), imageOf(edit)).then(() => true))
+  run.setFact(builderFact, () => pushImage({ push }, { name: 'web', tag: tagOf(edit) }, imageOf(edit)).then(() => true))
   await prepareRegistry().perform(run)
   await playRoles(run, 'push', 'registry', false, [images])
 }
@@ -251,6 +253,23 @@ cp -a kept/. docker-registry; ! cat /dev/zero >docker-registry/filler; systemctl
   expect(await edit(1)).toEqual([16, 15, 14, 13, 12].map(age => referenceOf(built.length - 1 - age)))
   await pull([referenceOf(built.length - 1)])
   await host.sh('rm /var/lib/docker-registry/filler')
+})
+
+step('an upload that has filled the disk is removed, although no build is unused', async () => {
+  const upload = '/var/lib/docker-registry/docker/registry/v2/repositories/large/_uploads/1'
+  vi.spyOn(reader, 'list').mockResolvedValue([...built.keys()].map(tagOf))
+  await host.sh(`mkdir -p ${upload}; ! cat /dev/zero >${upload}/data`)
+  expect(await edit(1)).toEqual(['uploads'])
+  await pull([referenceOf(built.length - 1)])
+})
+
+step('a push that fills the disk frees its space', async () => {
+  const readFree = async () => Number(await host.sh('df --output=avail /var/lib/docker-registry | tail -1'))
+  const before = await readFree()
+  built.push({ ...makeImage(), blobs: [blobOf(randomBytes(25e6))] })
+  expect((await perform(up)).join()).toContain('push-failed')
+  built.pop()
+  expect(await readFree()).toBeGreaterThanOrEqual(before)
 })
 
 step('a restore leaves no record of its push', async () => {

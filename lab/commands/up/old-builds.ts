@@ -1,4 +1,5 @@
 // Garbage collection of old builds. It runs after every tenth push, and when the registry's disk is nearly full.
+
 import { AndamioError } from '../../../engine/errors.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -8,6 +9,7 @@ import type { Change } from '../../../engine/report/events.ts'
 import { keyOf } from '../../../engine/resource/converge.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { quote } from '../../../engine/shell/quote.ts'
+import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import {
@@ -19,6 +21,8 @@ import {
   readBuildLog,
   registryGcScript,
   updateBuildLog,
+  uploadRemovalFact,
+  uploadRemovalScript,
 } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { registry } from '../../../kube/registry/target.ts'
@@ -26,6 +30,7 @@ import { imagesForLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { isRestore } from '../../steps/export-move.ts'
+import { tryReadOn } from '../../steps/host-data.ts'
 import { hasChangedLab } from '../../steps/network-repair.ts'
 import { findBackedUpBuilds } from '../backup/history.ts'
 import { listNearlyFullDisks } from '../status/disks.ts'
@@ -49,10 +54,21 @@ export const prepareRegistry = (): Step =>
     async perform(run: Run): Promise<void> {
       const [host] = run.lab.groups.get(labRegistry.group) ?? []
       const { builds } = await readBuildLog(run.stateFolder)
-      if (!host || withoutNewest(builds).length === 0) return
-      if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length > 0) await collectGarbage(run)
+      if (!host) return
+      // If this fails too, the next run finds the disk nearly full.
+      run.setFact(uploadRemovalFact, () => removeUploads(run, host).catch(() => undefined))
+      // An app's interrupted push may have left an upload, even if no build is old.
+      if (!run.lab.apps && withoutNewest(builds).length === 0) return
+      if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length === 0) return
+      const uploads = sh`find ${folderOn(run, host)} -path '*/_uploads/*' -name data -size +0 -print -quit`
+      await collectGarbage(run, Boolean((await tryReadOn(run, host, uploads))?.trim()))
     },
   })
+
+async function removeUploads(run: Run, host: string): Promise<void> {
+  const on = await run.hostWriter(host)
+  await on.run(uploadRemovalScript(folderOn(run, host)), { what: 'remove the uploads of a failed push' })
+}
 
 /** Runs after the pushes and before manifests are applied, so that it finds the same builds as check mode. */
 export const removeOldBuilds = (): Step =>
@@ -74,12 +90,12 @@ export const removeOldBuilds = (): Step =>
 
 const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(keyOf(collection))
 
-async function collectGarbage(run: Run): Promise<void> {
+async function collectGarbage(run: Run, hasUploads = false): Promise<void> {
   // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
   if (hasCollected(run) || run.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
   const { builds } = await readBuildLog(run.stateFolder)
   const unused = await findUnused(run, withoutNewest(withoutCurrent(run, builds)))
-  if (unused.length > 0) await removeBuilds(run, unused)
+  if (unused.length > 0 || hasUploads) await removeBuilds(run, unused, hasUploads)
   const left = hasCollected(run) ? excludeBuilds(builds, unused) : builds
   if (!run.options.check) await updateBuildLog(run.stateFolder, () => ({ builds: left, pushesSinceCollection: 0 }))
 }
@@ -117,7 +133,7 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
   }
 }
 
-async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
+async function removeBuilds(run: Run, builds: readonly Build[], hasUploads: boolean): Promise<void> {
   async function runOn(host: string, script: string): Promise<void> {
     const on = await run.hostWriter(host)
     on.waiting('the removal of old builds', limitSeconds)
@@ -128,6 +144,7 @@ async function removeBuilds(run: Run, builds: readonly Build[]): Promise<void> {
   const changes = builds.map(
     ({ name, tag }): Change => ({ attribute: `${name}:${tag}`, before: 'unused', after: null, deletes: true }),
   )
+  if (hasUploads) changes.push({ attribute: 'uploads', before: 'incomplete', after: null, deletes: true })
   const removal = task(collection, registry, changes, async () => {
     for (const host of run.hostsIn(labRegistry.group).slice(0, 1))
       await runOn(host, registryGcScript(folderOn(run, host), builds))
