@@ -68,7 +68,9 @@ function indexByPrefix(secrets: Iterable<string>): Forms {
   const forms = new Map<string, string[]>()
   for (const form of new Set([...secrets].filter(({ length }) => length >= minSecretLength).flatMap(formsOf))) {
     const prefix = form.slice(0, minSecretLength)
-    forms.set(prefix, [...(forms.get(prefix) ?? []), form])
+    const group = forms.get(prefix) ?? []
+    group.push(form)
+    forms.set(prefix, group)
   }
   for (const group of forms.values()) group.sort((a, b) => b.length - a.length)
   return forms

@@ -14,7 +14,7 @@ import { isFolder } from '../../kube/images/context.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { suppliedAnnotation } from '../../kube/manifest/ownership.ts'
 import { withFileErrors } from '../../kube/manifest/read/files.ts'
-import { type ParsedObject, showPath, toParseFailure } from '../../kube/manifest/read/parsed.ts'
+import { isMapping, type ParsedObject, showPath, toParseFailure } from '../../kube/manifest/read/parsed.ts'
 import { hasInvalidName } from '../../kube/manifest/read/schema.ts'
 import { listReferences } from '../../kube/manifest/references.ts'
 import { findExample, readEnvFile } from './env-file.ts'
@@ -101,11 +101,16 @@ function withData(
   let filled = type ? { ...object, type } : object
   if (object.kind === 'Secret' || envFile)
     filled = withField(filled, ['metadata', 'annotations', suppliedAnnotation], 'true')
-  for (const [key, bytes] of data) {
-    for (const field of ['data', 'stringData', 'binaryData']) filled = withField(filled, [field, key], undefined)
+  const supplied = [...data].map(([key, bytes]) => {
     const isText = object.kind === 'ConfigMap' && isUtf8(bytes)
     const field = isText || object.kind === 'Secret' ? 'data' : 'binaryData'
-    filled = withField(filled, [field, key], bytes.toString(isText ? 'utf8' : 'base64'))
+    return { field, entry: [key, bytes.toString(isText ? 'utf8' : 'base64')] as const }
+  })
+  for (const field of ['data', 'stringData', 'binaryData']) {
+    const written = object[field]
+    const kept = Object.entries(isMapping(written) ? written : {}).filter(([key]) => !data.has(key))
+    const added = supplied.filter(each => each.field === field).map(({ entry }) => entry)
+    if (isMapping(written) || added.length > 0) filled = { ...filled, [field]: Object.fromEntries([...kept, ...added]) }
   }
   return {
     ...document,
