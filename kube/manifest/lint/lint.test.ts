@@ -204,7 +204,11 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
       objectOf('v1', 'ConfigMap', 'app-config', {}),
     ],
   ],
-  ['Did you mean web?', [web, autoscaler('wep', 1)], [web, autoscaler('web', 1)]],
+  [
+    'Did you mean web?',
+    [web, autoscaler('wep', 1)],
+    [withContainer({ resources: { requests: { cpu: '10m' } } }), autoscaler('web', 1)],
+  ],
   [
     'Service default/web, which no file',
     [ingress('a')],

@@ -1,10 +1,12 @@
 /** Lints the objects of a lab before it has a cluster. */
+
 import type { Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../api/kinds.ts'
 import { defaultServiceSubnet } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/parsed.ts'
 import { valuesAt } from '../references.ts'
+import { findAutoscalersWithoutRequests } from './autoscalers.ts'
 import { findDatabaseProblems } from './databases.ts'
 import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
@@ -71,6 +73,7 @@ export function lint(
     ...findDatabaseProblems(catalog, objects),
     ...findGatewayProblems(catalog, objects),
     ...findHostClashes(catalog, objects),
+    ...findAutoscalersWithoutRequests(catalog, objects),
     ...findBrokenRewrites(objects),
     ...findEarlyHooks(catalog, objects),
     ...findMissingPrograms(objects, buildOf),
