@@ -20,7 +20,8 @@ import {
   showPath,
   toParseFailure,
 } from './parsed.ts'
-import { cacheFile, findRenderer, type Progress, parseRendered, runRenderer } from './renderers.ts'
+import { cacheFile, findRenderer, type Progress, parseRendered, rendererError, runRenderer } from './renderers.ts'
+import { assertInSubmission, runConfined, submissionFolder, submissionRefused } from './submission.ts'
 
 interface ChartReference {
   /** The absolute path of a folder or an archive, a name in `repository`, or an `oci://` address. */
@@ -80,14 +81,31 @@ function pullChart(
   { chart, repository = '', version = '' }: ChartReference,
 ): Promise<string> {
   const key = createHash('sha256').update(`${repository} ${chart} ${version}`).digest('hex')
-  return cacheFile(`charts/${key}.tgz`, async folder => {
+  const isSubmitted = submissionFolder() !== undefined
+  if (isSubmitted && !/^(https?|oci):\/\//.test(repository))
+    throw submissionRefused(`The chart ${chart} comes from ${repository}, which is no HTTP, HTTPS or OCI repository`)
+  // The user's own charts may have needed a login.
+  return cacheFile(`charts/${isSubmitted ? 'anonymous-' : ''}${key}.tgz`, async folder => {
     progress?.(`Downloading the chart ${chart} ${version}`)
     const reference = repository.startsWith('oci://')
       ? [`${repository.replace(/\/$/, '')}/${chart}`]
       : [`--repo=${repository}`, '--', chart]
-    await runRenderer(program, ['pull', `--version=${version}`, `--destination=${folder}`, ...reference], chart)
+    const args = [`--version=${version}`, ...reference]
+    if (isSubmitted) await writeFile(join(folder, 'chart.tgz'), await pullConfined(program, args, chart))
+    else await runRenderer(program, ['pull', `--destination=${folder}`, ...args], chart)
     return join(folder, ...readdirSync(folder))
   })
+}
+
+async function pullConfined(program: string, args: readonly string[], chart: string): Promise<Buffer> {
+  const { code, stdout, stderr } = await runConfined(program, ['pull', '--destination=chart', ...args], {
+    timeoutSeconds: 300,
+    env: { HELM_REGISTRY_CONFIG: 'config.json', DOCKER_CONFIG: '.' },
+    // Without any entry, Helm would ask the system's keychain.
+    script: `echo '{ "auths": { "none.invalid": {} } }' >config.json; mkdir chart; "$@" >&2 && cat chart/*`,
+  })
+  if (code !== 0) throw rendererError('helm pull failed', chart, stderr)
+  return stdout
 }
 
 interface Dependency {
@@ -119,6 +137,7 @@ export const findSubcharts = (chart: string): readonly string[] =>
 
 /** If `charts/` lacks dependencies, returns a copy that has them: `helm dependency build` would write to the folder. */
 async function addDependencies(helm: Helm, chart: string, parents: readonly string[] = []): Promise<string> {
+  assertInSubmission(chart)
   const present = existsSync(join(chart, 'charts')) ? readdirSync(join(chart, 'charts')) : []
   const missing = readDependencies(chart, ['Chart.yaml', 'requirements.yaml']).filter(
     ({ name }) => !present.some(entry => entry.replace(/-v?\d+\..*tgz$/, '') === name),
@@ -158,10 +177,11 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
     `--api-versions=${builtInKinds.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
     ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
   ]
-  const parsed = await renderCharts(program, args, place)
+  const parsed = await renderCharts(program, args, place, [scratch])
   // `helm install` creates the CRDs in crds/ before it renders, so templates find them in `.Capabilities`.
   const served = parsed.objects.filter(({ file }) => /(?<!\/templates.*)\/crds\//.test(file)).flatMap(apiVersionsOf)
-  return served.length === 0 ? parsed : renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place)
+  if (served.length === 0) return parsed
+  return renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place, [scratch])
 }
 
 function apiVersionsOf({ object: { kind, spec } }: ParsedObject): readonly string[] {
@@ -173,10 +193,15 @@ function apiVersionsOf({ object: { kind, spec } }: ParsedObject): readonly strin
 }
 
 /** Runs Helm, or kustomize with charts, twice: what differs between the two renderings is generated. */
-export async function renderCharts(program: string, args: readonly string[], place: string): Promise<ParsedManifests> {
-  const text = await runRenderer(program, args, place, { TZ: 'UTC' })
+export async function renderCharts(
+  program: string,
+  args: readonly string[],
+  place: string,
+  inputs: readonly string[] = [],
+): Promise<ParsedManifests> {
+  const text = await runRenderer(program, args, place, { inputs, env: { TZ: 'UTC' } })
   // In another time zone, a timestamp differs even if both renderings fall into the same second.
-  const secondText = await runRenderer(program, args, place, { TZ: 'Pacific/Chatham' })
+  const secondText = await runRenderer(program, args, place, { inputs, env: { TZ: 'Pacific/Chatham' } })
   const first = parseChartOutput(text, place)
   if (text === secondText) return first
   const second = parseChartOutput(secondText, place)

@@ -12,6 +12,7 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { tryTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
 import { limits, type ParsedManifests } from './parsed.ts'
+import { type RendererOptions, runConfined, submissionFolder, tryRenderer } from './submission.ts'
 
 /** Called before a download. */
 export type Progress = (message: string) => void
@@ -115,9 +116,10 @@ async function download(url: string, file: string): Promise<void> {
   await writeFile(file, response)
 }
 
+/** A snap or a version manager's shim does not work for a submission, which then gets the pinned release. */
 async function hasVersion(program: string, args: readonly string[], major: RegExp, minimum: number): Promise<boolean> {
-  const { stdout } = await tryTool(program, args, { timeoutSeconds: 30 })
-  return Number(major.exec(stdout)?.[1]) >= minimum
+  const { stdout } = await (submissionFolder() ? runConfined : tryTool)(program, args, { timeoutSeconds: 30 })
+  return Number(major.exec(String(stdout))?.[1]) >= minimum
 }
 
 /** The user's installed program if it is recent enough, or else the pinned release. kubectl has kustomize built in. */
@@ -137,19 +139,23 @@ export async function runRenderer(
   program: string,
   args: readonly string[],
   place: string,
-  env: Record<string, string> = {},
+  options: Pick<RendererOptions, 'env' | 'inputs'> = {},
 ): Promise<string> {
-  const { code, stdout, stderr } = await tryTool(program, args, { timeoutSeconds, env })
+  const { code, stdout, stderr } = await tryRenderer(program, args, { timeoutSeconds, ...options })
   if (code === 0 && stdout.length <= limits.fileBytes) return stdout
   const command = `${program.replace(/^.*\/|-\w+$/g, '')} ${args[0]}`
-  throw usageError({
+  const outcome = code === 0 ? `printed more than ${limits.fileBytes / 2 ** 20} MiB` : 'failed'
+  throw rendererError(`${command} ${outcome}`, place, stderr)
+}
+
+export const rendererError = (message: string, place: string, stderr: string): AndamioError =>
+  usageError({
     code: 'manifest-render',
-    message: `${command} ${code === 0 ? `printed more than ${limits.fileBytes / 2 ** 20} MiB` : 'failed'}`,
+    message,
     place,
-    stderr: lastLines(stderr),
+    stderr: lastLines(stderr.replace(/\s*^Use --debug flag .*/m, '')),
     next: adviseOn(stderr),
   })
-}
 
 /** As Go's HTTP client, curl and Git report them. */
 const networkError =

@@ -6,9 +6,9 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { quote } from '../../../engine/shell/quote.ts'
-import { tryTool } from '../../../kube/images/tool.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath, visitLeaves } from '../../../kube/manifest/read/parsed.ts'
+import { assertInSubmission, submissionFolder, tryRenderer } from '../../../kube/manifest/read/submission.ts'
 import { readDocuments, readOrEmpty } from '../declared-builds.ts'
 import { findExample, readEnvFile } from '../env-file.ts'
 import { listProjectFiles } from '../project.ts'
@@ -151,9 +151,10 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   const envFile = join(cwd, '.env')
   const [program = '', ...command] = await findCompose(file)
   const config = (paths: readonly string[], flags: readonly string[], env: ByName<string> = {}) =>
-    tryTool(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
+    tryRenderer(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
       timeoutSeconds: 60,
       cwd,
+      inputs: paths,
       env: { ...env, PWD: cwd },
     })
   const first = await config(files, ['--no-interpolate', '--no-path-resolution', '--no-env-resolution'])
@@ -188,7 +189,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     return [key, { ...service, env_file }]
   })
   if (services.length === 0) throw noServiceError(file, uninterpolated, envFile)
-  return {
+  const project: ComposeProject = {
     ...model,
     services: Object.fromEntries(services),
     file,
@@ -197,7 +198,18 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
     fromShell: revealed.filter(name => name !== 'PWD' && process.env[name]),
     inactive: Object.keys(uninterpolated.services).filter(name => !model.services[name]),
   }
+  for (const path of listReadPaths(project)) assertInSubmission(resolve(cwd, path))
+  return project
 }
+
+/** The files and folders that the conversion reads. */
+const listReadPaths = ({ services, secrets = {}, configs = {} }: ComposeProject): readonly string[] => [
+  ...Object.values(services).flatMap(({ build, env_file = [] }) => [
+    ...(build ? [build.context, resolve(build.context, build.dockerfile ?? '')] : []),
+    ...env_file.map(({ path }) => path),
+  ]),
+  ...[...Object.values(secrets), ...Object.values(configs)].flatMap(({ file }) => file ?? []),
+]
 
 /**
  * Calls `use` with an override file that moves every `env_file` into an extension, where Compose expands the variables
@@ -293,10 +305,18 @@ function classifyVariables(
 
 const installGuide = 'https://docs.docker.com/compose/install/'
 
+/** For a submission, `docker` sees neither the user's plugins nor those outside of /usr. They also run alone. */
+const listPlugins = (): readonly string[] =>
+  [
+    process.env.DOCKER_CONFIG ?? join(homedir(), '.docker'),
+    ...['/usr/local/lib', '/usr/lib', '/snap/docker/current/usr/libexec'].map(folder => join(folder, 'docker')),
+  ].map(folder => join(folder, 'cli-plugins/docker-compose'))
+
 /** `config` needs no Docker daemon. */
 async function findCompose(file: string): Promise<readonly string[]> {
-  for (const [program = '', ...args] of [['docker-compose'], ['docker', 'compose']]) {
-    const { stdout } = await tryTool(program, [...args, 'config', '--help'], { timeoutSeconds: 30 })
+  const plugins = submissionFolder() ? listPlugins().map(plugin => [plugin]) : []
+  for (const [program = '', ...args] of [['docker-compose'], ...plugins, ['docker', 'compose']]) {
+    const { stdout } = await tryRenderer(program, [...args, 'config', '--help'], { timeoutSeconds: 30 })
     if (stdout.includes('--no-env-resolution')) return [program, ...args]
   }
   throw usageError({
