@@ -6,6 +6,8 @@ export interface AppEntry {
   /** kustomize's `--load-restrictor`. */
   readonly loadRestrictor?: string | undefined
   readonly chart?: string | undefined
+  /** The chart's `.Release.Name`. Defaults to the name of the app. */
+  readonly release?: string | undefined
   readonly repository?: string | undefined
   readonly version?: string | undefined
   readonly values?: Readonly<Record<string, unknown>> | undefined

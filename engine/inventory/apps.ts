@@ -54,6 +54,7 @@ const app = strictObject('a folder, or { manifests, images, ... }', {
   manifests: paths.optional(),
   loadRestrictor: oneOf(['LoadRestrictionsRootOnly', 'LoadRestrictionsNone']).optional(),
   chart: text('the path or the name of a chart').optional(),
+  release: namespace.optional(),
   repository: text('the URL of a chart repository').optional(),
   version: text('a version, such as 1.2.3').optional(),
   values: z.record(z.string(), z.json(), { error: 'values, `name: value`' }).optional(),

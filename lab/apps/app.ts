@@ -6,6 +6,7 @@ import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { counted } from '../../engine/report/text.ts'
 import { expandHome } from '../../engine/state/home.ts'
+import { nodePortsOf } from '../../kube/api/errors.ts'
 import { refOf } from '../../kube/api/objects.ts'
 import { type AppImage, isFolder, listInputs } from '../../kube/images/context.ts'
 import { isUrl } from '../../kube/manifest/read/download.ts'
@@ -20,7 +21,7 @@ import {
 } from '../../kube/manifest/read/parsed.ts'
 import type { Progress } from '../../kube/manifest/read/renderers.ts'
 import { readManifests, showSource } from '../../kube/manifest/read/sources.ts'
-import type { AnySystem } from '../../kube/systems/system.ts'
+import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
 import { formatDeployment, formatPath } from './entry-text.ts'
@@ -31,7 +32,7 @@ import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './suppl
 
 export interface App extends Findings {
   /** If the app has errors, these objects are incomplete and must be neither applied nor pruned. */
-  readonly system: AnySystem
+  readonly system: AppSystem
   /** Keyed by the image names in the manifests. Unlike the builds of `system`, also set if the app has errors. */
   readonly builds: Readonly<Record<string, AppImage>>
   /** Changes when an object is added, removed, renamed or moved to another namespace. */
@@ -81,6 +82,7 @@ export async function readApps(
       vars: {},
       requires: [...new Set([...adaptToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
       use: () => use,
+      nodePorts: objectsOf(documents).flatMap(object => (object.kind === 'Service' ? nodePortsOf(object) : [])),
     }
     const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
     const listAll = () => [
@@ -128,8 +130,8 @@ async function readApp(
 
 /** Reads the chart and the manifests of an entry with absolute paths. */
 export async function readObjects(name: string, entry: AppEntry, progress?: Progress): Promise<ParsedManifests> {
-  const { chart, manifests = [] } = entry
-  const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release: name }, progress)
+  const { chart, release = name, manifests = [] } = entry
+  const rendered = chart === undefined ? {} : await readChart({ ...entry, chart, release }, progress)
   return mergeParsed([rendered, await readManifests(manifests, progress, entry.loadRestrictor)])
 }
 

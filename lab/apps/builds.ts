@@ -49,7 +49,8 @@ export async function planBuilds(
   const containers = documents.flatMap(({ object }) => containersIn(object))
   const isComplete = findings.mistakes.length === 0
   const dockerfiles = folder ? findDockerfiles(folder) : []
-  const found = groupByKey(matchDockerfiles(containers, dockerfiles), containers, [...Object.keys(images), ...pull])
+  const settled = dockerfiles.map(file => ({ ...file, declared: file.declared.filter(build => !build.isProposal) }))
+  const found = groupByKey(matchDockerfiles(containers, settled), containers, [...Object.keys(images), ...pull])
   const discover = (key: string): ImageEntry => {
     const file = chooseDockerfile(key, found.get(key)?.toSorted(byLikelihood) ?? [], findings)
     return { context: findContext(file, folder), dockerfile: file.path }

@@ -1,12 +1,14 @@
 /**
  * Reads the image builds that a project declares in Compose files, skaffold.yaml, CI workflows, scripts and READMEs.
  */
-import { readFileSync, statSync } from 'node:fs'
+
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { parseAllDocuments } from 'yaml'
+import { isFolder } from '../../kube/images/context.ts'
 import { fieldAt } from '../../kube/manifest/read/parsed.ts'
-import { listProjectFiles } from './project.ts'
+import { isInside, listProjectFiles } from './project.ts'
 
 export interface DeclaredBuild {
   readonly dockerfile: string
@@ -18,8 +20,10 @@ export interface DeclaredBuild {
   readonly target: string | undefined
   /** Build arguments, except those whose values come from the environment. */
   readonly args: Readonly<Record<string, string>>
-  /** Parsed from a `docker build` command, which is assumed to run in the project root. */
+  /** Parsed from a `docker build` command, whose working directory is not certain. */
   readonly isGuess?: true
+  /** Counts only for proposals: an entry with only `folder` must keep building the same files. */
+  readonly isProposal?: true
 }
 
 /** `files` are those of the project, without hidden folders. */
@@ -35,9 +39,13 @@ export function findDeclaredBuilds(root: string, files: readonly string[]): read
 
 const listWorkflows = (root: string): readonly string[] => listProjectFiles(join(root, '.github/workflows'))
 
-interface Command {
+export interface Command {
   readonly file: string
+  /** Where it may run, the likeliest first. */
+  readonly folders: readonly string[]
   readonly args: readonly string[]
+  /** `args`, with the values of the variables that the file sets to a constant. */
+  readonly expanded: readonly string[]
 }
 
 /** Finds commands that begin with `start` in workflows, scripts and READMEs, and returns their arguments. */
@@ -46,21 +54,56 @@ export function findCommands(root: string, files: readonly string[], start: RegE
   return [...listWorkflows(root), ...scripts].flatMap(file => {
     const text = readOrEmpty(file)
       .replace(/\\\r?\n/g, ' ')
+      .replace(/\$\{\{ *env\.(\w+) *\}\}/g, (_, name) => `\${${name}}`)
       .replace(/\$\{\{.*?\}\}/g, '$variable')
-    const commands = text.matchAll(new RegExp(`${start.source} ([^\n;&|>\`#]+)`, 'g'))
-    return [...commands].map(([, words = '']) => ({ file, args: words.replace(/["']/g, '').trim().split(/\s+/) }))
+    const expand = createExpander(text)
+    const defaults = [dirname(file), root]
+    // make starts a shell for each line, and a workflow for each step.
+    const shells = /makefile$/i.test(file) ? text.split('\n') : /\.ya?ml$/.test(file) ? text.split(/- name:/) : [text]
+    const pattern = new RegExp(`${changeOfFolder.source}|${start.source} ([^\n;&|>\`#]+)`, 'g')
+    return shells.flatMap(shell => {
+      let folders = defaults
+      return [...shell.replace(/["']/g, '').matchAll(pattern)].flatMap(([, target, words = '']) => {
+        if (target === undefined) return { file, folders, args: splitWords(words), expanded: splitWords(expand(words)) }
+        // After `git clone`, a path begins with the name of the project.
+        const places = [...folders.map(folder => resolve(folder, target)), resolve(root, target.replace(/^[^/]*/, '.'))]
+        folders = [...places.filter(place => isInside(place, root) && isFolder(place)).slice(0, 1), ...defaults]
+        return []
+      })
+    })
   })
 }
 
-function textAt(value: unknown, ...path: string[]): string | undefined {
+/** Knows `NAME=value` of a script or Makefile and `NAME: value` of a workflow, unless a name has several values. */
+function createExpander(text: string): (words: string) => string {
+  const constants = new Map<string, string | undefined>()
+  for (const [, name = '', written = ''] of text.matchAll(/^[ \t]*(?:export )?([A-Z][A-Z\d_]*)(?: *[:?]?=|: )(.*)/gm)) {
+    const value = /^[\w./:-]+$/.exec(constantOf(written.replace(/ #.*|["']/g, '').trim()) ?? '')?.[0]
+    constants.set(name, constants.has(name) && constants.get(name) !== value ? undefined : value)
+  }
+  return words =>
+    words.replace(
+      /\$(?:[{(](\w+)[})]|(\w+))/g,
+      (variable, enclosed, bare) => constants.get(enclosed ?? bare) ?? variable,
+    )
+}
+
+const changeOfFolder = /(?<![\w/-])(?:cd|pushd|working-directory:) +([^\s;&|`)\0]{1,200})/
+
+/** Without the parenthesis that ends a subshell. */
+const splitWords = (words: string): readonly string[] =>
+  (words.includes('(') ? words : words.replace(/\)\s*$/, '')).trim().split(/\s+/)
+
+export function textAt(value: unknown, ...path: string[]): string | undefined {
   const text = fieldAt(value, path)
   return typeof text === 'string' ? text : undefined
 }
 
-const itemsAt = (value: unknown, ...path: string[]): readonly unknown[] => Object.values(fieldAt(value, path) ?? {})
+export const itemsAt = (value: unknown, ...path: string[]): readonly unknown[] =>
+  Object.values(fieldAt(value, path) ?? {})
 
 /** Replaces `${NAME:-default}` by its default. Undefined if the value needs a variable. */
-function constantOf(value: unknown): string | undefined {
+export function constantOf(value: unknown): string | undefined {
   if (value === undefined || typeof value === 'object') return undefined
   const text = String(value).replace(/\$\{\w+:?-([^${}]*)\}/g, '$1')
   return /\$|\{\{|</.test(text) ? undefined : text
@@ -79,6 +122,12 @@ function readCompose(file: string): readonly DeclaredBuild[] {
     const context = resolve(dirname(file), folder)
     return { context, dockerfile: resolve(context, dockerfile) }
   }
+  // If the context lacks the Dockerfile, Skaffold looks in its working directory.
+  const locateArtifact = (folder?: string, dockerfile = 'Dockerfile') => {
+    const paths = locate(folder, dockerfile)
+    if (existsSync(paths.dockerfile)) return paths
+    return { ...paths, dockerfile: resolve(dirname(file), dockerfile), isProposal: true as const }
+  }
   return readDocuments(file).flatMap(document => [
     ...Object.entries(fieldAt(document, ['services']) ?? {})
       .filter(([, entry]) => fieldAt(entry, ['build']))
@@ -91,7 +140,7 @@ function readCompose(file: string): readonly DeclaredBuild[] {
     ...itemsAt(document, 'build', 'artifacts').map(artifact => ({
       image: textAt(artifact, 'image'),
       ...readOptions(file, textAt(artifact, 'docker', 'target'), fieldAt(artifact, ['docker', 'buildArgs'])),
-      ...locate(textAt(artifact, 'context'), textAt(artifact, 'docker', 'dockerfile')),
+      ...locateArtifact(textAt(artifact, 'context'), textAt(artifact, 'docker', 'dockerfile')),
     })),
   ])
 }
@@ -128,13 +177,24 @@ const buildOptions = {
   'cache-from': stringOption,
 } as const
 
-function readBuildCommand({ file, args }: Command, root: string): readonly DeclaredBuild[] {
-  const { values, positionals } = parseArgs({ args: [...args], options: buildOptions, strict: false })
-  const buildPaths = locateFrom(root, positionals[0], values.file?.map(String)[0])
-  // `docker build .` usually follows a `cd`.
-  if (dirname(buildPaths.dockerfile) === root) return []
-  const options = readOptions(file, values.target?.[0], values['build-arg'])
-  return (values.tag ?? []).map(image => ({ image: String(image), ...buildPaths, ...options, isGuess: true as const }))
+function readBuildCommand({ file, folders, args, expanded }: Command, root: string): readonly DeclaredBuild[] {
+  const parse = (words: readonly string[]) => parseArgs({ args: [...words], options: buildOptions, strict: false })
+  const written = parse(args)
+  // A build argument from a variable may be a password.
+  const options = readOptions(file, written.values.target?.[0], written.values['build-arg'])
+  const readIn = (folder: string, { values, positionals }: typeof written): readonly DeclaredBuild[] => {
+    const paths = locateFrom(folder, positionals[0], values.file?.map(String)[0])
+    return (values.tag ?? []).map(image => ({ image: String(image), ...paths, ...options, isGuess: true }))
+  }
+  const likeliest = folders
+    .map(folder => readIn(folder, parse(expanded)))
+    .find(([build]) => build && existsSync(build.dockerfile))
+  const proposals = (likeliest ?? []).map(build => ({ ...build, isProposal: true as const }))
+  // A README may name the folder for `docker build .` only in its prose.
+  return [
+    ...proposals.filter(({ dockerfile, context }) => dirname(dockerfile) !== root || context !== root),
+    ...readIn(root, written).filter(({ dockerfile }) => dirname(dockerfile) !== root),
+  ]
 }
 
 const maxHintBytes = 2 ** 20

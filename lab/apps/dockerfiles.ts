@@ -158,6 +158,9 @@ const filesOfCommands = {
   'pom.xml': /\bmvnw? /,
 }
 
+/** Only a folder such as docker/ keeps Dockerfiles apart from their sources. */
+const dockerFolder = /(^|\/)\.?docker(files)?(\/|$)/i
+
 /**
  * The first folder that has what the Dockerfile needs: a declared context, the Dockerfile's folder, an ancestor, or a
  * likely source folder.
@@ -172,8 +175,7 @@ export function findContext(
   const folders = declared.map(({ context }) => context).filter(context => isInside(context, root))
   for (let folder = own; folder !== root; folder = dirname(folder)) folders.push(folder)
   folders.push(root, join(root, name))
-  // Only a folder such as docker/ keeps Dockerfiles apart from their sources.
-  const isInDockerFolder = /(^|\/)\.?docker(files)?(\/|$)/i.test(relative(root, own))
+  const isInDockerFolder = dockerFolder.test(relative(root, own))
   if (isInDockerFolder) folders.push(join(root, 'app'), join(root, 'src'))
   const implied = Object.entries(filesOfCommands).flatMap(([file, command]) =>
     isInDockerFolder && command.test(text) ? file : [],
@@ -184,4 +186,21 @@ export function findContext(
       missingSources(implied, folder).length,
   )
   return folders[costs.indexOf(Math.min(...costs))] ?? root
+}
+
+/** Whether nothing declares this context, and the Dockerfile does not simply lie beside all that it copies. */
+export function isContextGuessed(
+  { path, name, declared }: FoundDockerfile,
+  root: string,
+  context: string,
+  options: BuildOptions,
+): boolean {
+  const declarations = declared.filter(build => build.context === context)
+  if (declarations.some(({ isGuess }) => !isGuess)) return false
+  const { copies } = readBuild({ ...options, name, folder: context, dockerfile: path }, 'linux/amd64')
+  const sources = copies.flatMap(copy => copy.sources)
+  if (copies.some(copy => missingSources(copy.sources, context).length > 0)) return true
+  // `COPY . .` fits every folder.
+  const fitsAnywhere = sources.length > 0 && sources.every(source => /^[./*]*$/.test(source))
+  return declarations.length === 0 && fitsAnywhere && dockerFolder.test(relative(root, dirname(path)))
 }

@@ -75,8 +75,8 @@ export type Deployment = { readonly manifests: readonly string[] } | { readonly 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
 const unusedFolder = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
 const unusedSuffix = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
-const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
-const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
+export const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
+export const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
 /**
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same

@@ -7,7 +7,14 @@ import { isFolder } from '../../kube/images/context.ts'
 import { readAssignments, readDockerfile, readFrom } from '../../kube/images/dockerfile.ts'
 import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.ts'
 import type { DeclaredBuild } from './declared-builds.ts'
-import { type BuildOptions, type FoundDockerfile, findContext, matchDockerfiles, scoreMatch } from './dockerfiles.ts'
+import {
+  type BuildOptions,
+  type FoundDockerfile,
+  findContext,
+  isContextGuessed,
+  matchDockerfiles,
+  scoreMatch,
+} from './dockerfiles.ts'
 
 /** With absolute paths. */
 export interface Proposal extends ImageEntry {
@@ -15,6 +22,7 @@ export interface Proposal extends ImageEntry {
   /** The file that the target and the build arguments come from. */
   readonly declaredIn: string
   readonly isVariant: boolean
+  readonly hasGuessedContext: boolean
 }
 
 /** The candidates for each image that has any, the likeliest first. */
@@ -103,7 +111,7 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
       return {
         dockerfile: file.path,
         ...options,
-        context: guessContext(preferred, root, options),
+        ...guessContext(preferred, root, options),
         declaredIn: declared?.file ?? file.path,
         isVariant: file.isVariant,
       }
@@ -120,12 +128,17 @@ function intersect([first = {}, ...others]: readonly BuildOptions[]): BuildOptio
   }
 }
 
-function guessContext(file: FoundDockerfile, root: string, options: BuildOptions): string {
+function guessContext(
+  file: FoundDockerfile,
+  root: string,
+  options: BuildOptions,
+): Pick<Proposal, 'context' | 'hasGuessedContext'> {
   try {
-    return findContext(file, root, options)
+    const context = findContext(file, root, options)
+    return { context, hasGuessedContext: isContextGuessed(file, root, context, options) }
   } catch {
     // `checkBuild` says what is wrong with the Dockerfile.
-    return dirname(file.path)
+    return { context: dirname(file.path), hasGuessedContext: false }
   }
 }
 

@@ -6,17 +6,19 @@ import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { yieldNodePort } from '../../kube/systems/app-ports.ts'
 import { haproxyPackage } from '../api-proxy/package.ts'
 import { ingressVars } from './ingress-vars.ts'
 
 /** Port of HAProxy's stats page. */
 export const statsPort = 8404
 
-/** NodePorts of the ingress controller. */
-export const nodePorts = (view: RoleView): { readonly http: number; readonly https: number } => ({
-  http: view.varsOf({ name: 'ingress', vars: ingressVars }).nodePort,
-  https: 30443,
-})
+/** NodePorts of the ingress controller. It leaves its default ones to an app that wants them. */
+export function nodePorts(view: RoleView): { readonly http: number; readonly https: number } {
+  const { nodePort } = view.varsOf({ name: 'ingress', vars: ingressVars })
+  const http = nodePort === ingressVars.nodePort ? yieldNodePort(view, nodePort) : nodePort
+  return { http, https: yieldNodePort(view, 30443, [http]) }
+}
 
 /** Host with the lab's load balancer; undefined if it has none. */
 export function loadBalancerHostOf({ lab }: RoleView): string | undefined {

@@ -1,5 +1,7 @@
 /** Chooses among the ways to deploy a project, by what they contain. */
+
 import { basename, dirname, relative } from 'node:path'
+import { usageError } from '../../../engine/errors.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
@@ -9,13 +11,16 @@ import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
+import { findInstall, type Install } from '../declared-installs.ts'
 import { type FoundDockerfile, isWellKnown, matchDockerfiles, scoreMatch } from '../dockerfiles.ts'
 import type { Deployment } from '../project.ts'
 
 export interface Candidate {
   readonly deployment: Deployment
-  /** The name of the app's entry, which is also the Helm release name. */
+  /** The name of the app's entry, which is also the default Helm release name. */
   readonly name: string
+  /** For a chart. */
+  readonly install: Install | undefined
   readonly objects: readonly AnyObject[]
   readonly mistakes: readonly Failure[]
   /** The names of the Dockerfiles that match the candidate's images. */
@@ -68,14 +73,23 @@ function listUnreadable(candidates: readonly Candidate[], chosen: readonly Candi
   return candidates.filter(other => !isValid(other) && !chosen.includes(other) && mayWin(other))
 }
 
-async function read({ dockerfiles, progress }: Project, deployment: Deployment, name: string): Promise<Candidate> {
-  const reading = await readObjects(name, deployment, progress)
+async function read(
+  { root, dockerfiles, progress }: Project,
+  deployment: Deployment,
+  name: string,
+): Promise<Candidate> {
+  const install = 'chart' in deployment ? findInstall(root, deployment.chart) : undefined
+  const reading = await readObjects(name, { ...deployment, ...install?.fields }, progress)
+  // Each further attempt would run into the same limit.
+  const refusal = reading.mistakes.find(({ code }) => code === 'submission-refused')
+  if (refusal) throw usageError(refusal)
   const objects = reading.objects.map(({ object }) => object)
   const isRendered = objects.length > 0 || reading.mistakes.length === 0
   const containers = containersIn(isRendered ? objects : readUnrendered(deployment))
   const matches = matchDockerfiles(containers, dockerfiles)
   const files = containers.flatMap(each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0) ?? [])
-  return { deployment, name, objects, mistakes: reading.mistakes, builds: [...new Set(files.map(file => file.name))] }
+  const builds = [...new Set(files.map(file => file.name))]
+  return { deployment, name, install, objects, mistakes: reading.mistakes, builds }
 }
 
 /** The objects in the files of a kustomization and of its bases. */

@@ -1,10 +1,11 @@
 /** Drafts the entries of `apps` for a project. It writes no file. */
+
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
-import { counted } from '../../../engine/report/text.ts'
+import { counted, oneLine } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { matches } from '../../../kube/manifest/lint/selectors.ts'
@@ -18,7 +19,16 @@ import { noManifestsError } from '../app.ts'
 import { checkBuild, toBuild } from '../builds.ts'
 import { findComposeFiles, readCompose } from '../compose/config.ts'
 import { convertCompose, isConverted } from '../compose/convert.ts'
-import { formatData, formatDeployment, formatImage, formatPath, formatScalar, formatSection } from '../entry-text.ts'
+import type { Install } from '../declared-installs.ts'
+import {
+  formatData,
+  formatDeployment,
+  formatImage,
+  formatPath,
+  formatPaths,
+  formatScalar,
+  formatSection,
+} from '../entry-text.ts'
 import { wantsNginx } from '../platform.ts'
 import { findDeployments, listProjectFiles } from '../project.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
@@ -81,6 +91,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   warnings.push(
     ...warnOfOutsideSources(root, {
       deployments: parts.map(({ deployment }) => deployment),
+      valuesFiles: parts.flatMap(({ install }) => install?.fields.valuesFiles ?? []),
       dataSources,
       images: [...proposals.values()].flat(),
     }),
@@ -100,6 +111,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
       formatDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
+      ...(part.install ? formatInstall(part.install, base) : []),
       ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
       ...formatImages(groupByKey(own, uses), base, warnings),
@@ -114,6 +126,14 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   }
 }
 
+const formatInstall = ({ fields, alternatives, leftOut }: Install, base: string): readonly string[] => [
+  ...(fields.release ? [`release: ${formatScalar(fields.release)}`] : []),
+  ...(fields.namespace ? [`namespace: ${formatScalar(fields.namespace)}`] : []),
+  ...(fields.valuesFiles ? [`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`] : []),
+  ...alternatives.map(paths => `# or valuesFiles: ${formatPaths(paths, base)}`),
+  ...(leftOut.length > 0 ? [`# left out: ${oneLine(leftOut.join(', '))}`] : []),
+]
+
 /** Whether `path` has a Service for a workload that no Service in `objects` selects. */
 function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {
   const files = isFolder(path) ? manifestFilesIn(path, ignoredFolders) : [path]
@@ -125,15 +145,17 @@ function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean 
   return objects.filter(podSpecOf).some(workload => isServed(workload, others) && !isServed(workload, objects))
 }
 
-function describeMistakes({ deployment, mistakes }: Candidate, base: string): readonly string[] {
+function describeMistakes({ deployment, install, mistakes }: Candidate, base: string): readonly string[] {
   const download = mistakes.find(isDownloadFailure)
   const what = formatDeployment(deployment, base)
   if (download)
     return [
       `${what} could not be read, because a download failed (${download.message}). Once online, delete the inventory and run init again`,
     ]
+  const [values] = install?.alternatives ?? []
+  const advice = values ? `. It may need valuesFiles: ${formatPaths(values, base)}` : ''
   return mistakes.length > 0
-    ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists${describeFirst(mistakes)}`]
+    ? [`${what} has ${counted(mistakes.length, 'mistake')}, which the plan lists${describeFirst(mistakes)}${advice}`]
     : []
 }
 
@@ -172,7 +194,10 @@ function formatImages(
       const reason = isSameFile ? 'its declared builds differ in target or args' : 'several Dockerfiles fit it'
       warnings.push(`the build of ${key} is a guess, because ${reason}. If a line with "# or" is right, use that one`)
     }
-    return checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${formatImage(key, image, base)}`)
+    return [
+      ...checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${formatImage(key, image, base)}`),
+      ...(first?.image.hasGuessedContext ? [`# the context ${formatPath(first.image.context, base)} is a guess`] : []),
+    ]
   })
   return formatSection('images', lines)
 }

@@ -12,6 +12,7 @@ import { listSuppliedFiles } from '../supplied.ts'
 /** With absolute paths. */
 interface Sources {
   readonly deployments?: readonly Deployment[]
+  readonly valuesFiles?: readonly string[]
   readonly dataSources: readonly Pick<AppEntry, 'secrets' | 'configMaps'>[]
   readonly images: readonly ImageEntry[]
 }
@@ -21,10 +22,11 @@ const maxListed = 5
 /** One warning for all sources whose real path is outside of `root`. */
 export function warnOfOutsideSources(
   root: string,
-  { deployments = [], dataSources, images }: Sources,
+  { deployments = [], valuesFiles = [], dataSources, images }: Sources,
 ): readonly string[] {
   const paths = [
     ...deployments.flatMap(listRenderInputs),
+    ...valuesFiles,
     ...dataSources.flatMap(entry => listSuppliedFiles(entry, path => path)),
     // A build copies the links in its context as links.
     ...images.flatMap(({ context, dockerfile = 'Dockerfile' }) => [context, resolve(context, dockerfile)]),
