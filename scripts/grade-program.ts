@@ -7,6 +7,7 @@ import { readOptions } from '../engine/play/read-options.mjs'
 import { refuseUnwritable, writeReport } from '../engine/report/file.ts'
 import { counted } from '../engine/report/text.ts'
 import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
+import { parseScale } from '../lab/commands/grade/gradebook.ts'
 import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
 import type { Graded } from '../lab/commands/grade/marks.ts'
 import * as results from '../lab/commands/grade/result.ts'
@@ -42,6 +43,7 @@ const about: About = {
       help: 'with --collect or --submissions: a CSV of the class; each of its students gets a row',
     },
     { flags: '--column <name>', help: 'with --roster: write only the points, into this column, for an import' },
+    { flags: '--scale <maximum>', help: "with --column: scale the points to the gradebook's maximum" },
   ],
   examples: [
     'file-manager                                   the points of each check',
@@ -88,6 +90,7 @@ const required = [
   ['context', 'kubeconfig'],
   ['roster', 'collect', 'submissions'],
   ['column', 'roster'],
+  ['scale', 'column'],
   ['time-limit', 'submissions'],
   ['submissions', 'inventory'],
   ['submissions', 'out'],
@@ -157,6 +160,7 @@ async function gradeSubmissions(
     inventory,
     out,
     column,
+    scale: parseScale(values.scale),
     rubric: withNamespace(rubric, namespace),
     roster: roster === undefined ? undefined : await loadRoster(roster),
     ownFiles: [rubricFile, inventory, roster ?? []].flat(),
@@ -189,7 +193,7 @@ async function gradeSubmissions(
 async function collect(
   folder: string,
   rubric: Rubric | undefined,
-  { values: { out, roster: rosterFile, column }, args }: Options,
+  { values: { out, roster: rosterFile, column, scale }, args }: Options,
   { stdout, stderr }: ProgramEnvironment,
 ): Promise<ExitCode> {
   const roster = rosterFile === undefined ? undefined : await loadRoster(rosterFile)
@@ -197,7 +201,8 @@ async function collect(
     throw usageError({ message: '--out would overwrite the roster', next: 'Set --out to another file.' })
   if (out) await refuseUnwritable(out, csvStart(roster))
   const ownFiles = [out, rosterFile, args.rubric].filter(file => file !== undefined)
-  const { csv, count, leftOut, unmarked, warnings } = await collectResults(folder, rubric, { roster, column, ownFiles })
+  const options = { roster, column, scale: parseScale(scale), ownFiles }
+  const { csv, count, leftOut, unmarked, warnings, importWarnings } = await collectResults(folder, rubric, options)
   if (out) await writeReport(out, csv)
   else stdout.write(csv)
   for (const line of [...leftOut, ...unmarked, ...warnings]) stderr.write(`  ${line}\n`)
@@ -207,5 +212,6 @@ async function collect(
     unmarked.length > 0 && `${counted(unmarked.length, 'student')} without points`,
   ]
   stderr.write(`${summary.filter(Boolean).join('; ')}\n`)
+  for (const line of importWarnings) stderr.write(`${line}\n`)
   return leftOut.length + unmarked.length > 0 ? exitCode.unknownsFound : exitCode.done
 }

@@ -257,6 +257,42 @@ step("a stuck rollout and a claim at another path lose the file manager's points
   expect(await listPassed()).toEqual(['server', 'balanced', 'shared-folder'])
 })
 
+step('a grant by name and a plain init container get warnings whose spellings work, and 0% is 0', async () => {
+  const rbac = 'apiVersion: rbac.authorization.k8s.io/v1, metadata: { name: ci }'
+  createIn(
+    'subtle',
+    '{ apiVersion: v1, kind: ServiceAccount, metadata: { name: ci } }',
+    `{ ${rbac}, kind: Role, rules: [{ apiGroups: [""], resources: [secrets], resourceNames: [db], verbs: [get] }] }`,
+    `{ ${rbac}, kind: RoleBinding, roleRef: { kind: Role, name: ci }, subjects: [{ kind: ServiceAccount, name: ci }] }`,
+    `{ apiVersion: apps/v1, kind: Deployment, metadata: { name: web }, spec: {
+       strategy: { rollingUpdate: { maxUnavailable: 0% } }, selector: { matchLabels: { app: web } },
+       template: { metadata: { labels: { app: web } }, spec: {
+         volumes: [{ name: logs, emptyDir: {} }], containers: [{ name: web, image: nginx }],
+         initContainers: [{ name: shipper, image: busybox, volumeMounts: [{ name: logs, mountPath: /logs }] }] } } } }`,
+  )
+  const sidecar = "'spec.template.spec.initContainers[name=shipper].restartPolicy': Always"
+  const checks = [
+    "as: serviceaccount/ci, cannot: ['get,list secrets']",
+    "as: serviceaccount/ci, cannot: ['get secrets/db']",
+    'as: serviceaccount/ci, can: [get secret/db], cannot: [get secrets]',
+    'get: deploy/web, mounts: { /logs: { container: shipper } }',
+    `get: deploy/web, expect: { ${sidecar} }`,
+    'get: deploy/web, expect: { spec.strategy.rollingUpdate.maxUnavailable: 0 }',
+  ].map((check, index) => `{ id: c${index}, points: 1, ${check} }`)
+  const rubric = write('subtle.yaml', `name: subtle\nnamespace: subtle\nchecks: [${checks.join(', ')}]`)
+  const mark = async () => (await grade(rubric)).checks.map(({ outcome, warnings = [] }) => [outcome, ...warnings])
+  await expect
+    .poll(mark, patience)
+    .toEqual([
+      ['passed', expect.stringContaining("add 'get secrets/db' to cannot")],
+      ['failed'],
+      ['passed'],
+      ['passed', expect.stringContaining(sidecar)],
+      ['failed'],
+      ['passed'],
+    ])
+})
+
 const earned = async (): Promise<number> => (await grade('file-manager')).total.earned
 
 step("the file manager's variants earn rising points", async () => {

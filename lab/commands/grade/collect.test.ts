@@ -6,6 +6,7 @@ import { zipSync } from 'fflate'
 import { describe, expect, test } from 'vitest'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { type CollectOptions, collectResults } from './collect.ts'
+import { parseScale } from './gradebook.ts'
 import type { Mark } from './marks.ts'
 import { createResult } from './result.ts'
 import { loadRoster } from './roster.ts'
@@ -208,6 +209,33 @@ describe('with a roster', () => {
       '',
     ])
   })
+
+  const worksheet = (maximum: string, grade = '') => `Name;Grade;Maximum Grade\nAna Muñoz;${grade};${maximum}`
+
+  test.each([
+    [worksheet('100.00'), 'is 100. Before you import them, run this again with --scale 100,'],
+    [worksheet('7,50'), '--scale 7.5,'],
+    [worksheet('1.000,00'), '--scale 1000,'],
+    [worksheet('0,00'), 'is 0. Before you import them, set that maximum to 1.5.'],
+    [worksheet(''), 'is blank. Before you import them, set'],
+    ['Student,ID,Grade (77)\n    Points Possible,,100.00\n"Muñoz, Ana",1,', '--scale 100,'],
+  ])('names the other maximum of %j', async (roster, advice) => {
+    const { importWarnings, csv } = await collectWith(roster, { 'ana.json': ana }, 'Grade')
+    expect(importWarnings).toEqual([expect.stringContaining(advice)])
+    expect(csv).toMatch(/1[.,]5/)
+  })
+
+  test.each([
+    ['5,50', ['Ana Muñoz: 7.5 replaces the grade 5,50']],
+    ['7,50', []],
+    ['-', []],
+  ])('scales the points, and names the grade %s if it is replaced', async (grade, warnings) => {
+    const options = { roster: await rosterOf(worksheet('7,50', grade)), column: 'Grade', scale: parseScale('7,5') }
+    const csv = expect.stringContaining(';7,5;')
+    expect(await collect({ 'ana.json': ana }, options)).toMatchObject({ csv, warnings, importWarnings: [] })
+  })
+
+  test.each(['0', '', '-1', 'ten'])('refuses --scale "%s"', text => expect(() => parseScale(text)).toThrow('above 0'))
 
   test("fills the column of Canvas's gradebook, but not for an edited or ungraded result", async () => {
     const roster = `Student,ID,SIS User ID,SIS Login ID,Section,Student shop (77)

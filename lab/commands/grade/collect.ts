@@ -1,6 +1,8 @@
 // Joins the results that students have handed in into one CSV, with a row for every submission and every student.
+
 import { usageError } from '../../../engine/errors.ts'
 import { truncateList } from '../../../engine/report/text.ts'
+import { checkMaximum, describeReplacement, scalePoints } from './gradebook.ts'
 import { sumPoints } from './marks.ts'
 import { findStudent, type Roster, type Student } from './roster.ts'
 import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
@@ -10,6 +12,8 @@ export interface CollectOptions {
   readonly roster?: Roster | undefined
   /** The heading of the only column to write into the roster. */
   readonly column?: string | undefined
+  /** The grade in `column` for all points. */
+  readonly scale?: number | undefined
   /** The teacher's own files, which are skipped. */
   readonly ownFiles?: readonly string[]
 }
@@ -23,6 +27,8 @@ export interface Collection {
   /** `STUDENT: reason`, for each student of the roster without points. */
   readonly unmarked: readonly string[]
   readonly warnings: readonly string[]
+  /** Why an import would give wrong grades. To be printed last. */
+  readonly importWarnings: readonly string[]
 }
 
 type Cell = string | number
@@ -70,7 +76,13 @@ const listProblems = (submissions: readonly Submission[]): readonly string[] =>
 export function tabulateResults(
   submissions: readonly Submission[],
   version: RubricVersion,
-  { roster, column, rubric, total }: CollectOptions & { readonly rubric: Rubric | undefined; readonly total: string },
+  {
+    roster,
+    column,
+    scale,
+    rubric,
+    total,
+  }: CollectOptions & { readonly rubric: Rubric | undefined; readonly total: string },
 ): Collection {
   const results = submissions.flatMap(submission => submission.results)
   const rows = listRows(submissions, version)
@@ -86,7 +98,8 @@ export function tabulateResults(
     'not graded',
     ...version.checks.map(({ id }) => id),
   ]
-  const table = roster ? joinRoster(roster, rows, head, column) : undefined
+  const { possible } = sumPoints(version.checks.map(({ points }) => ({ points, outcome: 'passed' })))
+  const table = roster ? joinRoster(roster, rows, head, { column, scale, possible }) : undefined
   const otherVersions = others.flatMap(({ result }) =>
     result && result.rubric.name === rubric?.name && keyOf(result) === keyOf(version)
       ? `If ${result.rubric.sha256} is your own earlier version, add it under replaces: in the rubric.`
@@ -100,6 +113,7 @@ export function tabulateResults(
       ...listProblems(submissions),
       ...(table?.unmatched ?? []),
     ].map(cleanText),
+    importWarnings: table?.importWarnings.map(cleanText) ?? [],
     unmarked: table?.unmarked.map(cleanText) ?? [],
     warnings: [
       ...results.flatMap(result => (describeEdit(result) ? `${result.file}: ${describeEdit(result)}` : [])),
@@ -179,7 +193,12 @@ function cellsOf({ student, file, result, isCounted, notes }: Omit<Row, 'submiss
 }
 
 /** Keeps the roster's order. Without `column`, appends the submissions that match no student with certainty. */
-function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[], column: string | undefined) {
+function joinRoster(
+  roster: Roster,
+  rows: readonly Row[],
+  head: readonly string[],
+  { column, scale, possible }: CollectOptions & { readonly possible: number },
+) {
   const submissions = new Set(rows.map(({ submission }) => submission))
   const matches = new Map([...submissions].map(submission => [submission, findStudent(roster, submission)]))
   const matchOf = ({ submission }: Row) => matches.get(submission) ?? { candidates: [] }
@@ -202,7 +221,10 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
     else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
     if (columnIndex === undefined) return [...cells, ...cellsOf(row)]
     if (obstacle || !row.result) return cells
-    return [...cells.slice(0, columnIndex), sumPoints(row.result.checks).earned, ...cells.slice(columnIndex + 1)]
+    const grade = scalePoints(sumPoints(row.result.checks).earned, possible, scale)
+    const replacement = describeReplacement(cells[columnIndex] ?? '', grade)
+    if (replacement) warnings.push(`${student.label}: ${replacement}`)
+    return [...cells.slice(0, columnIndex), grade, ...cells.slice(columnIndex + 1)]
   })
   const table =
     columnIndex === undefined
@@ -213,6 +235,7 @@ function joinRoster(roster: Roster, rows: readonly Row[], head: readonly string[
     unmatched: unmatched.map(({ file, notes }) => `${file}: ${notes[0]}`),
     unmarked,
     warnings,
+    importWarnings: columnIndex === undefined ? [] : checkMaximum(roster, columnIndex, scale ?? possible),
   }
 }
 

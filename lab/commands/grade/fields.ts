@@ -115,6 +115,7 @@ export function equals({ key, value }: Field, wanted: Scalar): boolean {
   if (typeof wanted === 'boolean') return actual.toLowerCase() === text
   if (actual === text) return true
   if (typeof value === 'number' && text.trim() !== '' && value === Number(text)) return true
+  if (/\.(maxUnavailable|maxSurge|minAvailable)$/.test(key)) return [actual, text].every(side => /^0%?$/.test(side))
   if (key.endsWith('.image')) return (normalizeImageName(actual) ?? actual) === (normalizeImageName(text) ?? text)
   if (directoryKey.test(key)) return normalizePath(actual) === normalizePath(text)
   // The API rewrites `0.5` as `500m`. Elsewhere, 1.10 is a version, and not 1.1.

@@ -32,7 +32,7 @@ export async function gradeCluster(rubric: Rubric, file: string, context?: strin
       if (!('get' in check || 'as' in check)) throw new NotGraded('needs a lab: --kubeconfig reads only objects')
       if (namespace !== 'default' && !(check.namespace ?? rubric.namespace))
         warn(`grade looks in the namespace default, not in that of the context; add --namespace ${namespace}`)
-      return 'get' in check ? objects.evaluate(check, warn) : checkAccess(check, objects)
+      return 'get' in check ? objects.evaluate(check, warn) : checkAccess(check, objects, warn)
     },
   }).finally(() => client.close())
   return { target: `context ${name}`, marks }

@@ -125,7 +125,7 @@ class GradedLab implements GradingTarget {
     if (this.#run.signal.aborted) throw new RunStopped(exitCode.interrupted)
     if (this.isDisruptive(check) && !this.#permissions.disturb) throw new NotGraded(needsDisturb)
     if ('get' in check) return this.#objects.evaluate(check, warn)
-    if ('as' in check) return checkAccess(check, this.#objects)
+    if ('as' in check) return checkAccess(check, this.#objects, warn)
     if ('run' in check) return this.#runCommand(check)
     try {
       if ('verify' in check) return await this.#verify(idsOf(check))

@@ -177,7 +177,9 @@ function checkObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = 
   const rewrites = object.metadata.labels?.[ownerLabel] ? wrong.flatMap(describeRewrite) : []
   for (const warning of passed ? warnings : rewrites) warn(warning)
   expect(passed, saw)
-  const mounts = Object.entries(check.mounts ?? {}).map(([path, wanted]) => checkMount(object, path, wanted, claims))
+  const mounts = Object.entries(check.mounts ?? {}).map(([path, wanted]) =>
+    checkMount(object, path, wanted, claims, warn),
+  )
   return [saw, ...mounts, check.rollout && checkRollout(object)].filter(Boolean).join('; ')
 }
 

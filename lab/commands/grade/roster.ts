@@ -112,11 +112,14 @@ function parseTable(text: string, delimiter: string) {
   return { delimiter, head, records: all.slice(at + 1).filter(cells => `${cells}` !== `${head}`), error }
 }
 
+/** Canvas has this in place of a student's name. */
+export const maximumRow = /^\s*(points possibles?|puntos posibles)$/i
+
 function readStudent(head: readonly string[], cells: readonly string[]): Student | undefined {
   const cellsOf = (...types: readonly string[]) =>
     cells.filter((cell, i) => types.includes(typeOf(head[i] ?? '')) && splitWords(cell).length > 0)
   const [ids, parts] = [cellsOf('id'), cellsOf('part', 'name')]
-  if (ids.length + parts.length === 0 || /^points possible$/i.test(parts[0] ?? '')) return undefined
+  if (ids.length + parts.length === 0 || maximumRow.test(parts[0] ?? '')) return undefined
   // Beside a column of surnames, Name is only the first name, unless it repeats the surnames.
   const words = [...new Set(parts.flatMap(splitWords))]
   const names = head.some(heading => typeOf(heading) === 'part') ? [parts.join(' '), words.join(' ')] : parts

@@ -3,11 +3,11 @@ import { expect } from '../../../engine/play/checks.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/parsed.ts'
-import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { podSpecOf, podTemplatePath, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { statusOf } from '../../../kube/manifest/status.ts'
 import { compare, type Fields, listPaths } from './expectations.ts'
 import { normalizePath } from './fields.ts'
-import { NotGraded } from './marks.ts'
+import { NotGraded, type Warn } from './marks.ts'
 
 /** Like `kubectl rollout status`, but fails for a workload without pods. Returns a summary. */
 export function checkRollout(object: AnyObject): string {
@@ -22,7 +22,13 @@ export function checkRollout(object: AnyObject): string {
 }
 
 /** `claims` names the PersistentVolumeClaims in the workload's namespace. Returns a summary. */
-export function checkMount(object: AnyObject, path: string, wanted: Fields, claims: readonly string[]): string {
+export function checkMount(
+  object: AnyObject,
+  path: string,
+  wanted: Fields,
+  claims: readonly string[],
+  warn: Warn,
+): string {
   const all = listMounts(object, listPaths(wanted).includes('container'))
   const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))
   const elsewhere = [...new Set(all.map(({ mountPath }) => mountPath))].join(', ')
@@ -32,10 +38,17 @@ export function checkMount(object: AnyObject, path: string, wanted: Fields, clai
     const { passed, saw } = absent
       ? { passed: false, saw: `the claim ${absent} does not exist` }
       : compare(mount, wanted, 'mount')
-    return { passed, saw: `${path} has the volume ${mount.name}: ${saw}` }
+    return { passed, container: mount.container, saw: `${path} has the volume ${mount.name}: ${saw}` }
   })
   const match = comparisons.find(({ passed }) => passed)
   expect(match !== undefined, comparisons[0]?.saw ?? '')
+  const running = listMounts(object, false).map(({ container }) => container)
+  if (!comparisons.some(({ passed, container }) => passed && running.includes(container))) {
+    const pod = podTemplatePath(object)?.join('.')
+    warn(
+      `${match.container} is an init container that ends before the others start; to demand a sidecar, leave out container, or expect '${pod ? `${pod}.` : ''}spec.initContainers[name=${match.container}].restartPolicy': Always`,
+    )
+  }
   return match.saw
 }
 

@@ -65,6 +65,34 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   return isAwaited && !unpulled.test(details) ? 'partial' : 'unknown'
 }
 
+export interface Guesses {
+  /** `init` chose among alternatives, so even an app that runs may not be the one that the student meant. */
+  readonly choices: readonly string[]
+  /** What else may keep right work from running. */
+  readonly doubts: readonly string[]
+}
+
+/** Finds the guesses in the inventory that `init` has written, and in its warnings. */
+export function findGuesses(draft: string, stderr: string): Guesses {
+  const apps = draft.slice(draft.search(/^apps:/m))
+  const find = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, found = '']) => found)
+  return {
+    choices: [
+      ...find(stderr, /^warning: (.* (?:is|are) a guess), because/gm),
+      ...find(apps, /^ +# or (.*)/gm).map(other => `init did not choose ${other}`),
+      ...find(apps, /^ +# left out: (.*)/gm).map(part => `init left out ${part}`),
+    ],
+    doubts: [
+      ...find(apps, /^ +# (.* is a guess)$/gm),
+      ...find(stderr, /^warning: (.*(?:download failed|not mounted|not carried over).*)/gm),
+      ...find(apps, /^ +# fits no image: (.*)/gm).map(file => `init found no image for ${file}`),
+      ...find(apps, /^ {4}((?:release(?!: app$)|namespace): .*)/gm).map(
+        field => `its ${field.replace(':', '')} was not used`,
+      ),
+    ],
+  }
+}
+
 /** Finds a fault of the lab itself in the events of `status`, whose exit code also counts the submission's pods. */
 export function findLabFault(events: readonly Event[]): string | undefined {
   const lines = events.filter(event => event.type === 'notice')

@@ -1,4 +1,5 @@
 // `init` is the real command. Those that need a lab are a strict double.
+
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import type { Event, Failure, Notice } from '../../../../engine/report/events.ts
 import { type Files, write, writeFiles } from '../../../../engine/testing/files.ts'
 import { needs } from '../../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
+import { pod } from '../../../apps/testing/project.ts'
 import { listKeys, writeLabRecord } from '../../../identity/record.ts'
 import { loadRoster } from '../roster.ts'
 import { parseRubric } from '../rubric.ts'
@@ -178,6 +180,25 @@ test.each<[string, string, Answers]>([
   ['a lab that is lost after up', '', { grade: failing({ code: 'unreachable' }) }],
 ])('%s gives the points "%s"', async (_, points, answers) => {
   expect(await grade(ana, answers)).toEqual([['ana', points, expect.stringMatching(/failed|Timed out/)]])
+})
+
+test('a failure after a guess is not graded, and names the guess', async () => {
+  const apart = { 'ana/k8s/pod.yaml': pod('web'), 'ana/docker/web/Dockerfile': 'FROM scratch\nCOPY serve.py .' }
+  expect(await grade(apart, { up: failing({ ...build, code: 'image-folder' }) })).toEqual([
+    ['ana', '', expect.stringContaining('the context shop/docker/web is a guess')],
+  ])
+})
+
+test('a check that fails costs no points if init has chosen among alternatives', async () => {
+  function fail({ cwd }: CommandOptions): CommandOutcome {
+    write(join(cwd, '../result.json'), JSON.stringify({ checks: markAll(rubric, 'failed', '') }))
+    return done
+  }
+  const files = { ...ana, 'ben/a/web.yaml': web, 'ben/b/web.yaml': `${web}data: { a: b }` }
+  expect(await grade(files, { grade: fail })).toEqual([
+    ['ana', '0', ''],
+    ['ben', '', 'init did not choose manifests: shop/b'],
+  ])
 })
 
 test('a submission past its time limit is not graded, and its lab is removed', async () => {

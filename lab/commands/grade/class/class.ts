@@ -1,4 +1,5 @@
 // `grade --submissions`: grades every project of a class on a lab of its own, and keeps the marks in one folder.
+
 import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../../engine/errors.ts'
@@ -7,7 +8,10 @@ import type { Failure } from '../../../../engine/report/events.ts'
 import { counted, duration, truncateList } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
+import { sandboxAdvice } from '../../../../kube/images/store.ts'
+import { indexBy } from '../../../../kube/manifest/catalog.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
+import { whyNoSandbox } from '../../../../kube/manifest/read/submission.ts'
 import { type Collection, type CollectOptions, tabulateResults } from '../collect.ts'
 import { type Mark, needsDisturb } from '../marks.ts'
 import { createResult, type Result, showTotal, writeResultFiles } from '../result.ts'
@@ -17,7 +21,7 @@ import { Grader, type GraderOptions, markAll } from './grader.ts'
 import { openLabInventory } from './inventory.ts'
 import { listProjects, type Project, readProject } from './projects.ts'
 
-export interface ClassOptions extends CollectOptions, Omit<GraderOptions, 'inventory' | 'scratch'> {
+export interface ClassOptions extends CollectOptions, Omit<GraderOptions, 'inventory' | 'scratch' | 'hasSandbox'> {
   /** A folder or a ZIP. */
   readonly submissions: string
   readonly inventory: string
@@ -44,11 +48,22 @@ export async function gradeClass(options: ClassOptions): Promise<ClassMarks> {
     if (ownFiles.includes(join(out, tableName)))
       throw usageError({ message: '--out would overwrite the roster', next: 'Keep the roster in another folder.' })
     const projects = listProjects(options.submissions, join(work, 'export'), ownFiles)
-    return await gradeProjects(projects, { ...options, out, task, inventory, scratch: join(work, 'submission') })
+    const hasSandbox = await checkSandbox(options)
+    const scratch = join(work, 'submission')
+    return await gradeProjects(projects, { ...options, out, task, inventory, scratch, hasSandbox })
   } finally {
     rmSync(work, { recursive: true, force: true })
     await lock.release()
   }
+}
+
+async function checkSandbox({ progress }: ClassOptions): Promise<boolean> {
+  const why = await whyNoSandbox()
+  if (why !== undefined)
+    progress(
+      `warning: the sandbox does not work on this machine (${why}). Helm, kustomize and Compose run as you, after a check of each submission's paths, and no Dockerfile is built here. Ctrl-C stops. ${process.platform === 'linux' ? sandboxAdvice : 'Grade on Linux to confine them.'}`,
+    )
+  return why === undefined
 }
 
 type ClassSetup = GraderOptions & CollectOptions & { readonly out: string; readonly task: string }
@@ -109,15 +124,27 @@ function summarizeClass(results: Results, table: Collection, { out, signal }: Cl
   const unmatched = signal.aborted ? [] : [...table.leftOut, ...table.unmarked]
   const lines = [
     ...[...results].map(([project, result]) => `${labelOf(project)}: ${summarize(result)}`),
-    ...[...unmatched, ...table.warnings].map(line => `  ${line}`),
+    ...[...unmatched, ...table.warnings, ...listCheckWarnings(results)].map(line => `  ${line}`),
     `${graded.length} of ${counted(results.size, 'submission')} graded: ${showPath(join(out, tableName))}`,
     needReview.length > 0 && `Before you publish, read the note and log.txt of: ${needReview.join(', ')}`,
     graded.length < results.size && 'For the rest, remove the cause and run the same command, or mark them by hand.',
+    ...table.importWarnings,
   ]
   return {
     summary: lines.filter(Boolean).join('\n'),
     isComplete: graded.length === results.size && unmatched.length === 0,
   }
+}
+
+/** Each warning of a check once, with the students who have it. */
+function listCheckWarnings(results: Results): readonly string[] {
+  const students = indexBy([...results], ([, result]) =>
+    (result?.checks ?? []).flatMap(({ id, warnings = [] }) => warnings.map(warning => `${id}: ${warning}`)),
+  )
+  return [...students].map(([warning, group]) => {
+    const labels = group.map(([project]) => labelOf(project))
+    return `warning for ${truncateList(labels, 3).join(', ')}: ${warning}`
+  })
 }
 
 /** Returns the failure of a lab that could not be built. The result is kept even if its lab cannot be removed. */

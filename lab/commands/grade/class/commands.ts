@@ -1,4 +1,5 @@
 // Runs andamio's own commands for a submission, without the teacher's credentials.
+
 import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -7,6 +8,7 @@ import { cacheFolder } from '../../../../engine/play/folders.ts'
 import { runProgram } from '../../../../engine/process/run.ts'
 import type { Event, Failure } from '../../../../engine/report/events.ts'
 import { printable } from '../../../../engine/report/text.ts'
+import { listNetworkVariables } from '../../../../kube/manifest/read/submission.ts'
 
 export interface CommandOptions {
   readonly cwd: string
@@ -74,25 +76,17 @@ export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.
   const { DOCKER_CONFIG = join(homedir(), '.docker') } = process.env
   const noLogins = join(home, 'config.json')
   mkdirSync(home, { recursive: true })
-  // Without any entry, Helm would ask the system's keychain.
   writeFileSync(noLogins, '{ "auths": { "none.invalid": {} } }')
   // Compose may be installed as a plugin in the teacher's Docker configuration folder.
   symlinkSync(join(DOCKER_CONFIG, 'cli-plugins'), join(home, 'cli-plugins'))
-  const anonymous = {
-    DOCKER_CONFIG: home,
-    REGISTRY_AUTH_FILE: noLogins,
-    HELM_REGISTRY_CONFIG: noLogins,
-    HELM_REPOSITORY_CONFIG: join(home, 'repositories.yaml'),
-  }
-  // A Compose file can copy any variable into a manifest. A proxy's address with `@` has a password.
-  const harmless = Object.entries(process.env).filter(
-    ([name, value = '']) =>
-      /^(PATH|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS)$/.test(name) ||
-      (/^(https?|no)_proxy$/i.test(name) && !value.includes('@')),
-  )
+  const anonymous = { DOCKER_CONFIG: home, REGISTRY_AUTH_FILE: noLogins }
+  const harmless = [
+    ...listNetworkVariables(),
+    ...Object.entries(process.env).filter(([name]) => /^(PATH|NODE_EXTRA_CA_CERTS|ANDAMIO_DOWNLOADS)$/.test(name)),
+  ]
   return {
     init: { ...Object.fromEntries(harmless), ...anonymous, HOME: home, XDG_CACHE_HOME: dirname(cacheFolder()) },
-    // The provider needs the teacher's variables. Helm and kustomize expose none of them to manifests.
+    // The provider needs the teacher's variables. Renderers and builds do not inherit them.
     lab: { ...process.env, ...anonymous, ANDAMIO_UNTRUSTED_BUILDS: '1' },
   }
 }

@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs'
+import { create } from 'tar'
 import { expect, test } from 'vitest'
 import type { Files } from '../../../../engine/testing/files.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
@@ -17,6 +18,7 @@ test.each<[Files, string]>([
   [compose(service('build: { context: a, dockerfile: ../b }')), '../b'],
   [compose(service('extends: { file: ../ana/compose.yaml, service: web }')), '../ana'],
   [compose(`x-a: &a { env_file: ../a }\n${service('<<: *a')}`), '../a'],
+  [compose('services: { a/b: { build: { dockerfile: /teacher } } }'), '/teacher'],
   [compose('secrets: { a: { file: ../a } }'), '../a'],
   [compose('include: [{ path: a/b.yaml, project_directory: . }]'), 'uses include.project_directory'],
   [compose('include: [{ path: [a.yaml, b/c.yaml] }]'), 'nests or merges'],
@@ -40,8 +42,27 @@ test.each<[Files, string]>([
   [kustomization('resources: [a]\n<<: { resources: [../../ana] }'), 'merge key'],
   [{ '.a/Chart.yaml': 'dependencies: [{ name: a, repository: "file://../../ana" }]' }, '../../ana'],
   [{ 'values.schema.json': '{ "$ref": "file:///teacher.json" }' }, 'teacher.json'],
+  [{ 'values.schema.json': '{ "$ref": "home/teacher.json" }' }, 'teacher.json'],
+  [{ 'values.schema.json': '{ "$schema": "file:///teacher.json" }' }, 'teacher.json'],
+  [{ 'charts/a.tgz': 'no archive' }, 'cannot be unpacked'],
 ])('refuses %j', (files, why) => {
   expect(() => confineSources(writeFolder(files))).toThrow(why)
+})
+
+test('looks into packed subcharts', () => {
+  const pack = (files: Files) => create({ cwd: writeFolder(files), gzip: true, sync: true }, ['a']).read() as Buffer
+  const nest = (schema: object) => {
+    const inner = pack({ 'a/Chart.yaml': '', 'a/values.schema.json': JSON.stringify(schema) })
+    return writeFolder({ 'charts/a.tgz': pack({ 'a/charts/b.tgz': inner }) })
+  }
+  expect(() => confineSources(nest({ $ref: 'file:///teacher.json' }))).toThrow('b.tgz/a/values.schema.json names')
+  expect(confineSources(nest({ $id: 'https://example.invalid/a', $ref: 'b.json' }))).toEqual([])
+  expect(confineSources(nest({ $schema: 'http://json-schema.org/schema#', $ref: '#/a' }))).toEqual([])
+})
+
+test('a submission keeps its values, but not its release and namespace', () => {
+  const app = { release: 'shop', namespace: 'store', valuesFiles: './ana/dev.yaml' }
+  expect(confineApps({ app }, '/work', '/work/ana')).toEqual({ app: { valuesFiles: '/work/ana/dev.yaml' } })
 })
 
 test('accepts paths inside, and values that are no paths', () => {

@@ -1,11 +1,14 @@
 // Confines a submission to its own folder. Its copy has no symlinks, so comparing paths is enough.
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { parseAllDocuments, visit } from 'yaml'
+import { gunzipSync } from 'node:zlib'
+import { Parser } from 'tar'
+import { parseAllDocuments, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { isFolder } from '../../../../kube/images/context.ts'
 import { kustomizationNames, readText } from '../../../../kube/manifest/read/files.ts'
-import { visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
+import { fieldAt, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { isInside } from '../../../apps/project.ts'
 import { NotGraded } from '../marks.ts'
 
@@ -47,15 +50,10 @@ const chart: Format = {
   pathIn: (field, value) => (field === 'dependencies/repository' ? /^file:\/\/(.*)/s.exec(value)?.[1] : undefined),
 }
 
-const valuesSchema: Format = {
-  pathIn: (field, value) => (/\$\w*ref$/.test(field) && !/^(#|https:)/.test(value) ? value : undefined),
-}
-
 function formatOf(file: string): Format | undefined {
   const name = basename(file).toLowerCase()
   if (/^(docker-)?compose([.-].+)?\.ya?ml$/.test(name)) return compose
   if (kustomizationNames.some(each => each.toLowerCase() === name)) return kustomization
-  if (name === 'values.schema.json') return valuesSchema
   return /^(chart|requirements)\.yaml$/.test(name) ? chart : undefined
 }
 
@@ -71,9 +69,13 @@ export function confineSources(root: string): readonly string[] {
   function check(file: string, format: Format, project = dirname(file)): void {
     const refuse = (why: string) => new NotGraded(`${relative(root, file)} ${why}`)
     visitLeaves(readStrictly(file, refuse), (leaf, keys) => {
-      // Go matches keys in any case.
+      // Go matches keys in any case. Each key stays one part of the field, even a service's name with a slash.
       const names = keys.filter(key => typeof key === 'string')
-      const field = names.join('/').toUpperCase().toLowerCase()
+      const field = names
+        .map(name => name.replace(/[/\s]|^$/g, '_'))
+        .join('/')
+        .toUpperCase()
+        .toLowerCase()
       if (format.refused?.test(field)) throw refuse(`uses ${names.join('.')}, which could read any file`)
       const written = format.pathIn(field, String(leaf))
       if (written === undefined) return
@@ -93,7 +95,10 @@ export function confineSources(root: string): readonly string[] {
   }
   const files = readdirSync(root, { recursive: true, encoding: 'utf8' }).map(path => join(root, path))
   const filesOf = (format: Format) => files.filter(file => formatOf(file) === format && !isFolder(file))
-  for (const format of [kustomization, chart, valuesSchema]) for (const file of filesOf(format)) check(file, format)
+  for (const format of [kustomization, chart]) for (const file of filesOf(format)) check(file, format)
+  const budget = { bytes: maxUnpackedBytes }
+  for (const file of files.filter(file => mayHaveSchema.test(relative(root, file)) && !isFolder(file)))
+    checkSchemas(relative(root, file), readFileSync(file), budget)
   try {
     for (const file of filesOf(compose)) check(file, compose)
     return []
@@ -101,6 +106,54 @@ export function confineSources(root: string): readonly string[] {
     for (const file of filesOf(compose)) rmSync(file)
     return [`Compose files left out: ${(error as Error).message}`]
   }
+}
+
+const mayHaveSchema = /values\.schema\.json$|(^|[/\\])charts[/\\].*\.tgz$/is
+const maxUnpackedBytes = 200e6
+
+/** Checks the schema of a chart's values, or all those in a packed subchart. */
+function checkSchemas(path: string, content: Buffer, budget: { bytes: number }): void {
+  if (/json$/i.test(path)) {
+    const reference = findFileReference(content.toString())
+    if (reference) throw new NotGraded(`${path} names ${reference}, which is not a part of that schema`)
+    return
+  }
+  const members: { readonly name: string; readonly chunks: Buffer[] }[] = []
+  try {
+    const archive = gunzipSync(content, { maxOutputLength: budget.bytes })
+    budget.bytes -= archive.length
+    // The parser would unpack it again, without a limit.
+    if (archive.readUint16BE() === 0x1f8b) throw new Error('it is compressed twice')
+    new Parser({
+      strict: true,
+      zstd: false,
+      filter: name => mayHaveSchema.test(name),
+      onReadEntry(entry) {
+        const chunks: Buffer[] = []
+        members.push({ name: entry.path, chunks })
+        entry.on('data', chunk => chunks.push(chunk))
+      },
+    }).end(archive)
+  } catch (error) {
+    throw new NotGraded(`${path} cannot be unpacked: ${(error as Error).message}`)
+  }
+  for (const { name, chunks } of members) checkSchemas(`${path}/${name}`, Buffer.concat(chunks), budget)
+}
+
+/** Helm resolves a relative reference from the root of the file system, unless the schema has a URL as its `$id`. */
+function findFileReference(text: string): string | undefined {
+  const schema: unknown = parseDocument(text, { uniqueKeys: false, logLevel: 'silent' }).toJS()
+  const own = 'file:///values.schema.json'
+  const base = /^https?:.*/.exec(String(fieldAt(schema, ['$id'])))?.[0] ?? own
+  let found: string | undefined
+  visitLeaves(schema, (leaf, keys) => {
+    const [key, value] = [String(keys.at(-1)), String(leaf)]
+    const from = /^\$(\w*ref|schema)$/i.test(key) ? base : undefined
+    if ((!from && !/^\$?id$/.test(key)) || !URL.canParse(value, from)) return
+    const { protocol, href } = new URL(value, from)
+    if (protocol === 'file:' && href.split('#')[0] !== own) found ??= value
+  })
+  return found
 }
 
 /** Refuses YAML that Go's parsers might read differently: with mistakes, tags, or the line breaks of YAML 1.1. */
@@ -144,13 +197,18 @@ export function confineApps(apps: unknown, base: string, root: string): Readonly
     folder: path,
     manifests: paths,
     chart: path,
+    valuesFiles: paths,
+    release: z.string(),
+    namespace: z.string(),
     images: byName(z.union([path, build])),
     secrets: byName(z.union([path, data])),
     configMaps: byName(z.union([path, data])),
     pull: z.array(z.string()),
     ingress: z.string(),
   })
-  const { data: confined, error } = byName(entry.partial()).safeParse(apps)
+  // Rubrics rely on the release `app` and the namespace `default`.
+  const graded = entry.partial().transform(({ release: _, namespace: __, ...kept }) => kept)
+  const { data: confined, error } = byName(graded).safeParse(apps)
   if (error) throw new NotGraded(`init wrote an entry that cannot be confined: ${z.prettifyError(error)}`)
   return confined
 }

@@ -1,4 +1,5 @@
 // Takes one submission at a time through `init`, `up`, `grade` and `down`.
+
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
@@ -6,14 +7,15 @@ import { AndamioError, exitCode, usageError } from '../../../../engine/errors.ts
 import { commandFor } from '../../../../engine/inventory/command-for.ts'
 import { notYet, pollUntil } from '../../../../engine/process/poll.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
-import { duration } from '../../../../engine/report/text.ts'
+import { clip, duration } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'
+import { submissionVariables } from '../../../../kube/manifest/read/submission.ts'
 import { listLabsNamed } from '../../../identity/record.ts'
 import { projectInventory } from '../../../inventory/default-inventory.ts'
 import { type Mark, NotGraded } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
-import { blameFailure, describeFailure, findLabFault, hasStartingPod, isLabFailure } from './blame.ts'
+import { blameFailure, describeFailure, findGuesses, findLabFault, hasStartingPod, isLabFailure } from './blame.ts'
 import { type CommandOutcome, createEnvironments, type RunCommand } from './commands.ts'
 import { confineApps, confineSources } from './confinement.ts'
 import type { FileTree } from './files.ts'
@@ -29,6 +31,8 @@ export interface GraderOptions {
   readonly limitSeconds: number
   /** A scratch folder, which is emptied for each submission. */
   readonly scratch: string
+  /** Whether renderers can be confined on this machine. */
+  readonly hasSandbox: boolean
   readonly signal: AbortSignal
   readonly run: RunCommand
   progress(text: string): void
@@ -37,6 +41,14 @@ export interface GraderOptions {
 /** One outcome for all checks. */
 export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: string): readonly Mark[] =>
   checks.map(({ id, title, points }) => ({ id, title, points, outcome, saw }))
+
+/** A check that fails after a guess is not graded: the guess may be the cause. */
+const withholdFailures = (marks: readonly Mark[], [guess]: readonly string[]): readonly Mark[] =>
+  marks.map(mark =>
+    guess && mark.outcome === 'failed'
+      ? { ...mark, outcome: 'not-graded', saw: guess, hint: `After that guess, the check failed: ${mark.saw}` }
+      : mark,
+  )
 
 const settleSeconds = 120
 
@@ -52,11 +64,14 @@ export class Grader {
   readonly #cwd: string
   readonly #env: ReturnType<typeof createEnvironments>
   readonly #deadline: AbortSignal
+  /** The copy of the submission. */
+  #root: string
 
   constructor(setup: GraderOptions, log: string) {
     this.#setup = setup
     this.#log = log
     this.#cwd = join(setup.scratch, 'files')
+    this.#root = this.#cwd
     rmSync(setup.scratch, { recursive: true, force: true })
     mkdirSync(this.#cwd, { recursive: true })
     this.#env = createEnvironments(join(setup.scratch, 'home'))
@@ -76,6 +91,7 @@ export class Grader {
     const { rubric, inventory, scratch } = this.#setup
     const wrapper = findWrapper(tree)
     const root = join(this.#cwd, wrapper ?? rubric.name)
+    this.#root = root
     tree.write(wrapper ? dirname(root) : root)
     this.notes.push(...leftOut, ...confineSources(root))
     if (existsSync(join(root, projectInventory))) this.notes.push(`its ${projectInventory} was not used`)
@@ -87,15 +103,15 @@ export class Grader {
     const found = confineApps(parse(draft).apps, scratch, root)
     // An app's name is also its Helm release name, and so appears in the object names that the rubric checks.
     const apps = Object.keys(found).length === 1 ? { app: Object.values(found)[0] } : found
-    const hasGuessed = /^warning: .*(is a guess|download failed|not mounted|not carried over)/m.test(init.stderr)
-    if (hasGuessed || /^ +# (or|left out:|fits no image:) /m.test(draft))
-      this.notes.push('init guessed or left out a part')
+    const shorten = (text: string) => text.replaceAll('./files/', '')
+    const { choices, doubts } = findGuesses(shorten(draft), shorten(init.stderr))
+    this.notes.unshift(...choices, ...doubts)
     inventory.write(apps)
 
     const up = await this.#runWithTimeout(['up', '--yes', ...this.#labFlags])
-    if (up.exit === exitCode.done) return this.#mark()
+    if (up.exit === exitCode.done) return withholdFailures(await this.#mark(), choices)
     this.labFailure = up.failures.find(isLabFailure)
-    return this.#markFailure(up, root, Object.keys(apps))
+    return withholdFailures(await this.#markFailure(up, root, Object.keys(apps)), [...choices, ...doubts])
   }
 
   /** Removes the lab, even one left by a killed run. Throws `lab-remains`: the next student must not get it. */
@@ -154,7 +170,8 @@ export class Grader {
     const note = describeFailure(failure).replaceAll(`${this.#cwd}/`, '')
     const isRejected = blames.includes('rejected')
     // A rejection may be caused by omitted files or by a guess of `init`, which the notes record.
-    if (blames.includes('unknown') || (isRejected && this.notes.length > 0)) throw new NotGraded(note)
+    if (blames.includes('unknown') || (isRejected && this.notes.length > 0))
+      throw new NotGraded(this.notes.length > 0 ? clip(note, 180) : note)
     this.notes.unshift(note)
     if (isRejected) return markAll(this.#setup.rubric, 'failed', note)
     // `up` has not waited for the other workloads after one has failed.
@@ -171,14 +188,14 @@ export class Grader {
   }
 
   async #run(args: readonly string[], signal?: AbortSignal): Promise<CommandOutcome> {
-    const { run, progress } = this.#setup
+    const { run, progress, hasSandbox } = this.#setup
     const [command = ''] = args
     const began = performance.now()
     const isPlan = args.includes('--check')
     if (!isPlan) progress(command)
     const commandResult = await run(args, {
       cwd: this.#cwd,
-      env: command === 'init' ? this.#env.init : this.#env.lab,
+      env: { ...this.#env[command === 'init' ? 'init' : 'lab'], ...submissionVariables(this.#root, hasSandbox) },
       log: this.#log,
       signal,
       onEvent: event => command === 'up' && !isPlan && event.type === 'play.start' && progress(`up: ${event.play}`),
