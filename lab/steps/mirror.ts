@@ -19,6 +19,7 @@ import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
+import { readAccess } from '../../kube/upstream-access.ts'
 import { apt } from '../../mirror/apt.ts'
 import {
   describeArchiveLocation,
@@ -253,25 +254,26 @@ export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
 }
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */
-export const buildEnvironmentOf = ({
-  lab,
-  emit,
-  signal,
-  stateFolder,
-}: Pick<Run, 'emit' | 'signal'> &
-  Partial<Pick<Run, 'stateFolder'>> & { readonly lab: Pick<LabHosts, 'source'> }): BuildEnvironment => ({
-  emit,
-  signal,
-  cache: imageCacheOf(lab.source),
-  layerFolder: join(cacheFolder(), 'layers', lab.source),
-  ...(lab.source === 'mirror' && {
-    go: goForImages({ cacheFolder: cacheFolder(), emit, signal }),
-    async baseFolder({ reference }) {
-      const step = stepsForBase(reference).at(-1)
-      return step && (stateFolder ? partFolder(cacheFolder(), stateFolder, step) : folderOf(cacheFolder(), step))
-    },
-  }),
-})
+export function buildEnvironmentOf(
+  run: Pick<Run, 'emit' | 'signal'> &
+    Partial<Pick<Run, 'stateFolder' | 'view'>> & { readonly lab: Pick<LabHosts, 'source'> },
+): BuildEnvironment {
+  const { lab, emit, signal, stateFolder } = run
+  return {
+    emit,
+    signal,
+    cache: imageCacheOf(lab.source),
+    layerFolder: join(cacheFolder(), 'layers', lab.source),
+    registries: () => (run.view ? readAccess(run.view(sharedTarget)).registries : {}),
+    ...(lab.source === 'mirror' && {
+      go: goForImages({ cacheFolder: cacheFolder(), emit, signal }),
+      async baseFolder({ reference }) {
+        const step = stepsForBase(reference).at(-1)
+        return step && (stateFolder ? partFolder(cacheFolder(), stateFolder, step) : folderOf(cacheFolder(), step))
+      },
+    }),
+  }
+}
 
 /** The mirror as a resource. Its state lists the unbuilt steps, or `images` if only those need importing. */
 function mirrorResource(

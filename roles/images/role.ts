@@ -6,10 +6,12 @@ import { sharedTarget } from '../../engine/play/hosts.ts'
 import { defineRole, type RoleView } from '../../engine/play/role.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
+import { hasCode } from '../../kube/images/build-failures.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { imageId, type LabSoftware, softwareOf } from '../../kube/lab-versions.ts'
+import { uploadRemovalFact } from '../../kube/registry/builds.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
 import { officialImages } from '../../kube/versions.ts'
@@ -47,7 +49,13 @@ export const images = defineRole({
         async apply(on, ...rest) {
           if (context.currentTag && !(await environment.value?.cache?.find(context)))
             throw lostImageError(view, context)
-          await resource.apply(on, ...rest)
+          try {
+            await resource.apply(on, ...rest)
+          } catch (error) {
+            if (imageRegistry === labImageRegistry && hasCode(error, 'push-failed', 'builder-disk-full'))
+              await view.lab.fact(uploadRemovalFact).value?.()
+            throw error
+          }
           await on.record?.(context)
         },
       }
