@@ -248,6 +248,8 @@ interface AppEntry {
   /** kustomize's `--load-restrictor`. */
   readonly loadRestrictor?: string | undefined;
   readonly chart?: string | undefined;
+  /** The chart's `.Release.Name`. Defaults to the name of the app. */
+  readonly release?: string | undefined;
   readonly repository?: string | undefined;
   readonly version?: string | undefined;
   readonly values?: Readonly<Record<string, unknown>> | undefined;
@@ -565,6 +567,15 @@ interface Dependencies<S> {
   /** Pure. Resources that depend on its state; they are converged directly after it. */
   expand?(current: Present<S> | Absent): readonly AnyResource[];
 }
+/** The user's role that declares a resource. */
+interface Declarer {
+  readonly role: string;
+  /** What all roles of the playbook declare for the same host, apart from what is within a `read`. Slow. */
+  listAll(): readonly {
+    readonly role: string;
+    readonly resource: AnyResource;
+  }[];
+}
 /** How a role has declared a resource, and how two declarations are merged. */
 interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
@@ -583,6 +594,10 @@ interface Declaration {
    * resource only if all of this is equal.
    */
   readonly wish?: Json;
+  /** A path that belongs to it, if that is not its id. */
+  readonly creates?: string;
+  /** Whether it removes this path, unless it knows of a resource that declares it. */
+  prunes?(path: string): boolean;
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
   join?(later: AnyResource): AnyResource | undefined;
   /** Applied alone, it would undo other roles' declarations, so it is merged across all plays of `roles:`. */
@@ -619,6 +634,10 @@ interface Scheduling<S, W> {
    * machine: then the end of the play applies it once more instead of failing.
    */
   readonly waits?: true;
+  /** It is applied in every run. */
+  readonly always?: true;
+  /** Pure. Whether this state is in order once the resource was applied, although it differs. */
+  isSettled?(current: Present<S> | Absent): boolean;
   /** Asks for consent to data loss before anything in the list is applied, so declining changes nothing. */
   readonly asksEarly?: true;
   /** Consecutive resources of the same batch do not depend on each other, and may be applied at the same time. */
@@ -628,6 +647,8 @@ interface Scheduling<S, W> {
    * written in one upload, which saves two round trips each. Undefined if `apply` does more.
    */
   puts?(current: Present<S> | Absent): UploadEntry | undefined;
+  /** Called when it has failed in an `attempt` whose `rescue` has then succeeded. */
+  onRescued?(on: W, before: Answer<S>): Promise<void>;
   /** Updates the marker that an earlier release left for a resource that needs no change. Not called in check mode. */
   adopt?(writer: () => Promise<W>, current: Present<S> | Absent): Promise<void>;
 }
@@ -642,6 +663,8 @@ interface Resource<S extends Json = Json, W = HostWriter> extends Ref, Dependenc
   /** Without late values: a plan contains the same id before and after the hosts are created. */
   readonly id: string;
   readonly probe: Probe<S>;
+  /** Replaces `probe` in a user's role, if the state depends on that role or on what others declare. */
+  probeFor?(declarer: Declarer): HostProbe<Json>;
   /** Pure. Returns each attribute that differs from the desired state; empty if converged. */
   diff(current: Present<S> | Absent, will: WillChange): readonly Change[];
   /**
@@ -747,7 +770,9 @@ interface Role<V extends Vars = Readonly<Record<string, Var>>> {
 }
 type AnyRole = Role<any>;
 /** A role as it is written: its list may be nested and have conditions. */
-interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'vars' | 'resources'> {
+interface RoleDefinition<V extends Vars> extends Omit<Role<V>, 'summary' | 'vars' | 'resources'> {
+  /** One sentence for `--help` and the docs. */
+  readonly summary?: string;
   /** Defaults, and thereby types; an inventory may set these variables and no others. */
   readonly vars?: V;
   resources(vars: Resolved<V>, view: RoleView): ResourceList;
@@ -889,9 +914,11 @@ declare function ageSecrets(path: URL | string): Promise<(name: string) => Secre
 declare function hosts$1(): Step;
 /** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
 declare function stopHosts({
-  last
+  last,
+  isRestart
 }?: {
   readonly last?: string;
+  readonly isRestart?: boolean;
 }): Step;
 /** Removes the hosts, including those no longer in the inventory, then their shared resources. */
 declare function noHosts(): Step;
@@ -916,14 +943,16 @@ interface ShellCommand extends Promise<{
   lines(): Promise<string[]>;
   json<T = unknown>(): Promise<T>;
 }
-/** A local step needs `creates`, `sources` or `done`. It is skipped if all the given conditions are satisfied. */
+/** A local step needs `always`, or any of `creates`, `sources` and `done`: it is skipped if all of those are satisfied. */
 interface LocalOptions {
-  /** A path that the step creates. */
+  /** A path that the step creates. With `sources`, it runs again when something else has changed that path. */
   readonly creates?: string;
   /** Files and folders that the step reads. It runs again when their content, its `env` or its code has changed. */
   readonly sources?: readonly string[];
   /** Returns true if the step need not run. Must change nothing, because check mode calls it too. */
   readonly done?: ($: Shell) => boolean | Promise<boolean>;
+  /** It runs every time, like a smoke test. */
+  readonly always?: boolean;
   /** Directory for the step's commands and relative paths. Default: the working directory. */
   readonly cwd?: string;
   /** Further environment variables: the only way to pass a secret. */
@@ -1211,7 +1240,7 @@ interface ArchiveOptions extends Download {
 type ArchiveState = {
   readonly archive: string; /** The options with which it was unpacked. */
   readonly options: string;
-  readonly files: 'as unpacked' | 'modified';
+  readonly files: 'as unpacked' | 'modified' | 'being unpacked';
 };
 /**
  * A tar or zip archive that the host downloads and unpacks. It is unpacked again if one of its files is missing, or
@@ -1274,11 +1303,11 @@ interface Common {
   readonly id: string;
   /** POSIX sh, under `set -eu`. Secrets and late values go in `env` or `stdin`. */
   readonly run: string;
-  /** Account that runs the command and `done`. Default `root`. */
+  /** Account that runs the command and its guard. Default `root`. */
   readonly user?: string;
   /** Working directory. Default: the home of `user`, if that is given. */
   readonly cwd?: string;
-  /** Environment variables. Secrets appear in no command line or log, and `done` does not get them. */
+  /** Environment variables, also of `done` and `get`. Secrets appear in no command line or log. */
   readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>;
   /** The command's standard input. */
   readonly stdin?: Content;
@@ -1289,7 +1318,7 @@ interface Common {
   readonly alters?: Refs;
 }
 type CommandOptions = Common & ({
-  /** Path that the command creates; if it exists, the command does not run. */readonly creates: string;
+  /** Path that the command creates; if it exists, the command does not run. What a failed command has left there stops the run. */readonly creates: string;
 } | {
   /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */readonly done: string; /** Why neither a path nor another resource can show whether the command must run. */
   readonly reason: string;
@@ -1298,13 +1327,16 @@ type CommandOptions = Common & ({
 } | {
   /** Read-only fragment that prints the current value and exits 0. Plans show that value beside `want`. */readonly get: string; /** The command runs if `get` prints anything else, apart from final newlines. A secret is shown as a keyed hash. */
   readonly want: Eventual<string | number | Secret>;
+} | {
+  /** It runs every time, like a dump or a smoke test. `--check` lists it, and `drift` does not. */readonly always: true;
 });
-type Command = Resource<string | {
+type CommandState = string | {
   readonly [key: string]: string;
-}>;
+};
+type Command = Resource<CommandState>;
 /**
- * A command, with a way to see that it has run. Use it only if no other resource fits. A process that it leaves behind
- * keeps running, and its output is discarded.
+ * A command, with a way to see that it has run. Use it only if no other resource fits. One that has begun and not
+ * succeeded is never taken for done. A process that it leaves behind keeps running, and its output is discarded.
  */
 declare function command(options: CommandOptions): Command;
 interface ComposeProjectOptions {
@@ -1652,12 +1684,24 @@ interface FolderOptions extends PreserveOption {
   readonly mode?: string;
   /** Mode of files. Default `0644`; `0755` for a file that is executable locally. */
   readonly fileMode?: string;
+  /**
+   * Removes everything in `path` that the local folder does not have, like `rsync --delete`; a plan names each path.
+   * Mounts stay, and so does what the playbook's other resources declare outside a `read`. A local folder without files
+   * is refused.
+   */
+  readonly prune?: boolean;
+  /** Paths within the folder that `prune` leaves alone, such as `uploads`. `*` matches anything. */
+  readonly keep?: readonly string[];
 }
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
- * host's directory stay. Each file is in memory while it is sent: use `download` for large ones.
+ * host's directory stay, unless `prune` is set. Each file is in memory while it is sent: use `download` for large ones.
  */
-declare function folder(options: FolderOptions): Resource<PathState>[];
+declare function folder({
+  prune,
+  keep,
+  ...options
+}: FolderOptions): Resource<PathState>[];
 interface GitCheckoutOptions {
   /** A URL that the host can fetch without a prompt. */
   readonly repository: string;
@@ -1723,7 +1767,7 @@ type UnitState = {
   readonly mounted: Mounted | null;
 };
 interface MountOptions {
-  /** `/dev/sdb1`, or `10.0.0.5:/srv/share`. */
+  /** `/dev/sdb1`, `10.0.0.5:/srv/share`, or a path with `type: 'none', options: ['bind']`. */
   readonly what: Eventual<string>;
   readonly where: string;
   readonly type: string;
@@ -1821,7 +1865,7 @@ interface AroundOptions {
 /**
  * Acts on another host before and after these resources change, e.g. to drain a server at a load balancer. After a
  * failure or Ctrl-C, `afterwards` is left to the next run in which the resources succeed: end them with a health check.
- * A role that uses `around` on several hosts needs `serial`.
+ * A role that uses `around` on several hosts needs `serial`; a host that is still drained then goes first.
  */
 declare function around(resources: ResourceList, {
   on,
@@ -1966,9 +2010,12 @@ interface WaitForOptions {
   /** The condition: `the API server to answer`. */
   readonly id: string;
   /**
-   * Read-only fragment that exits 0 if the condition holds and 1 if not yet; its output is shown as the current state.
+   * Read-only fragment that exits 0 if the condition holds. Any failure means "not yet", except a missing program
+   * (status 127, which a pipe or `!` hides). Its output is shown as the current state.
    */
-  readonly script: string;
+  readonly script: Content;
+  /** Environment variables. Secrets appear in no command line or log. */
+  readonly env?: Readonly<Record<string, Eventual<string | number | Secret>>>;
   readonly limitSeconds: number;
   /** Default 2. */
   readonly everySeconds?: number;
@@ -2046,7 +2093,8 @@ declare const apiProxy: Role<{}>;
 declare const base: Role<{
   /** Minimum size of the file system that holds /var, for images and the data of pods. */readonly minDiskGiB: 10; /** Minimum free space on it, also when the host is full of images. */
   readonly minFreeMiB: 512;
-  readonly maxClockSkewSeconds: 30;
+  readonly maxClockSkewSeconds: 30; /** Editors and Kubernetes tools: `auto` (on hosts that andamio creates), `always` or `never`. */
+  readonly tools: "auto";
 }>;
 declare const clients: Role<{}>;
 declare const containerd: Role<{}>;
@@ -2186,6 +2234,8 @@ declare const needRunningHosts: () => Step;
 declare const buildAhead: () => Step;
 /** Prints the apps' addresses and responses, with the NodePorts that the cluster has assigned. */
 declare const appAddresses: () => Step;
+declare const pauseForward: () => Step;
+declare const remindOfDefects: () => Step;
 /** Only a reminder: `up` is a valid repair, and the only one for a stopped host. */
 declare const remindOfDrill: () => Step;
 /**
@@ -2235,6 +2285,15 @@ declare function supply(): Step;
 declare function noSupply(): Step;
 /** Asks for confirmation, then removes what `up` has installed from hosts that existed before the lab. */
 declare function uninstall(): Step;
+/** Runs before `mirror`, which chooses the parts. */
+declare function requestUpdate({
+  limit,
+  only,
+  skip,
+  out,
+  plan,
+  values
+}: Options): Step;
 /** Prints, after a run that has changed something, the commands to start using the lab. */
 declare const whatNow: () => Step;
 /** For `status`: a user's role that cannot be loaded fails only its own step, so the other roles are still checked. */
@@ -2243,7 +2302,7 @@ declare function deferLoadErrors(given: OwnRoles): {
   readonly phases: Phases;
 };
 declare namespace internal_d_exports {
-  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, prepareForKubeadm, prepareRegistry, remindOfDrill, removeOldBuilds, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
+  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, pauseForward, prepareForKubeadm, prepareRegistry, remindOfDefects, remindOfDrill, removeOldBuilds, requestUpdate, restorePhases, retire, stopHosts, storeProtection, uninstall, whatNow };
 }
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */
@@ -2309,9 +2368,18 @@ declare function exec(pattern: string, words: readonly string[], {
   readonly user?: string;
   readonly timeout?: string;
 }): Step;
-/** Forwards local ports to the lab until the run is interrupted: the given ones, or all that clients use. */
-declare function forward(args?: readonly string[]): Step;
-/** Runs kubectl on the lab's cluster and exits with its status: this machine's kubectl, or else the control plane's. */
+/**
+ * Forwards local ports to the lab until the run is interrupted: the given ones, or all that clients use. Follows the
+ * Services as they come and go.
+ */
+declare function forward(args?: readonly string[], {
+  skipTaken,
+  pollSeconds
+}?: {
+  pollSeconds?: number | undefined;
+  skipTaken?: boolean | undefined;
+}): Step;
+/** Runs kubectl on the lab's cluster and exits with its status. The control plane's kubectl is the last resort. */
 declare function kubectl(args: readonly string[]): Step;
 interface LogOptions {
   /** Pod name prefix. */
@@ -2445,4 +2513,4 @@ declare const labPlays: (words: Words, options: Parameters<Steps>[1]) => ReturnT
  * @param {import('../../lab/program/steps.ts').StepsAsWritten} steps
  */
 declare function playbook(name: string, about: About, steps: StepsAsWritten): Promise<void>;
-export { type About, type Late, type Options, type Role, type RoleView, Secret, type Step, type Steps, ageSecrets, askSecret, defineRole, labPlays, playbook, resources, secretFile };
+export { type About, type Late, type Options, type Resource, type ResourceList, type Role, type RoleView, Secret, type Step, type Steps, ageSecrets, askSecret, defineRole, labPlays, playbook, resources, secretFile };
