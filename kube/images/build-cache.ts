@@ -61,7 +61,7 @@ export class BuildCache {
   }
 
   /** Removes what is unsealed, old or beyond the limits, the least recently used first. Entries in use stay. */
-  async trim(): Promise<void> {
+  async trim(warn?: UseOptions['warn']): Promise<void> {
     const names = (await readdir(this.#folder)).filter(name => !name.endsWith('.lock'))
     const entries = await Promise.all(names.map(name => readSeal(join(this.#folder, name))))
     const oldest = Date.now() - this.#limits.unusedDays * 24 * 3600 * 1000
@@ -71,6 +71,8 @@ export class BuildCache {
         free -= bytes
         continue
       }
+      if (bytes > this.#limits.bytes || files > this.#limits.filesPerEntry)
+        warn?.(`${entry} has outgrown the build cache, so the next build on its base images starts anew`)
       const lock = await tryLock(entry, 0)
       try {
         if (lock && (await readSeal(entry)).usedAt === usedAt) await removeStore(entry)

@@ -3,11 +3,12 @@ import { cp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hashOf } from '../../engine/state/hash.ts'
 import { findMirrorBaseImage } from './base-images.ts'
+import { outputOf } from './build-failures.ts'
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, writeFileWithParents } from './buildah.ts'
 import { assertNoSecrets, type BaseFolder, finalizeLayout, readBaseLayers, stubBaseLayers } from './built-layout.ts'
 import { type BaseImage, baseImages, readDockerfile } from './dockerfile.ts'
 import { type PackageSources, packageSources, sourcesFolder, withoutLogins } from './package-sources.ts'
-import { fetchBase, type PullOptions } from './pulled-bases.ts'
+import { fetchBase, forgetBase, type PullOptions } from './pulled-bases.ts'
 import { areBuildsUntrusted, openStore, type RunBuilder, removeStore, type Store } from './store.ts'
 
 /** A build of a Dockerfile with base images. */
@@ -46,7 +47,7 @@ export async function buildDockerfile(
     const images = baseImages(readDockerfile(request.text, file), file, request.platform, request.args, request.target)
     const bases = await fetchBases(images, request, run, onStep)
     const shared = await withStore(bases, request, run, onStep, async store => {
-      await importBases(store, bases, scratch)
+      await importBases(store, bases, request)
       await build(store, request, { images, sources }, onStep)
       const layers = await readBaseLayers(bases)
       await stubBaseLayers(into, layers)
@@ -58,7 +59,7 @@ export async function buildDockerfile(
   } finally {
     for (const name of ['settings', 'store', 'run', 'base', 'pulled']) await removeStore(join(scratch, name))
     // The next build tries again.
-    await request.cache?.trim().catch(() => undefined)
+    await request.cache?.trim(request.warn).catch(() => undefined)
   }
 }
 
@@ -108,14 +109,26 @@ async function withStore<T>(
  * Imports the base images into buildah's store, under fully qualified names. The build then never pulls: it would
  * resolve a short name differently from Docker.
  */
-async function importBases({ buildah, layerCache }: Store, bases: readonly Base[], scratch: string): Promise<void> {
+async function importBases(
+  { buildah, layerCache }: Store,
+  bases: readonly Base[],
+  request: PullOptions,
+): Promise<void> {
+  const { scratch } = request
   const record = layerCache && join(layerCache.folder, 'imported')
   if (record && existsSync(record)) return
   const copy = join(scratch, 'base')
   for (const base of bases) {
     await cp(base.folder, copy, { recursive: true })
     // buildah makes a name from the path, and refuses a path with capitals or `/.`.
-    const id = await buildah(['pull', '--quiet', `${base.transport}:base`], { cwd: scratch, visiblePaths: [copy] })
+    const pulling = buildah(['pull', '--quiet', `${base.transport}:base`], { cwd: scratch, visiblePaths: [copy] })
+    const id = await pulling.catch(async error => {
+      const isDamaged = /digest did not match|gzip:|flate:|unexpected EOF|invalid character/i.test(
+        outputOf(error).join(),
+      )
+      if (isDamaged && base.transport === 'dir') await forgetBase(base, request)
+      throw error
+    })
     await buildah(['tag', id.trim(), isPinned(base) ? aliasOf(base) : base.reference])
     await rm(copy, { recursive: true, force: true })
   }

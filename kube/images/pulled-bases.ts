@@ -60,6 +60,12 @@ export async function fetchBase(base: BaseImage, into: string, options: PullOpti
   })
 }
 
+/** After buildah has refused a base image whose files have the right sizes, the next build pulls it again. */
+export async function forgetBase({ reference }: BaseImage, options: PullOptions): Promise<void> {
+  const entry = entryOf(reference, options.platform)
+  await options.cache?.use(entry, options, folder => rm(join(folder, stamp), { force: true }))
+}
+
 async function linkFiles(from: string, into: string): Promise<void> {
   await rm(into, { recursive: true, force: true })
   await mkdir(into, { recursive: true })

@@ -67,6 +67,8 @@ export async function openStore({ scratch, layerCache, warn }: StoreOptions, run
 
   const tryDrivers = async (mode: Mode) => (await tryStore(mode, 'overlay', layerCache)) ?? tryStore(mode, 'vfs')
   const confined = await tryDrivers(areBuildsUntrusted() ? 'isolated' : 'confined')
+  if (confined && layerCache && !confined.layerCache)
+    warn?.(`No layers are kept for the next build, because overlayfs does not work in the cache folder (${cause})`)
   if (confined) return confined
   if (areBuildsUntrusted())
     throw new AndamioError({

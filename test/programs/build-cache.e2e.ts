@@ -82,6 +82,13 @@ step('submissions share the base image, and no layer', async () => {
   expect(idOf(await buildEdit(untrusted))).not.toBe(idOf(submitted))
 })
 
+step('a base image with other bytes of the same size and time fails once, and is then pulled again', async () => {
+  await user.sh(sh`cd "$(ls -td ${cache}/andamio/layers/base-*/ | head -1)data/image"; layer=$(ls -S | head -1)
+touch -r "$layer" ~/time; echo damage | dd of="$layer" seek=9 conv=notrunc; touch -r ~/time "$layer"`)
+  await expect(buildEdit(untrusted)).rejects.toThrow('buildah pull failed')
+  await expect(buildEdit(untrusted)).rejects.toThrow('could not be pulled')
+})
+
 step('a damaged layer is built again', async () => {
   await user.sh(sh`find ${cache} -path '*/diff/id' -exec truncate -s 0 {} +`)
   const { layers, warnings } = await buildEdit()
