@@ -80,6 +80,10 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     console.log(`Wrote ${out}: the lab ${lab}, with ${hosts} and\n\n${apps}`)
     if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
     if (size) console.log(`The workers get ${size}, so that the app's pods fit.`)
+    if (kept && /^ {4}(release|namespace): /m.test(apps))
+      warnings.push(
+        'if the earlier inventory had no `release` or `namespace`, remove them: the app would get other objects, with empty volumes',
+      )
     for (const warning of warnings) console.error(`warning: ${warning}`)
     for (const stored of earlier) {
       const advice =

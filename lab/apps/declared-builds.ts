@@ -55,6 +55,7 @@ export function findCommands(root: string, files: readonly string[], start: RegE
     const text = readOrEmpty(file)
       .replace(/\\\r?\n/g, ' ')
       .replace(/\$\{\{ *env\.(\w+) *\}\}/g, (_, name) => `\${${name}}`)
+      .replace(/\bhelm3? .*/g, line => line.replace(/<[\w -]+>/g, '$placeholder'))
       .replace(/\$\{\{.*?\}\}/g, '$variable')
     const expand = createExpander(text)
     const defaults = [dirname(file), root]

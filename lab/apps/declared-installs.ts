@@ -1,9 +1,17 @@
 /** Reads how a project installs its chart: with Skaffold or Argo CD, or by a command in a workflow, script or README. */
-import { dirname, relative, resolve } from 'node:path'
+import { basename, dirname, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { AppEntry } from '../../engine/inventory/app-entry.ts'
 import { fieldAt } from '../../kube/manifest/read/parsed.ts'
-import { type Command, constantOf, findCommands, itemsAt, readDocuments, textAt } from './declared-builds.ts'
+import {
+  type Command,
+  constantOf,
+  findCommands,
+  itemsAt,
+  readDocuments,
+  readOrEmpty,
+  textAt,
+} from './declared-builds.ts'
 import { forEnvironment, forLabs, isInside, listProjectFiles } from './project.ts'
 
 export interface Install {
@@ -29,30 +37,46 @@ export function findInstall(root: string, chart: string): Install {
   const files = listProjectFiles(root)
   const declarations = [
     ...files.filter(file => /skaffold[^/]*\.ya?ml$/.test(file)).flatMap(readSkaffold),
-    ...findCommands(root, files, /\bhelm3? (?:install|upgrade)/).map(readCommand),
+    ...findCommands(root, files, /\bhelm3?(?= [^\n;&|`]{0,200}\b(?:install|upgrade) )/).map(readCommand),
     ...files.filter(file => /argo.*\.ya?ml$/i.test(relative(root, file))).flatMap(file => readArgo(file, root)),
   ]
   const installs = declarations
     .flatMap(declaration => resolveDeclaration(declaration, chart, files) ?? [])
     .sort((one, other) => rank(one, root) - rank(other, root))
   const [{ fields, leftOut } = { fields: {}, leftOut: [] }] = installs
-  const isForChart = (file: string) => isInside(chart, dirname(file)) || isInside(file, chart)
-  const unused = files
-    .filter(file => isForChart(file) && file !== resolve(chart, 'values.yaml'))
-    .filter(file => /^(?!charts\/|templates\/).*values.*\.ya?ml$/.test(relative(chart, file)))
+  const mayPreferDefaults = isForProduction(fields, root) || installs.some(install => !install.fields.valuesFiles)
   const others = [
     ...installs.map(install => install.fields.valuesFiles ?? []),
-    ...(fields.valuesFiles ? [] : unused.map(file => [file])),
+    ...(!fields.valuesFiles || isForProduction(fields, root) ? listValuesFiles(root, chart, files) : []).map(file => [
+      file,
+    ]),
+    ...(fields.valuesFiles && mayPreferDefaults ? [[resolve(chart, 'values.yaml')]] : []),
   ].filter(paths => paths.length > 0 && `${paths}` !== `${fields.valuesFiles}`)
   return { fields, leftOut, alternatives: [...new Map(others.map(paths => [`${paths}`, paths])).values()] }
 }
 
+/** YAML files with `values` or an environment in their path that are neither manifests nor a part of another chart. */
+function listValuesFiles(root: string, chart: string, files: readonly string[]): readonly string[] {
+  const charts = files.filter(file => basename(file) === 'Chart.yaml').map(dirname)
+  const foreign = [resolve(chart, 'templates'), ...charts.filter(other => !isInside(chart, other))]
+  const isNamedSo = (file: string) =>
+    /values/i.test(relative(root, file)) || /^(dev|local|minikube|prod|stag|test)\w*\./.test(basename(file))
+  return files
+    .filter(file => /\.ya?ml$/.test(file) && file !== resolve(chart, 'values.yaml') && isNamedSo(file))
+    .filter(file => !foreign.some(folder => isInside(file, folder)) && !/^apiVersion:/m.test(readOrEmpty(file)))
+}
+
 type Resolved = Omit<Install, 'alternatives'>
 
-function rank({ fields: { release, namespace, valuesFiles = [] }, leftOut }: Resolved, root: string): number {
-  const words = [namespace, ...valuesFiles.map(file => relative(root, file))].join(' ')
-  const environment = forLabs.test(words) ? 0 : forEnvironment.test(words) ? 2 : 1
-  return environment * 4 + Number(!release) * 2 + Number(leftOut.length > 0)
+const wordsOf = ({ namespace, valuesFiles = [] }: Install['fields'], root: string): string =>
+  [namespace, ...valuesFiles.map(file => relative(root, file))].join(' ')
+
+const isForProduction = (fields: Install['fields'], root: string): boolean =>
+  forEnvironment.test(wordsOf(fields, root)) && !forLabs.test(wordsOf(fields, root))
+
+function rank({ fields, leftOut }: Resolved, root: string): number {
+  const environment = forLabs.test(wordsOf(fields, root)) ? 0 : isForProduction(fields, root) ? 2 : 1
+  return environment * 4 + Number(!fields.release) * 2 + Number(leftOut.length > 0)
 }
 
 /** Undefined if it installs another chart. */
@@ -75,8 +99,7 @@ function resolveDeclaration(declaration: Declaration, chart: string, files: read
     },
     leftOut: [
       ...declaration.valuesFiles.filter(path => !isPresent(path)).map(path => `--values ${path}`),
-      // `up` sets the images that it builds.
-      ...declaration.keys.filter(key => !/image/i.test(key)).map(key => `--set ${key}`),
+      ...declaration.keys.map(key => `--set ${key}`),
     ],
   }
 }
@@ -122,7 +145,10 @@ const options = {
 }
 
 function readCommand({ expanded, folders }: Command): Declaration {
-  const { values, positionals } = parseArgs({ args: [...expanded], options, strict: false })
+  const {
+    values,
+    positionals: [, ...positionals],
+  } = parseArgs({ args: [...expanded], options, strict: false })
   const listOf = (flag: string) => [values[flag] ?? []].flat().flatMap(value => String(value).split(','))
   // Helm 2 has `--name`, and `--generate-name` needs none.
   const [release, chart] = positionals.length > 1 ? positionals : [listOf('name')[0], positionals[0]]

@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { delimiter, join, resolve } from 'node:path'
+import { basename, delimiter, join, resolve } from 'node:path'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { type ProgramResult, runProgram } from '../../../engine/process/run.ts'
 import { sandboxCommand } from '../../images/store.ts'
@@ -111,10 +111,14 @@ function describeExcess({ stopped, code, stderr, startError }: ProgramResult, se
   return code === null || code > 128 ? 'was killed' : undefined
 }
 
+/** A snap is a link to its launcher, which would wait for snapd. */
 function locateProgram(program: string): string | undefined {
   const folders = (process.env.PATH ?? '').split(delimiter).filter(folder => folder.startsWith('/'))
-  const file = folders.map(folder => resolve(folder, program)).find(existsSync)
-  return file && realpathSync(file)
+  return folders
+    .map(folder => resolve(folder, program))
+    .filter(existsSync)
+    .map(file => realpathSync(file))
+    .find(file => basename(file) !== 'snap')
 }
 
 /** What a download needs of the environment. A proxy's address with `@` has a password. */

@@ -19,7 +19,6 @@ import { noManifestsError } from '../app.ts'
 import { checkBuild, toBuild } from '../builds.ts'
 import { findComposeFiles, readCompose } from '../compose/config.ts'
 import { convertCompose, isConverted } from '../compose/convert.ts'
-import type { Install } from '../declared-installs.ts'
 import {
   formatData,
   formatDeployment,
@@ -111,7 +110,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
       formatDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
-      ...(part.install ? formatInstall(part.install, base) : []),
+      ...formatInstall(part, base),
       ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
       ...formatImages(groupByKey(own, uses), base, warnings),
@@ -126,13 +125,20 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   }
 }
 
-const formatInstall = ({ fields, alternatives, leftOut }: Install, base: string): readonly string[] => [
-  ...(fields.release ? [`release: ${formatScalar(fields.release)}`] : []),
-  ...(fields.namespace ? [`namespace: ${formatScalar(fields.namespace)}`] : []),
-  ...(fields.valuesFiles ? [`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`] : []),
-  ...alternatives.map(paths => `# or valuesFiles: ${formatPaths(paths, base)}`),
-  ...(leftOut.length > 0 ? [`# left out: ${oneLine(leftOut.join(', '))}`] : []),
-]
+function formatInstall({ install, mistakes, builds }: Candidate, base: string): readonly string[] {
+  if (!install) return []
+  const { fields, alternatives } = install
+  // `up` sets the images that it builds.
+  const setsImages = mistakes.length === 0 && builds.length > 0
+  const leftOut = install.leftOut.filter(flag => !(setsImages && /^--set .*image/i.test(flag)))
+  return [
+    ...(fields.release ? [`release: ${formatScalar(fields.release)}`] : []),
+    ...(fields.namespace ? [`namespace: ${formatScalar(fields.namespace)}`] : []),
+    ...(fields.valuesFiles ? [`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`] : []),
+    ...alternatives.map(paths => `# or valuesFiles: ${formatPaths(paths, base)}`),
+    ...(leftOut.length > 0 ? [`# left out: ${oneLine(leftOut.join(', '))}`] : []),
+  ]
+}
 
 /** Whether `path` has a Service for a workload that no Service in `objects` selects. */
 function hasOnlyServiceOf(path: string, objects: readonly AnyObject[]): boolean {

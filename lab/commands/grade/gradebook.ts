@@ -11,9 +11,10 @@ function parseNumber(text: string): number | undefined {
 /** Parses the value of `--scale`. Throws a usage error. */
 export function parseScale(text: string | undefined): number | undefined {
   const scale = parseNumber(text ?? '')
-  if (text === undefined || scale) return scale
+  // 1,000 may be one or a thousand.
+  if (text === undefined || (scale && !/[.,]\d{3}$/.test(text))) return scale
   throw usageError({
-    message: `--scale ${text} is not a number above 0`,
+    message: `--scale ${text} is not a number above 0 with at most two decimals`,
     next: "Give the gradebook's maximum, such as 100 or 7.5.",
   })
 }
@@ -29,6 +30,7 @@ export const describeReplacement = (cell: string, grade: number): string | undef
 /** Warns unless the column's maximum is `outOf`, the best grade that is written. */
 export function checkMaximum(roster: Roster, column: number, outOf: number): readonly string[] {
   const maxima = new Set(listMaxima(roster, column).map(cell => parseNumber(cell) ?? cell.trim()))
+  if (maxima.size === 0) return [`The grades are out of ${outOf}. For a gradebook with another maximum, set --scale.`]
   return [...maxima]
     .filter(maximum => maximum !== outOf)
     .map(maximum => {
@@ -40,7 +42,7 @@ export function checkMaximum(roster: Roster, column: number, outOf: number): rea
     })
 }
 
-const maximumHeading = /\bm[aá]x|bestwertung/i
+const maximumHeading = /\bm[aáà]x|massim|bestwertung/i
 
 /** Canvas has the maximum in a row above the students, and Moodle's worksheet in the column after the grade. */
 function listMaxima({ head, rows }: Roster, column: number): readonly string[] {

@@ -199,6 +199,19 @@ test('a check that fails costs no points if init has chosen among alternatives',
     ['ana', '0', ''],
     ['ben', '', 'init did not choose manifests: shop/b'],
   ])
+  await grade({})
+  expect(commands, 'commands of a second run').toEqual([])
+})
+
+test('after a doubt, a failed request is not graded, but a missing object costs its points', async () => {
+  const checks = '[{ id: web, points: 2, get: cm/web }, { id: page, points: 1, http: service/web }]'
+  const mixed = parseRubric('shop.yaml', `name: shop\nchecks: ${checks}`)
+  function fail({ cwd }: CommandOptions): CommandOutcome {
+    write(join(cwd, '../result.json'), JSON.stringify({ checks: markAll(mixed, 'failed', '') }))
+    return done
+  }
+  await grade({ ...ana, 'ana/Dockerfile': 'FROM scratch' }, { grade: fail }, { rubric: mixed })
+  expect(readFileSync(at('marks/class.csv'), 'utf8')).toMatch(/init found no image.*,0,3,1,0,\r\n$/)
 })
 
 test('a submission past its time limit is not graded, and its lab is removed', async () => {

@@ -17,7 +17,7 @@ import { type Mark, needsDisturb } from '../marks.ts'
 import { createResult, type Result, showTotal, writeResultFiles } from '../result.ts'
 import { cleanText, type Submission } from '../submissions.ts'
 import { openMarksFolder, tableName, writeTable } from './folder.ts'
-import { Grader, type GraderOptions, markAll } from './grader.ts'
+import { Grader, type GraderOptions, isWithheld, markAll } from './grader.ts'
 import { openLabInventory } from './inventory.ts'
 import { listProjects, type Project, readProject } from './projects.ts'
 
@@ -72,10 +72,13 @@ type Results = Map<Project, Result | undefined>
 const listUngradedReasons = (result: Result): readonly string[] =>
   result.checks.flatMap(({ outcome, saw }) => (outcome === 'not-graded' ? saw : []))
 
+const isWorthRetrying = (mark: Mark): boolean =>
+  mark.outcome === 'not-graded' && mark.saw !== needsDisturb && !isWithheld(mark)
+
 /** Lists the projects still to grade. Those that failed before may fail again, so they come last. */
 const listPending = (results: Results): readonly Project[] =>
   [...results]
-    .filter(([, result]) => !result || listUngradedReasons(result).some(why => why !== needsDisturb))
+    .filter(([, result]) => !result || result.checks.some(isWorthRetrying))
     .sort(([, one], [, other]) => Number(one !== undefined) - Number(other !== undefined))
     .map(([project]) => project)
 
@@ -116,7 +119,7 @@ async function gradeProjects(projects: readonly Project[], setup: ClassSetup): P
   return summarizeClass(results, tabulate(), setup)
 }
 
-function summarizeClass(results: Results, table: Collection, { out, signal }: ClassSetup): ClassMarks {
+function summarizeClass(results: Results, table: Collection, { out, signal, hasSandbox }: ClassSetup): ClassMarks {
   const graded = [...results].filter(([, result]) => result && listUngradedReasons(result).length === 0)
   const needReview = graded
     .filter(([, result]) => result?.submission?.note && result.total.earned < result.total.possible)
@@ -125,6 +128,7 @@ function summarizeClass(results: Results, table: Collection, { out, signal }: Cl
   const lines = [
     ...[...results].map(([project, result]) => `${labelOf(project)}: ${summarize(result)}`),
     ...[...unmatched, ...table.warnings, ...listCheckWarnings(results)].map(line => `  ${line}`),
+    !hasSandbox && 'warning: the submissions were read without the sandbox; the first line says why.',
     `${graded.length} of ${counted(results.size, 'submission')} graded: ${showPath(join(out, tableName))}`,
     needReview.length > 0 && `Before you publish, read the note and log.txt of: ${needReview.join(', ')}`,
     graded.length < results.size && 'For the rest, remove the cause and run the same command, or mark them by hand.',

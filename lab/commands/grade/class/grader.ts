@@ -42,13 +42,19 @@ export interface GraderOptions {
 export const markAll = ({ checks }: Rubric, outcome: Mark['outcome'], saw: string): readonly Mark[] =>
   checks.map(({ id, title, points }) => ({ id, title, points, outcome, saw }))
 
+const withheldHint = 'After that guess, the check failed: '
+
 /** A check that fails after a guess is not graded: the guess may be the cause. */
-const withholdFailures = (marks: readonly Mark[], [guess]: readonly string[]): readonly Mark[] =>
-  marks.map(mark =>
-    guess && mark.outcome === 'failed'
-      ? { ...mark, outcome: 'not-graded', saw: guess, hint: `After that guess, the check failed: ${mark.saw}` }
-      : mark,
-  )
+const withhold = (mark: Mark, [guess]: readonly string[]): Mark =>
+  guess && mark.outcome === 'failed'
+    ? { ...mark, outcome: 'not-graded', saw: guess, hint: withheldHint + mark.saw }
+    : mark
+
+export const isWithheld = ({ hint }: Mark): boolean => hint?.startsWith(withheldHint) === true
+
+/** Whether a check only reads what the manifests declare, and does not need the app to work. */
+const isStatic = ({ checks }: Rubric, { id }: Mark): boolean =>
+  checks.some(check => check.id === id && ('as' in check || ('get' in check && !check.rollout)))
 
 const settleSeconds = 120
 
@@ -109,9 +115,11 @@ export class Grader {
     inventory.write(apps)
 
     const up = await this.#runWithTimeout(['up', '--yes', ...this.#labFlags])
-    if (up.exit === exitCode.done) return withholdFailures(await this.#mark(), choices)
+    const guesses = [...choices, ...doubts]
+    if (up.exit === exitCode.done)
+      return (await this.#mark()).map(mark => withhold(mark, isStatic(rubric, mark) ? choices : guesses))
     this.labFailure = up.failures.find(isLabFailure)
-    return withholdFailures(await this.#markFailure(up, root, Object.keys(apps)), [...choices, ...doubts])
+    return (await this.#markFailure(up, root, Object.keys(apps))).map(mark => withhold(mark, guesses))
   }
 
   /** Removes the lab, even one left by a killed run. Throws `lab-remains`: the next student must not get it. */
