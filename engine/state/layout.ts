@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** Paths in a lab's state folder. All folders are 0700. */
@@ -65,6 +65,17 @@ export function foldersIn(path: string): string[] {
 export const everyHost = ({ hosts }: LabLayout, names: readonly string[]): readonly string[] => [
   ...new Set([...names, ...foldersIn(hosts)]),
 ]
+
+export const checkpointsFolder = (stateFolder: string): string => join(stateFolder, 'checkpoints')
+
+/** The names of a lab's checkpoints. Drafts begin with a dot, and files are the user's. */
+export const listCheckpoints = (stateFolder: string): readonly string[] =>
+  foldersIn(checkpointsFolder(stateFolder)).filter(
+    name => !name.startsWith('.') && existsSync(join(checkpointsFolder(stateFolder), name, '/')),
+  )
+
+/** The copy of the state folder within a checkpoint's folder. */
+export const stateOfCheckpoint = (folder: string): string => join(folder, 'state')
 
 /** Converts `512M` or `3G`; the inventory has checked the format. */
 export function sizeToBytes(size: string): number {
