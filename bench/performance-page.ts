@@ -31,6 +31,7 @@ export function performancePage(all: readonly Results[]): string {
     labSection(all),
     daySection(all),
     rootlessSection(all),
+    checkpointSection(all),
     helpSection(all),
     everydaySection(all),
     manifestsSection(all),
@@ -223,6 +224,15 @@ function helpSection(all: readonly Results[]): string | undefined {
 ${help.table}
 
 Medians of 21 pairs, without npx: \`npx tsx bench/help.ts\`, ${help.conditions}.`
+}
+
+function checkpointSection(all: readonly Results[]): string | undefined {
+  const found = findCell(all, 'checkpoint-revert')
+  if (!found) return undefined
+  const { title, samples } = found.cell
+  const [revert, up] = [samples.revert, samples.up].map(runs => Math.round(medianSeconds(runs)))
+  return `## Checkpoints
+${title} takes ${revert} s until the client is served, and \`up\` after \`stop\` ${up} s. Medians of 3 pairs: \`npx tsx bench/checkpoint.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
 }
 
 function rootlessSection(all: readonly Results[]): string | undefined {

@@ -147,8 +147,8 @@ export async function loadLab(
 }
 
 /** Whether this run may change the lab, and so takes its lock. */
-export const mayChangeLab = ({ readOnly, actsWith }: About, { extra }: Options): boolean =>
-  !readOnly || (actsWith !== undefined && extra[actsWith] === true)
+export const mayChangeLab = ({ readOnly, actsWith, isReadOnlyWith }: About, { extra, args }: Options): boolean =>
+  !(readOnly || isReadOnlyWith?.(args)) || (actsWith !== undefined && extra[actsWith] === true)
 
 /** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
 function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {

@@ -160,7 +160,7 @@ export async function newestBackup(
   }
 }
 
-function describeAge(milliseconds: number): string {
+export function describeAge(milliseconds: number): string {
   const minutes = Math.floor(milliseconds / 60_000)
   const hours = Math.floor(minutes / 60)
   if (hours >= 48) return `${counted(Math.floor(hours / 24), 'day')} ago`

@@ -3,6 +3,8 @@ import { diskLoss, hostsToRemove, sharedTarget } from '../../../engine/play/host
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
+import { listCheckpoints } from '../../../engine/state/layout.ts'
+import { checkpointLoss } from '../../steps/checkpoints.ts'
 import { removeExportMarkers } from '../../steps/export-move.ts'
 import { findDiskLosses, findEtcdLosses } from '../../steps/host-data.ts'
 
@@ -21,7 +23,8 @@ export const confirmDown = (): Step =>
       const disks = skipsDiskInspection ? hosts.map(host => diskLoss(host, 'yes')) : await findDiskLosses(run, hosts)
       const place = options.yes || options.check ? undefined : await run.provider.place?.()
       const reason = `This removes ${limited ? `${hosts.join(', ')} from ` : ''}the lab ${lab.name}${place ? `, in ${place}` : ''}.`
-      await run.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...(limited ? [] : [keys])], {
+      const shared = limited ? [] : [keys, ...listCheckpoints(run.stateFolder).map(checkpointLoss)]
+      await run.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...shared], {
         reason,
         byName: true,
       })

@@ -1,0 +1,143 @@
+// The command on a stopped lab, whose disks are small files.
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { lockLab } from '../../../engine/play/lab-lock.ts'
+import { freeBytesAt } from '../../../engine/state/free-space.ts'
+import { listCheckpoints } from '../../../engine/state/layout.ts'
+import { write, writeFiles } from '../../../engine/testing/files.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { findStaleParts } from '../../../mirror/prune.ts'
+import { runInProcess } from '../../testing/in-process.ts'
+
+suiteNeeds('linux')
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
+vi.mock('../../../engine/state/free-space.ts', () => ({ freeBytesAt: vi.fn(async () => 1e12) }))
+
+const home = useEmptyFolder()
+const [inventory, state] = [join(home, 'lab.yaml'), join(home, 'andamio/rewind')]
+const disk = join(state, 'hosts/a/disk.img')
+const kernel = 'kernel/0123456789abcdef'
+
+function describeLab(more = '', names = ['a', 'b']): void {
+  const hosts = names.map(name => `${name}: { memory: 1G, cpus: 1 }`).join(', ')
+  write(inventory, `lab: rewind\nprovider: local\nhosts: { ${hosts} }\nroles: []\n${more}`)
+}
+
+/** The exit status, then the output in one line. */
+async function run(line: string): Promise<string> {
+  const [command = '', ...args] = line.split(' ')
+  const env = { XDG_STATE_HOME: home, XDG_CACHE_HOME: join(home, 'cache'), XDG_CONFIG_HOME: join(home, 'config') }
+  const { exit, stdout, stderr } = await runInProcess(command, ['--inventory', inventory, ...args], env)
+  return `${exit} ${stdout} ${stderr}`.replace(/\s+/g, ' ')
+}
+
+const expectUntouched = () => expect([readFileSync(disk, 'utf8'), listCheckpoints(state)]).toEqual(['new', ['día-1']])
+
+beforeEach(async () => {
+  describeLab()
+  writeFiles(state, { 'hosts/a/disk.img': 'old', 'hosts/b/disk.img': 'old', [`kept/mirror/${kernel}/linux`]: '' })
+  expect(await run('checkpoint save día-1')).toMatch(/^0 .*Saved día-1 .* revert/)
+  write(disk, 'new')
+})
+
+test('bad input, a missing consent and --check change nothing', async () => {
+  const answers = {
+    'save día-1': /^64 .*already has a checkpoint/,
+    'save ../x': /^64 .*cannot be the name/,
+    'delete .. --yes': /^64 .*cannot be the name/,
+    save: /^64 .*needs a name/,
+    'restore día-1': /^64 .*no action.*revert/,
+    'revert dia-1 --yes': /^64 .*mean día-1/,
+    'revert día-1': /^64 .*give --yes/,
+    'delete día-1': /^64 .*give --yes/,
+    'save two --check': /^2 .*would take up to/,
+    'revert día-1 --check --yes': /^2 .*all changes to its disk/,
+    'delete día-1 --check --yes': /^2 .*the checkpoint día-1/,
+  }
+  for (const [args, answer] of Object.entries(answers)) expect(await run(`checkpoint ${args}`)).toMatch(answer)
+  expectUntouched()
+})
+
+test.each(['save two', 'revert día-1 --yes'])('%s needs room before it does anything', async args => {
+  vi.mocked(freeBytesAt).mockResolvedValueOnce(1e6)
+  const output = await run(`checkpoint ${args}`)
+  expect(output).toMatch(/^70 .*no room.*1 MB are available/)
+  expect(output).not.toContain('PLAY')
+  expectUntouched()
+})
+
+test('a lab that could not be brought back is not saved', async () => {
+  describeLab('', ['a'])
+  expect(await run('checkpoint save two')).toMatch(/^64 .*no longer lists b/)
+  describeLab()
+  renameSync(disk, join(home, 'moved.img'))
+  symlinkSync(join(home, 'moved.img'), disk)
+  expect(await run('checkpoint save two')).toMatch(/^64 .*symbolic link/)
+  rmSync(join(state, 'hosts'), { recursive: true })
+  expect(await run('checkpoint save two')).toMatch(/^64 .*has no hosts/)
+})
+
+test('other providers are told of backup', async () => {
+  write(inventory, 'lab: other\nprovider: static\nhosts: { a: { address: 127.0.0.1 } }\nroles: []')
+  expect(await run('checkpoint save two')).toMatch(/^64 .*Only local labs.*backup/)
+})
+
+test('the list has age, size and damage, and needs no lock', async () => {
+  await run('checkpoint save two')
+  rmSync(join(state, 'checkpoints/two/state/hosts/b/disk.img'))
+  write(join(state, 'checkpoints/notes.txt'))
+  const lock = await lockLab(state, 'up')
+  expect(await run('checkpoint')).toMatch(
+    /^0 .*día-1 just now 1 MB a, b two 1 MB unusable: hosts.b.disk.img is missing/,
+  )
+  expect(await run('checkpoint delete two --yes')).toMatch(/^75 /)
+  await lock.release()
+  expect(await run('checkpoint delete two --yes')).toMatch(/^0 /)
+  expectUntouched()
+})
+
+test('a revert names the hosts that were added and removed since', async () => {
+  describeLab('', ['a', 'c'])
+  renameSync(join(state, 'hosts/b'), join(state, 'hosts/c'))
+  expect(await run('checkpoint revert día-1 --check')).toMatch(/c:? the whole host, which was added since/)
+  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 .*inventory has changed.*create c, and remove b/)
+  expect(['b', 'c'].map(host => existsSync(join(state, 'hosts', host)))).toEqual([true, false])
+})
+
+test('a revert names an edit that was not yet applied at the save', async () => {
+  describeLab('', ['a', 'b', 'c'])
+  await run('checkpoint save two')
+  expect(await run('checkpoint revert two --yes')).toMatch(/^0 .*inventory differs.*create c/)
+})
+
+test('a protected lab refuses until its inventory lifts the protection', async () => {
+  write(join(state, 'protected'))
+  for (const verb of ['revert', 'delete'])
+    expect(await run(`checkpoint ${verb} día-1 --yes`)).toMatch(/^64 .*is protected/)
+  expectUntouched()
+  describeLab('protect: false # for the revert')
+  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 (?!.*inventory has changed).*To start it/)
+  expect(readFileSync(disk, 'utf8')).toBe('old')
+})
+
+test('down names the checkpoints, unless they stay', async () => {
+  expect(await run('down')).toMatch(/^64 .*the checkpoint día-1/)
+  expect(await run('down --limit a')).toMatch(/^64 (?!.*día-1).*its disk/)
+})
+
+test('after a killed revert, readers refuse the lab, and the next command with the lock completes it', async () => {
+  writeFiles(join(state, 'checkpoints/.revert'), { 'state/hosts/a/disk.img': 'old', 'obsolete.json': '[]' })
+  renameSync(join(state, 'hosts'), join(state, 'checkpoints/.draft-1'))
+  for (const line of ['status', 'up --check']) expect(await run(line)).toMatch(/^69 .*was interrupted/)
+  expect(await run('stop')).toMatch(/^0 .*Completing.*All data is kept/)
+  expect(readFileSync(disk, 'utf8')).toBe('old')
+})
+
+test('mirror --prune keeps the recorded parts of a checkpoint', async () => {
+  for (const path of ['kept', 'parts.json', 'checkpoints/día-1/state/kept'])
+    rmSync(join(state, path), { recursive: true })
+  mkdirSync(join(home, 'mirror', kernel), { recursive: true })
+  expect(await findStaleParts(home, [], [state])).toMatchObject([{ usedBy: 'the checkpoint día-1 of the lab rewind' }])
+})
