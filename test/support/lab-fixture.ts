@@ -1,9 +1,9 @@
 /** How a test file gets its lab. With `KEEP_LAB=FOLDER`, the lab stays there, and the next run goes on with it. */
 import { existsSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
+import { mkdir, rename, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, afterEach, beforeEach } from 'vitest'
-import { runTool } from '../../kube/images/tool.ts'
+import { checkpointsFolder } from '../../engine/state/layout.ts'
 import { type LabOptions, TestLab } from './lab.ts'
 import { say } from './log.ts'
 import { minutes } from './step.ts'
@@ -23,30 +23,35 @@ export function useNewLab(options: LabOptions): TestLab {
 
 /**
  * The small lab, up and healthy before each test. It is built once for all files of a run. After a test that fails or
- * calls `discard`, the next one gets a copy of the stopped disks.
+ * calls `discard`, the next one starts from its checkpoint.
  */
 export function useLab(): TestLab & { discard(): void } {
   const parent = KEEP_LAB ?? ANDAMIO_E2E_FOLDER
   if (parent === undefined) throw new Error('Run this test with npm run e2e.')
   const lab = new TestLab({ name: 'small', folder: resolve(parent, 'small') })
-  const snapshot = join(lab.folder, 'snapshot')
-  const copy = (from: string, to: string) =>
-    runTool('cp', ['-aT', '--sparse=always', '--reflink=auto', from, to], { timeoutSeconds: 600 })
+  const [checkpoints, parked] = [checkpointsFolder(lab.stateFolder), join(lab.folder, 'checkpoints')]
   let isClean = false
 
   async function build(): Promise<void> {
     say(`the lab was built in ${Math.round((await lab.succeed('up')).seconds)} s`)
-    await lab.succeed('stop')
-    await copy(lab.env.XDG_STATE_HOME, `${snapshot}.new`)
-    await rename(`${snapshot}.new`, snapshot)
-    await lab.succeed('up')
+    await lab.succeed('checkpoint', 'save', 'clean')
+  }
+
+  /** Leaves nothing of the lab but its checkpoint, for the next test or file. */
+  async function park(): Promise<void> {
+    await lab.killRuns()
+    if (existsSync(checkpoints)) await rename(checkpoints, parked)
+    await lab.down()
   }
 
   async function reset(): Promise<void> {
     const began = performance.now()
-    await lab.down()
+    // A revert alone would keep a test's backups and kubectl settings.
+    await park()
     await rm(lab.env.XDG_DATA_HOME, { recursive: true, force: true })
-    await copy(snapshot, lab.env.XDG_STATE_HOME)
+    await mkdir(lab.stateFolder, { recursive: true, mode: 0o700 })
+    await rename(parked, checkpoints)
+    await lab.succeed('checkpoint', 'revert', 'clean')
     await lab.succeed('up')
     say(`the lab was reset in ${Math.round((performance.now() - began) / 1000)} s`)
   }
@@ -57,10 +62,11 @@ export function useLab(): TestLab & { discard(): void } {
 
   beforeEach(async () => {
     await lab.rewrite()
-    if (!isClean) await (existsSync(snapshot) ? reset() : build())
+    const isSaved = [checkpoints, parked].some(folder => existsSync(join(folder, 'clean')))
+    if (!isClean) await (isSaved ? reset() : build())
     isClean = true
   }, firstUp)
   afterEach(({ task }) => task.result?.state === 'fail' && discard())
-  afterAll(() => (KEEP_LAB ? lab.end() : lab.down()))
+  afterAll(() => (KEEP_LAB ? lab.end() : park()))
   return Object.assign(lab, { discard })
 }
