@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { readdir, readFile, readlink, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
-import { labLayout } from '../engine/state/layout.ts'
+import { checkpointsFolder, labLayout, listCheckpoints, stateOfCheckpoint } from '../engine/state/layout.ts'
 import { inferParts } from './earlier-parts.ts'
 import { debianGo, goCachesIn } from './go-toolchain.ts'
 import { listKeptParts } from './lab-links.ts'
@@ -47,7 +47,7 @@ export async function findStaleParts(
     }
   }
   const needed = new Map(
-    labs.flatMap(lab => listPartsOf(cacheFolder, lab).map(part => [part, `the lab ${basename(lab)}`])),
+    labs.flatMap(listUsers).flatMap(({ user, state }) => listPartsOf(cacheFolder, state).map(part => [part, user])),
   )
   const users = await foldersInUse([...stale.keys()].map(name => join(root, name)))
   return Promise.all(
@@ -57,6 +57,14 @@ export async function findStaleParts(
     }),
   )
 }
+
+const listUsers = (lab: string): readonly { readonly user: string; readonly state: string }[] => [
+  ...listCheckpoints(lab).map(name => ({
+    user: `the checkpoint ${name} of the lab ${basename(lab)}`,
+    state: stateOfCheckpoint(join(checkpointsFolder(lab), name)),
+  })),
+  { user: `the lab ${basename(lab)}`, state: lab },
+]
 
 function listPartsOf(cacheFolder: string, lab: string): readonly string[] {
   const isOnThisMachine = existsSync(labLayout(lab).network)

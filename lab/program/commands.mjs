@@ -38,6 +38,11 @@ export const commands = {
       // Repeating it would replace newer data.
       { completedBy: 'up' },
     ),
+    checkpoint: playbook(
+      'save all disks of a local lab, or revert to them',
+      () => import('../commands/checkpoint/checkpoint.ts'),
+      { ignoresApps: true },
+    ),
   }),
   ...group('Application', {
     logs: playbook("follow the logs of an app's pods", () => import('../commands/logs/logs.ts')),

@@ -42,6 +42,7 @@ import { backupsOf } from '../commands/backup/loss-prompt.ts'
 import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
 import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
+import { recoverCheckpoints } from '../steps/checkpoints.ts'
 import { credentialFacts } from '../steps/credentials.ts'
 import { fillsExportFact } from '../steps/export-move.ts'
 import { withLabParts } from '../steps/parts.ts'
@@ -120,7 +121,13 @@ export async function runPlaybook(
     more: Partial<Pick<PlaybookContext, 'reporters' | 'warnings'>> & Pick<RunOptions, 'permits'>,
   ) =>
     perform(
-      { name, steps: withLabParts(loaded.steps), exclusive: mayChange, tells: about.tells, build },
+      {
+        name,
+        steps: [recoverCheckpoints(mayChange && !options.check), ...withLabParts(loaded.steps)],
+        exclusive: mayChange,
+        tells: about.tells,
+        build,
+      },
       {
         // The mirror serves only what a cluster needs.
         lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
