@@ -6,10 +6,11 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, test } from 'vitest'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
 import { say } from '../support/log.ts'
 import { randomFrom } from '../support/random.ts'
+import { minutes } from '../support/step.ts'
 import { createLinkedProject, createProjectOf } from '../support/steps/release.ts'
 import { type Fault, openStage } from '../support/steps/stage.ts'
 
@@ -40,7 +41,12 @@ function findRepeats(log: string): readonly string[] {
   })
 }
 
-describe.each(subjects.map((one, index) => ({ ...one, index })))('$subject', ({ subject, files, hooks, index }) => {
+describe.concurrent.each(subjects.map((one, index) => ({ ...one, index })))('$subject', ({
+  subject,
+  files,
+  hooks,
+  index,
+}) => {
   const root = usePrivateRoot()
   const folder = join(user.folder, subject)
   const read = (name: string) => readFileSync(join(folder, name), 'utf8').trim()
@@ -66,7 +72,7 @@ describe.each(subjects.map((one, index) => ({ ...one, index })))('$subject', ({ 
     else await root().sh(/echo again .*/.exec(advice)?.[0].replace('sudo ', '') ?? 'false')
   }
 
-  test('has the declared state after every exit 0', async () => {
+  test('has the declared state after every exit 0', { timeout: minutes(60) }, async ({ onTestFinished }) => {
     const stage = await openStage(subject, folder, root())
     onTestFinished(stage.close)
     let [newest, latest, good] = [1, 1, 1]

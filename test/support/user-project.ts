@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { runForText } from '../../engine/process/testing/children.ts'
 import type { Event } from '../../engine/report/events.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { project } from './run-playbook.ts'
 
-export async function createUserProject() {
+export async function createUserProject(checkout: string = project) {
   const folder = await mkdtemp(join(tmpdir(), 'andamio-project-'))
   const env = {
     ...process.env,
@@ -39,7 +40,9 @@ export async function createUserProject() {
     await writeFile(join(folder, path), content, { mode: 0o600 })
   }
   await write('package.json', JSON.stringify({ private: true, type: 'module' }))
-  await run(`npm pack --silent ${project} && npm install --prefer-offline --no-audit --ignore-scripts ./andamio-*.tgz`)
+  await run(
+    sh`npm pack --silent ${checkout} && npm install --prefer-offline --no-audit --ignore-scripts ./andamio-*.tgz`,
+  )
   return { folder, run, changes, write, remove: () => rm(folder, { recursive: true }) }
 }
 

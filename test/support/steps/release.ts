@@ -1,3 +1,4 @@
+import { execSync } from 'node:child_process'
 import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,11 +8,10 @@ import { createUserProject } from '../user-project.ts'
 
 /** A user's project with the package of this checkout, or of another commit. */
 export async function createProjectOf(commit: string | undefined): ReturnType<typeof createUserProject> {
-  const user = await createUserProject()
-  if (commit)
-    await user.run(sh`mkdir release && git -C ${project} archive ${commit} | tar -x -C release &&
-(cd release && npm pack --silent) && npm install --prefer-offline --no-audit --ignore-scripts ./release/andamio-*.tgz`)
-  return user
+  if (!commit) return createUserProject()
+  const checkout = await mkdtemp(join(tmpdir(), 'andamio-release-'))
+  execSync(sh`git -C ${project} archive ${commit} | tar -x -C ${checkout}`)
+  return createUserProject(checkout).finally(() => rm(checkout, { recursive: true }))
 }
 
 /** A user's project as after `npm link`. */
