@@ -130,7 +130,7 @@ export const flannelProgram = goStep({
   cgo: { tags: ['netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev'] },
 })
 
-const criToolsVersion = '1.36.0'
+export const criToolsVersion = '1.36.0'
 
 export const crictlProgram = goStep({
   name: 'cri-tools',
