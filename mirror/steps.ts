@@ -42,6 +42,8 @@ export const everyStep: readonly MirrorStep[] = [
   ]),
 ]
 
+export const kernelSteps: readonly MirrorStep[] = everyStep.filter(({ needsRestart }) => needsRestart)
+
 /** The same for all versions of Kubernetes, so names repeat. */
 export const stepsOfAllVersions: readonly MirrorStep[] = [
   ...new Set(mirroredPatches.flatMap(patch => stepsForVersion(patch, everyStep))),

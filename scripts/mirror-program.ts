@@ -130,7 +130,7 @@ async function build(refresh: boolean): Promise<number> {
   const since = Date.now()
   const interrupted = new AbortController()
   const stop = () => interrupted.abort()
-  process.once('SIGINT', stop).once('SIGTERM', stop)
+  process.once('SIGINT', stop).once('SIGTERM', stop).once('SIGHUP', stop)
   try {
     const emit = progressPrinter(line => console.log(line))
     const options = { cacheFolder: cacheFolder(), emit, signal: interrupted.signal }
@@ -146,7 +146,7 @@ async function build(refresh: boolean): Promise<number> {
     console.error('Interrupted. The same command resumes.')
     return exitCode.interrupted
   } finally {
-    process.off('SIGINT', stop).off('SIGTERM', stop)
+    process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop)
   }
 }
 

@@ -1,4 +1,5 @@
 // Which parts and images a run gives its lab, and which of them must be built.
+
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
@@ -8,12 +9,14 @@ import { pinnedVersion } from '../../kube/source.ts'
 import { selectedApp } from '../../kube/systems/system.ts'
 import { mirroredPatches } from '../../kube/versions.ts'
 import { readPublishedSets } from '../../mirror/archive/published.ts'
+import { stepsToBuild } from '../../mirror/build-mirror.ts'
 import { applyChoice, chooseParts } from '../../mirror/choose-parts.ts'
 import { type PartSet, readImportedSets, unrecordedSets } from '../../mirror/earlier-parts.ts'
 import { findPart } from '../../mirror/lab-links.ts'
 import { type LabParts, thisRelease } from '../../mirror/lab-parts.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { partOf } from '../../mirror/step-key.ts'
+import { kernelSteps } from '../../mirror/steps.ts'
 import { listBundledImages, withRecordedTag } from '../../roles/images/role.ts'
 import { imageCacheOf, partsOfRun } from './parts.ts'
 
@@ -35,6 +38,8 @@ export interface PartsPlan {
 /** A lab prefers its own parts, then those of an archive, then the current ones. Reads only. */
 export async function planParts(run: Run, wanted: Wanted): Promise<PartsPlan> {
   const { stored, isUpdate, restoredVersion = currentVersions.kubernetes } = partsOfRun(run)
+  const current = isUpdate ? await planFrom(run, wanted, []) : undefined
+  if (current?.missing.length === 0) return current
   const usable = (sets: readonly PartSet[]) => sets.filter(({ release }) => !isUpdate || release === thisRelease)
   const preferred = [
     ...(stored && !isUpdate ? [stored] : []),
@@ -48,18 +53,26 @@ export async function planParts(run: Run, wanted: Wanted): Promise<PartsPlan> {
   return plan.missing.length > 0 && fallbacks.length > 0 ? planFrom(run, wanted, [...preferred, ...fallbacks]) : plan
 }
 
-/** For a new lab whose parts cannot be built: those that an earlier release has left in the cache, if they suffice. */
+/** For a lab whose parts cannot be built: those that an earlier release has left in the cache, if they suffice. */
 export async function planFallback(run: Run, wanted: Wanted): Promise<PartsPlan | undefined> {
   const { stored, isUpdate } = partsOfRun(run)
-  if (stored || isUpdate) return undefined
-  const plan = await planFrom(run, wanted, unrecordedSets)
+  if (isUpdate) return undefined
+  const plan = await planFrom(run, wanted, [...(stored ? [stored] : []), ...unrecordedSets])
   return plan.missing.length === 0 ? plan : undefined
 }
 
 async function planFrom(run: Run, { required, optional }: Wanted, sets: readonly PartSet[]): Promise<PartsPlan> {
   const { stored } = partsOfRun(run)
   const exists = (part: string): boolean => findPart(cacheFolder(), run.stateFolder, part) !== undefined
-  const choice = chooseParts(sets, requiredVersion(run), exists)
+  // A current kernel in the cache fits every set, so only the lab's own comes before it.
+  const unbuilt = await stepsToBuild(cacheFolder(), kernelSteps)
+  const isBuiltKernel = (name: string) => kernelSteps.some(step => step.name === name && !unbuilt.includes(step))
+  const offered = sets.map(set =>
+    set === stored
+      ? set
+      : { ...set, parts: Object.fromEntries(Object.entries(set.parts).filter(([name]) => !isBuiltKernel(name))) },
+  )
+  const choice = chooseParts(offered, requiredVersion(run), exists)
   const locate = (steps: readonly MirrorStep[]) =>
     Promise.all(applyChoice(choice, steps).map(async step => ({ step, part: await partOf(cacheFolder(), step) })))
   const [needed, extra] = await Promise.all([locate(required), locate(optional)])

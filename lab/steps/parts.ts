@@ -1,4 +1,5 @@
 // Keeps a lab on its recorded parts, versions and images. A run that changes them records that once it has succeeded.
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
@@ -16,6 +17,7 @@ import { pinnedVersion } from '../../kube/source.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../kube/versions.ts'
 import { inferParts, unrecordedSets, unrecordedTraefik } from '../../mirror/earlier-parts.ts'
 import { type LabParts, readLabParts, selectParts, thisRelease, writeLabParts } from '../../mirror/lab-parts.ts'
+import { kernelSteps } from '../../mirror/steps.ts'
 import { imagesForLab } from '../../roles/images/role.ts'
 import { registry } from '../../roles/registry/role.ts'
 
@@ -38,9 +40,10 @@ export function partsOfRun(run: Run): RunParts {
 }
 
 function readStored(run: Run): LabParts | undefined {
-  if (!hasHosts(run)) return undefined
+  // A first run that has failed before it made hosts leaves a record, but no lab.
+  if (!hasHosts(run) && !existsSync(join(run.stateFolder, 'pki'))) return undefined
   const record = readLabParts(run.stateFolder)
-  if (!record) return inferRecord(run)
+  if (!record) return hasHosts(run) ? inferRecord(run) : undefined
   if (record.release === thisRelease) return record
   // The sources of images have changed with the release, which is no edit by the user.
   return { ...record, images: Object.fromEntries(Object.entries(record.images).map(([id, { tag }]) => [id, { tag }])) }
@@ -91,12 +94,19 @@ function loadParts(run: Run): void {
   }
 }
 
-/** Records the run's parts. For an update or an upgrade, it records the earlier ones, to which a failure returns. */
-export async function recordParts(run: Run): Promise<void> {
+/**
+ * Records the run's parts. For an update or an upgrade, it records the earlier ones, to which a failure returns. A
+ * kernel that the hosts have booted stays, so that a broken app does not bring the old one back.
+ */
+export async function recordParts(run: Run, { hasBooted = false } = {}): Promise<void> {
   const { stored, chosen, isUpdate } = partsOfRun(run)
   if (run.options.check || !chosen) return
   const isPending = stored && (isUpdate || stored.versions.kubernetes !== chosen.versions.kubernetes)
-  await writeLabParts(cacheFolder(), run.stateFolder, isPending ? stored : chosen)
+  const booted = Object.entries(chosen.parts).filter(
+    ([name]) => hasBooted && kernelSteps.some(step => step.name === name),
+  )
+  const record = isPending ? { ...stored, parts: { ...stored.parts, ...Object.fromEntries(booted) } } : chosen
+  await writeLabParts(cacheFolder(), run.stateFolder, record)
 }
 
 async function recordSuccess(run: Run): Promise<void> {

@@ -62,7 +62,7 @@ export function supply(): Step {
         await findPlatform(run)
       } else await serve(run)
       await replaceLostImages(run)
-      await recordParts(run)
+      await recordParts(run, { hasBooted: true })
       await provideRegistry(run)
     },
   })

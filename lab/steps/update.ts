@@ -1,12 +1,14 @@
 // `up --update` gives an existing lab this release's parts and images. The lab keeps its version of Kubernetes.
+
 import { usageError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
 import { promptYesNo } from '../../engine/play/confirm.ts'
 import { stopHosts } from '../../engine/play/hosts.ts'
 import type { Options } from '../../engine/play/options.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import type { LabParts } from '../../mirror/lab-parts.ts'
-import { everyStep } from '../../mirror/steps.ts'
+import { kernelSteps } from '../../mirror/steps.ts'
 import { partsOfRun } from './parts.ts'
 
 /** Runs before `mirror`, which chooses the parts. */
@@ -22,6 +24,8 @@ export function requestUpdate({ limit, only, skip, out, plan, values }: Options)
     title: 'Ask for the current parts',
     async perform(run: Run): Promise<void> {
       partsOfRun(run).isUpdate = true
+      const text = `The update is not complete, and up alone returns to the earlier images. To finish it: ${commandFor(run.lab, 'up', '--update')}`
+      run.earlyExitReminders.push(() => ({ text }))
     },
   })
 }
@@ -41,9 +45,7 @@ function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): read
 }
 
 function listRestartedHosts(run: Run, before: LabParts, after: LabParts): readonly string[] {
-  const isReplaced = everyStep.some(
-    ({ name, needsRestart }) => needsRestart && name in after.parts && before.parts[name] !== after.parts[name],
-  )
+  const isReplaced = kernelSteps.some(({ name }) => name in after.parts && before.parts[name] !== after.parts[name])
   return isReplaced
     ? [...run.found].flatMap(([host, { is }]) => (is === 'running' || is === 'unknown' ? host : []))
     : []
@@ -72,6 +74,11 @@ export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
 /** Stops all hosts together, so that no pod is evicted. The provider then starts them with the new kernel. */
 export async function stopForUpdate(run: Run): Promise<void> {
   const { stored, chosen, isUpdate } = partsOfRun(run)
-  if (isUpdate && stored && chosen && listRestartedHosts(run, stored, chosen).length > 0)
-    await stopHosts({ last: 'storage', isRestart: true }).perform(run)
+  const hosts = stored && chosen ? listRestartedHosts(run, stored, chosen) : []
+  if (hosts.length === 0) return
+  if (isUpdate) return stopHosts({ last: 'storage', isRestart: true }).perform(run)
+  if (!stored?.release) {
+    const restart = `${commandFor(run.lab, 'stop')} && ${commandFor(run.lab, 'up')}`
+    run.remind(`The earlier kernel of ${hosts.join(', ')} may lose writes, and runs until a restart: ${restart}`)
+  }
 }
