@@ -14,13 +14,12 @@ import { openCa } from '../engine/pki/authority.ts'
 import { cacheFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/state/layout.ts'
 import { addressIn, operatorAddressIndex, readRecord } from '../engine/state/subnet.ts'
-import { versions } from '../kube/versions.ts'
 import { stepsForVersion } from '../mirror/kubernetes-versions.ts'
 import { selectParts } from '../mirror/lab-parts.ts'
 import { startMirror } from '../mirror/serve.ts'
 import { partOf } from '../mirror/step-key.ts'
 import { mirrorSteps } from '../mirror/steps.ts'
-import { compile, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
+import { compile, first, minor, UpgradeLab, workers } from '../test/support/control-plane/upgrade-lab.ts'
 import { TestLab } from '../test/support/lab.ts'
 import { figure, say } from '../test/support/log.ts'
 import { runScript } from './by-hand/run-script.ts'
@@ -38,7 +37,7 @@ async function upgradeWithAndamio(): Promise<void> {
 
 async function upgradeByHand(): Promise<void> {
   cluster = new UpgradeLab(new TestLab({ name: 'upgrade' }))
-  await cluster.build()
+  await cluster.build(first)
   const { lab } = cluster
   const { stateFolder } = lab
   const network = readRecord(labLayout(stateFolder).network)
@@ -63,7 +62,7 @@ try {
     'the argument is the FOLDER of KEEP_LAB=FOLDER npm run e2e -- upgrade -t build:',
   )
   await compile(minor)
-  say(`andamio upgrades ${versions.kubernetes.version} to ${minor}`)
+  say(`andamio upgrades ${first} to ${minor}`)
   await upgradeWithAndamio()
   say("a script does the same with kubeadm's steps")
   await upgradeByHand()

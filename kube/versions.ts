@@ -1,5 +1,5 @@
 /**
- * All versions that a lab is built from, with the end of their support, and their compatibility.
+ * All versions that a new lab is built from, with the end of their support, and their compatibility.
  * Roles, the mirror and `up`'s end-of-life warning read only this file. The mirror builds exactly these. With `source:
  * upstream`, Kubernetes, containerd and the CNI plugins are the newest patches of these minors that upstream offers
  * (upstream.ts). An inventory may pin another version of Kubernetes.
@@ -14,7 +14,7 @@ interface Product {
 }
 
 export const versions = {
-  kubernetes: { version: '1.36.3', supportEnds: '2027-06-28', dateFrom: 'kubernetes.io/releases' },
+  kubernetes: { version: '1.36.8', supportEnds: '2027-06-28', dateFrom: 'kubernetes.io/releases' },
   containerd: { version: '2.3.7', supportEnds: '2028-04-30', dateFrom: 'containerd.io/releases (LTS)' },
   runc: {
     version: '1.5.2',
@@ -22,7 +22,7 @@ export const versions = {
     dateFrom: 'runc: RELEASES.md; severe vulnerabilities are fixed for half a year more',
   },
   cniPlugins: { version: '1.9.1', supportEnds: '2027-04-30', dateFrom: 'our review: no published policy' },
-  flannel: { version: '0.28.4', supportEnds: '2027-04-30', dateFrom: 'our review: no published policy' },
+  flannel: { version: '0.28.10', supportEnds: '2027-04-30', dateFrom: 'our review: no published policy' },
   etcd: { version: '3.6.8', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
   coredns: { version: '1.14.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
   pause: { version: '3.10.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },

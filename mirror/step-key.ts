@@ -2,7 +2,6 @@ import { access } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { readJson } from '../engine/state/atomic.ts'
 import { hashOf } from '../engine/state/hash.ts'
-import { keepReleasedKey } from '../kube/images/released-keys.ts'
 import type { MirrorStep } from './step.ts'
 
 /** Has the time of the last `mirror --refresh`. */
@@ -13,9 +12,7 @@ export async function keyOf(step: MirrorStep, cacheFolder: string): Promise<stri
   if (step.part) return basename(step.part)
   const needs = await Promise.all(step.needs.map(async need => `${need.name}=${await keyOf(need, cacheFolder)}`))
   const refreshed = step.fromDebian ? readJson<string>(refreshFile(cacheFolder)) : undefined
-  const key = keepReleasedKey(
-    hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs, ...(refreshed ? [refreshed] : [])]),
-  )
+  const key = hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs, ...(refreshed ? [refreshed] : [])])
   return step.findIdenticalBuild?.(key, cacheFolder) ?? key
 }
 

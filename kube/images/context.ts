@@ -16,7 +16,6 @@ import {
 } from './dockerfile.ts'
 import type { ImageProgram, ImageSource } from './program.ts'
 import { programOf } from './programs.ts'
-import { keepReleasedKey } from './released-keys.ts'
 
 export type { ImageBuild }
 
@@ -143,7 +142,7 @@ function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string
   for (const path of files.filter(affectsTag)) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
   const recipes = bases.flatMap(({ reference }) => findMirrorBaseImage(reference) ?? []).flatMap(recipeOf)
   for (const part of [...extraInputs, ...recipes]) hash.update(JSON.stringify([part]))
-  return { ...context, tag: keepReleasedKey(hash.digest('hex').slice(0, 16)) }
+  return { ...context, tag: hash.digest('hex').slice(0, 16) }
 }
 
 const chunk = Buffer.allocUnsafe(256 * 1024)

@@ -5,7 +5,6 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
-import { currentVersions } from '../../kube/lab-versions.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { unrecordedTraefik } from '../../mirror/earlier-parts.ts'
 import { hasTlbShootdown, kernel } from '../../mirror/kernel.ts'
@@ -22,10 +21,13 @@ const hasSystem = (run: Run, name: string): boolean =>
   systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === name)
 
 const defects: readonly Defect[] = [
-  ({ parts }, run) => {
+  ({ parts, release }, run) => {
     const hosts = run.lab.hosts.filter(({ size }) => Number(size.cpus) > 1).map(({ name }) => name)
+    if (run.lab.provider !== 'local' || hosts.length === 0) return false
     const folder = parts.kernel && findPart(cacheFolder(), run.stateFolder, parts.kernel)
-    if (!folder || hosts.length === 0 || hasTlbShootdown(folder) || !mirrorStepsFor(run).includes(kernel)) return false
+    // An unrecorded kernel that has left the cache counts as the old one.
+    const isFixed = folder ? hasTlbShootdown(folder) : release !== undefined
+    if (isFixed || !mirrorStepsFor(run).includes(kernel)) return false
     return `The kernel of ${hosts.join(', ')} can lose writes to memory-mapped files, such as those of a database.`
   },
   // 0.6.0 gave the corrected image the same tags.
@@ -36,7 +38,6 @@ const defects: readonly Defect[] = [
   ({ source, versions }, { lab }) =>
     source === 'mirror' &&
     versions.flannel === '0.28.4' &&
-    currentVersions.flannel !== '0.28.4' &&
     !lab.manualCluster &&
     'Flannel 0.28.4 panics and restarts if its network interface is deleted.',
   ({ officialImages }, run) =>

@@ -1,4 +1,5 @@
 // The parts are folders under their real keys. Nothing can be compiled: the user is not root, and lacks RootlessKit.
+
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,6 +21,7 @@ import { currentVersions } from '../../kube/lab-versions.ts'
 import { packageOf } from '../../kube/source.ts'
 import { writeArchive } from '../../mirror/archive/export.ts'
 import { unrecordedSets } from '../../mirror/earlier-parts.ts'
+import { flannelProgram } from '../../mirror/go-modules.ts'
 import { listKeptParts } from '../../mirror/lab-links.ts'
 import { partsFile, readLabParts } from '../../mirror/lab-parts.ts'
 import { findStaleParts } from '../../mirror/prune.ts'
@@ -30,7 +32,7 @@ import { buildOptions } from '../../mirror/testing/fixtures.ts'
 import { imageOf } from '../../roles/images/role.ts'
 import { remindOfDefects } from './defects.ts'
 import { mirror, planMirror } from './mirror.ts'
-import { keepVersionOfBackup, withLabParts } from './parts.ts'
+import { keepVersionOfBackup, recordParts, withLabParts } from './parts.ts'
 import { requestUpdate } from './update.ts'
 
 suiteNeeds('linux')
@@ -103,12 +105,13 @@ async function up({ lab = labWith(), host = { is: 'stopped' }, check = false, be
   return { exit, text, changed: changes.map(({ attribute }) => attribute), ...seen }
 }
 const isNew = { host: { is: 'absent' } } as const
+const noAdvice = expect.not.stringContaining('--update')
 const currentProbe = imageContext('probe', 'linux/amd64').tag
 
 describe('a lab of a release that recorded no parts', () => {
   test('builds nothing, keeps its versions, and names its defects, also after the cache was deleted', async () => {
     writeReleasedLab()
-    const text = expect.stringMatching(/kernel of cp can lose writes.*up\S* --update/s)
+    const text = expect.stringMatching(/kernel of cp can lose writes.*Flannel 0.28.4.*up\S* --update/s)
     const expected = { exit: 0, kubelet: '1.36.3-*', probe: '85177da6b7b08ca1', text }
     expect(await up({ check: true })).toMatchObject(expected)
     expect(record()).toBeUndefined()
@@ -142,15 +145,27 @@ describe('a lab of a release that recorded no parts', () => {
       expect([record()?.parts.kernel, listKeptParts(state()).includes(oldKernel)]).toEqual([oldKernel, true])
     }
     expect((await up({ before: [update] })).exit).toBe(0)
-    expect(await up()).toMatchObject({ changed: [], text: '', probe: currentProbe })
+    expect(await up()).toMatchObject({ changed: [], text: noAdvice, probe: currentProbe })
     expect(record()?.versions).toEqual({ ...currentVersions, kubernetes: '1.36.3' })
     expect(listKeptParts(state())).not.toContain(oldKernel)
+  })
+
+  test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
+    writeReleasedLab()
+    const boot = stepOf(run => recordParts(run, { hasBooted: true }))
+    expect((await up({ before: [update, compile], after: [boot, fail] })).text).toContain('not complete')
+    const onlyFlannel = /defects:\n- Flannel/
+    expect((await up()).text).toMatch(onlyFlannel)
+    rmSync(await folderOf(cacheFolder(), flannelProgram), { recursive: true })
+    expect((await up({ ...isNew, before: [stepOf(run => keepVersionOfBackup(run, '1.36.3'))] })).text).toMatch(
+      onlyFlannel,
+    )
   })
 
   test('is affected neither by a new lab nor by pruning', async () => {
     writeReleasedLab()
     const other = await up({ ...isNew, lab: { ...labWith(), name: 'other' }, before: [compile] })
-    expect(other).toMatchObject({ kubelet: `${currentVersions.kubernetes}-*`, probe: currentProbe, text: '' })
+    expect(other).toMatchObject({ kubelet: `${currentVersions.kubernetes}-*`, probe: currentProbe, text: noAdvice })
     const listUnused = async (...labs: string[]) =>
       (await findStaleParts(cacheFolder(), stepsOfAllVersions, labs)).flatMap(({ name, usedBy }) =>
         usedBy ? [] : name,

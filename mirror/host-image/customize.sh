@@ -29,5 +29,8 @@ rm -f "$root"/etc/ssh/ssh_host_* "$root/etc/hostname" "$root/etc/resolv.conf" "$
 rm -rf "$root"/etc/apt/sources.list.d/* "$root"/var/log/* "$root"/var/lib/systemd/random-seed
 : >"$root/etc/machine-id"
 
+# The journal survives a restart, so that it can explain a crash.
+mkdir "$root/var/log/journal"
+
 # Tells systemd that what /usr asks of /etc and /var is done already; else the first boot goes through it all.
 touch "$root/usr" "$root/etc/.updated" "$root/var/.updated"

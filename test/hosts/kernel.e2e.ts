@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Found } from '../../engine/provider/provider.ts'
 import { useHosts } from '../support/hosts-fixture.ts'
 import { figure } from '../support/log.ts'
+import { mappedWrites } from '../support/mapped-writes.ts'
 import { step } from '../support/step.ts'
 import { runOn } from '../support/system-ssh.ts'
 
@@ -36,28 +37,6 @@ while time.monotonic() < end:
     os.fsync(file)
     worst, count = max(worst, time.monotonic() - began), count + 1
 print(worst, count)
-`
-
-/** Writes to a mapped file while another process forces writeback. After each fsync, compares it with the disk. */
-const mappedWrites = (write: string) => `
-import mmap, os, random, time
-size, end = 32 << 12, time.monotonic() + ${roundSeconds}
-file = os.open('/var/tmp/mapped', os.O_CREAT | os.O_RDWR)
-direct = os.open('/var/tmp/mapped', os.O_RDONLY | os.O_DIRECT)
-noise = os.open('/dev/urandom', os.O_RDONLY)
-os.ftruncate(file, size)
-if os.fork() == 0:
-    while time.monotonic() < end:
-        os.fsync(file)
-        time.sleep(random.random() / 50)
-    os._exit(0)
-memory, disk, lost, count = mmap.mmap(file, size), mmap.mmap(-1, size), 0, 0
-while time.monotonic() < end:
-    ${write}
-    os.fsync(file)
-    os.preadv(direct, [disk], 0)
-    lost, count = lost + (memory[:] != disk[:]), count + 1
-print(lost, count)
 `
 
 const lab = useHosts('kernel', () => ({ guest: { memory: '1G', cpus: 1 }, smp: { memory: '512M', cpus: 2 } }))
@@ -117,7 +96,10 @@ const writers = {
 
 for (const [writer, write] of Object.entries(writers))
   step(`with two CPUs, what ${writer} writes to a mapped file reaches the disk`, async () => {
-    const out = await runOn(await lab.findRunning('smp'), `python3 - <<'PROGRAM'\n${mappedWrites(write)}\nPROGRAM\n`)
+    const out = await runOn(
+      await lab.findRunning('smp'),
+      `python3 - <<'PROGRAM'\n${mappedWrites(write, roundSeconds)}\nPROGRAM\n`,
+    )
     const [lost = Number.NaN, count = 0] = out.trim().split(' ').map(Number)
     assert(count > 50, `the file was compared (${count} times)`)
     assert(lost === 0, `the disk lacked writes after ${lost} of ${count} fsyncs`)

@@ -10,9 +10,8 @@ import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { parseArgs } from 'node:util'
 import { beforeAll, describe, expect } from 'vitest'
-import { versions } from '../../kube/versions.ts'
 import { killAt, type Moment, starts, waitsFor } from '../support/control-plane/kills.ts'
-import { compile, minor, patch, UpgradeLab } from '../support/control-plane/upgrade-lab.ts'
+import { compile, first, minor, patch, UpgradeLab } from '../support/control-plane/upgrade-lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { changedIds, failures } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
@@ -24,7 +23,6 @@ const lab = useNewLab({ name: 'upgrade' })
 const controlPlanes = Number(values['control-planes'])
 const cluster = new UpgradeLab(lab, controlPlanes)
 const timeout = minutes(10 + 5 * controlPlanes)
-const first = versions.kubernetes.version
 
 async function setMinAvailable(count: number): Promise<void> {
   await lab.kubectl(`patch pdb web --type merge --patch '{"spec":{"minAvailable":${count}}}'`)
@@ -83,8 +81,8 @@ async function verifyUpgrade(): Promise<void> {
 
 async function keepVersion(): Promise<void> {
   await cluster.declare()
-  expect(failures(await lab.up('--check')), 'errors without a version').toEqual(['version-not-pinned'])
-  await cluster.declare(minor, ['worker3'])
+  expect((await lab.up('--check')).exit, 'exit status of check without a version').toBe(0)
+  await cluster.declare(undefined, ['worker3'])
   expect((await lab.up()).exit, 'exit status of up').toBe(0)
   await cluster.expectConverged(minor)
 }
@@ -113,19 +111,19 @@ describe('rollback', () => {
     await lab.verify()
   }
 
-  step('build: a lab with one worker', () => compile(version).then(() => small.build()), firstUp)
+  step('build: a lab with one worker', () => compile(version).then(() => small.build(first)), firstUp)
   step(`upgrade: it gets ${version} as predicted`, upgrade, timeout)
   step('restore: the backup of the upgrade brings the previous version back', rollBack, timeout)
 })
 
 describe('under load', () => {
   beforeAll(() => compile(patch).then(() => compile(minor)), firstUp)
-  step('build: a lab of the default version runs a service with two replicas', () => cluster.build(), firstUp)
+  step('build: a lab of an earlier patch runs a service with two replicas', () => cluster.build(first), firstUp)
   step('refuse: check names what blocks a drain, and up asks', refuseEarly)
   step(`patch: five upgrades to ${patch} are killed`, killUpgrade, timeout)
   step('patch: the next run completes it', finishUpgrade)
   step('back: a downgrade is refused before any change', refuseDowngrade)
   step(`minor: one run upgrades it to ${minor}, as predicted`, upgradeAsPredicted, timeout)
   step('minor: all its parts have that version, and verify passes', verifyUpgrade)
-  step('keep: the lab needs its pin, and a new worker gets its version', keepVersion)
+  step('keep: without its pin the lab keeps its version, and a new worker gets it', keepVersion)
 })

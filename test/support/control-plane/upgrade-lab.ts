@@ -11,7 +11,7 @@ import { smallHosts, type TestLab } from '../lab.ts'
 import { figure, say } from '../log.ts'
 import { changedIds } from '../run-playbook.ts'
 
-export const [patch, minor] = ['1.36.8', '1.37.3']
+export const [first, patch, minor] = ['1.36.3', '1.36.8', '1.37.3']
 export const workers = ['worker1', 'worker2']
 
 const nodePort = 30999
