@@ -32,12 +32,11 @@ const command = new Command('npm run e2e --')
   .argument('[names]', 'tests or levels, such as manifests,hosts/')
   .argument('[arguments...]', "passed on; the test's first comment explains them")
   .option('-t, --title <pattern>', 'run only the cases whose title matches')
-  .option('--record', 'write the result into docs/test-results.jsonl')
   .allowUnknownOption()
   .addHelpText('after', list.join('\n'))
   .parse()
 const [names = command.help(), ...args] = command.args
-const { title, record } = command.opts<{ title?: string; record?: boolean }>()
+const { title } = command.opts<{ title?: string }>()
 
 function select(name: string): readonly TestFile[] {
   const found = testFiles.filter(file => name === file.name || name === `${file.level}/`)
@@ -105,7 +104,7 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const vitest = ['node_modules/.bin/vitest', 'run', '-c', 'vitest.e2e.config.ts', `--outputFile.junit=${report}`]
   const argv = [...(await prepare(file)), ...vitest, ...filter, file.path]
   const env = { ...process.env, ANDAMIO_E2E_ARGS: JSON.stringify(args), ANDAMIO_E2E_FOLDER: sharedFolder }
-  const commit = record ? describeCommit() : ''
+  const commit = describeCommit()
   const began = performance.now()
   const status = await runInterruptibly(argv, env, sharedFolder)
   const junit = existsSync(report) ? readFileSync(report, 'utf8') : ''
@@ -137,7 +136,7 @@ const sharedFolder = mkdtempSync(join(tmpdir(), 'andamio-e2e-'))
 const summary: string[] = []
 for (const file of files) {
   const result = await run(file, sharedFolder)
-  if (record) recordResult(file, result)
+  recordResult(file, result)
   if (!result.isSuccess) process.exitCode = 1
   summary.push(`${file.name}: ${result.passed} passed, ${result.failed} failed, ${result.skipped} skipped`)
 }
