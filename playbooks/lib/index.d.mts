@@ -828,6 +828,8 @@ interface About extends OptionsFor {
   readonly readOnly?: boolean;
   /** A flag that lets a read-only playbook change the lab; the run then takes the lock. */
   readonly actsWith?: string;
+  /** Whether a call with these arguments only reads, and so takes no lock. */
+  readonly isReadOnlyWith?: (args: Readonly<Record<string, string | undefined>>) => boolean;
   /**
    * Output of a playbook that always runs in check mode. `drift` reports differences and what could not be checked;
    * `findings` reports checks and failures only.
