@@ -32,6 +32,7 @@ const probeSeconds = 15
 /** A condition that becomes true by itself: `apply` waits for it within a limit, and reports the current state. */
 export function waitFor(options: WaitForOptions): Resource<{ readonly met: boolean; readonly detail: string }> {
   const { id, limitSeconds, everySeconds = 2, after } = options
+  if (options.script === undefined) throw new TypeError(`waitFor ${id} needs a script`)
   const script = known(options.script) ?? (options.script instanceof Late && '')
   if (typeof script !== 'string' && !(script instanceof Secret || script instanceof Uint8Array))
     throw new TypeError(`waitFor: script must be a string, not ${JSON.stringify(options.script)}`)
