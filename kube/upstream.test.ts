@@ -15,6 +15,7 @@ import {
   upstreamSource,
   upstreamVars,
 } from './upstream.ts'
+import { versions } from './versions.ts'
 
 const key = '-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nbody\n-----END PGP PUBLIC KEY BLOCK-----\n'
 const never = new AbortController().signal
@@ -180,7 +181,7 @@ test('a new host gets the newest patches of the tested minors, and the control p
 
 test('without lists the host itself finds the patch of containerd, and Kubernetes has the pinned version', () => {
   expect(choosePackageVersions(offer(), { platform: bookworm, controlPlane: absent })).toEqual({
-    kubernetes: '1.36.3',
+    kubernetes: versions.kubernetes.version,
     cniPlugins: '1.9.1',
     containerd: '2.3',
   })

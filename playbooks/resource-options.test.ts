@@ -9,7 +9,7 @@ const reference = readFileSync(new URL('../docs/reference/resources.md', import.
 const samples: readonly (readonly [type: RegExp, value: unknown])[] = [
   [/\bstring\b(?!\[)|^Content$|^'/, 'text'],
   [/\bnumber\b/, 1],
-  [/\bboolean\b|^IsSecret$/, true],
+  [/\bboolean\b|^IsSecret$|^true$/, true],
   [/\bRegExp\b/, /text/],
   [/\bURL\b/, new URL('file:///text')],
   [/\bSecret\b|^Content$/, new Secret('text')],

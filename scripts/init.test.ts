@@ -454,5 +454,7 @@ it('the plan warns of a server without a Service, but not of settings that are o
     Dockerfile: `${emptyImage}ARG KEY\nRUN if [ -n "$KEY" ]; then register; fi`,
   })
   const { stdout, stderr } = await plan()
-  expect((stdout + stderr).match(/^ {2}! .*/gm)).toEqual([expect.stringContaining('no Service exposes it')])
+  const isAboutMachine = (line: string) => /immediately\. (Local hosts|Images cannot be built)/.test(line)
+  const warnings = (stdout + stderr).match(/^ {2}! .*/gm)?.filter(line => !isAboutMachine(line))
+  expect(warnings).toEqual([expect.stringContaining('no Service exposes it')])
 })

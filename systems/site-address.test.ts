@@ -28,7 +28,11 @@ async function requestWith(status: number): Promise<readonly string[]> {
       return connect(port, '127.0.0.1')
     },
   }
-  const run = { ports, signal: new AbortController().signal, view: () => ({ varsOf: () => ingressVars }) }
+  const run = {
+    ports,
+    signal: new AbortController().signal,
+    view: () => ({ varsOf: () => ingressVars, lab: { fact: () => ({ value: [] }) } }),
+  }
   await requestSite(run as unknown as Run, 'worker2', 'shop', '/readyz')
   return route
 }

@@ -15,7 +15,7 @@ import { redact } from '../../engine/shell/redact.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { externalRegistry } from '../../kube/registry/external.ts'
-import { images, imagesOf } from '../../kube/versions.ts'
+import { images, imagesOf, versions } from '../../kube/versions.ts'
 import { openApi } from '../../providers/ec2/api.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { runInProcess } from '../testing/in-process.ts'
@@ -88,7 +88,8 @@ const upstream =
       '/manifests/': JSON.stringify({ manifests: ['amd64', 'arm64'].map(name => ({ platform: linux(name) })) }),
       '.key': keys.valid,
       '.gz': 404,
-      'deb/Packages': listOf('1.36.3', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni'),
+      'deb/Packages':
+        listOf(versions.kubernetes.version, 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni'),
       'binary-arm64/Packages': listOf('2.3.6', 'containerd.io'),
       '.box': 'a box',
     }
@@ -187,7 +188,7 @@ test.each([
 
 test('doctor lists what a healthy upstream offers', async () => {
   const { exit, text } = await run('doctor')
-  expect(text).toContain('kubeadm 1.36.3, kubernetes-cni 1.9.1, containerd.io 2.3.6')
+  expect(text).toContain(`kubeadm ${versions.kubernetes.version}, kubernetes-cni 1.9.1, containerd.io 2.3.6`)
   for (const image of Object.values(imagesOf('upstream'))) expect(text).toContain(`ok ${image}: arm64`)
   expect(text).toMatch(/ok docker.io\/library\/golang:\S+ arm64/)
   expect(exit).toBe(0)
@@ -206,9 +207,9 @@ test('what only this machine cannot reach is a warning, one for each server', as
 })
 
 test('the images are checked in the patch that the lab will get', async () => {
-  const list = listOf('1.36.8', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni')
+  const list = listOf('1.36.99', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni')
   const { text } = await run('doctor', { faults: { '.gz': 404, 'deb/Packages': list } })
-  expect(text).toContain('ok registry.k8s.io/kube-apiserver:v1.36.8')
+  expect(text).toContain('ok registry.k8s.io/kube-apiserver:v1.36.99')
   expect(text).not.toContain(images.apiServer)
 })
 
@@ -229,7 +230,7 @@ test('a built lab is not checked', async () => {
 
 test.each<[string, string, Trial]>([
   ['upstream-key-unreadable', 'login page', { faults: { '.key': '<html>Welcome to the campus</html>' } }],
-  ['package-not-offered', 'kubeadm 1.36.8', { vars: { kubernetes: { version: '1.36.8' } } }],
+  ['package-not-offered', 'kubeadm 1.36.99', { vars: { kubernetes: { version: '1.36.99' } } }],
   ['image-platform', 'helm cannot be built for arm64', { vars: { helm: { installed: true } } }],
   ['builder-unfit', 'Ubuntu 22.04', { box: 'jammy', env: { PATH: folder } }],
 ])('stops with %s: %s', async (code, words, trial) => {

@@ -187,6 +187,7 @@ export class FakeLab {
       stateFolder: join(this.folder, 'state'),
       options: { yes: true, check: false, ...options },
       provider: {},
+      playbook: { steps: [] },
       signal: this.interrupt.signal,
       failures: new Map(),
       earlyExitReminders: [],
