@@ -45,7 +45,7 @@ step('without subordinate ids, up ends with the remedy before it builds anything
   user.setSubordinateIds(0)
   const { end } = await user.run('up', '--inventory', inventory)
   user.setSubordinateIds(65536)
-  expect(end?.failure?.next).toMatch(/^sudo sh -ec '.*>>\/etc\/subuid; .*>>\/etc\/subgid'$/m)
+  expect(end?.failure?.next).toMatch(/^sudo sh -ec '.*>>\/etc\/subuid; .*>>\/etc\/subgid(; .*ping_group_range.*)?'$/m)
   expect(existsSync(join(user.home, '.cache/andamio/mirror/host-image'))).toBe(false)
 })
 
