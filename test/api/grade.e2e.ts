@@ -204,7 +204,8 @@ step('as tells what RBAC allows, however the roles are written', async () => {
   )
   await expectMarks('access', {
     'as: sa/app, can: ["get,list po", get pods/log, get secret/db, watch deployments.apps]': passed,
-    'as: sa/app, cannot: [create pods/exec, get secrets, list pods -A, list pods -n shop, get nodes, "* *"]': passed,
+    'as: sa/app, cannot: [create pods/exec, get secrets, list pods -A, list pods -n shop, get nodes, "* *"]':
+      /^passed: .*\nsa\/app can get secrets\/db through resourceNames; .*$/,
     'as: serviceaccount/app, can: "list,watch pods", cannot: "create,delete pods"':
       /^failed: serviceaccount\/app cannot watch pods; can delete pods$/,
     'as: "serviceaccount/access:app", namespace: shop, cannot: get pods': passed,
