@@ -79,7 +79,7 @@ test.each([
   ['to the resolver', 'umount /etc/hosts'],
 ])('a network that drops packets %s is found out in time', async (_, prepare) => {
   const script = `${prepare}; ip link set lo up; ip route add local default dev lo
-nft 'add table inet all; add chain inet all input { type filter hook input priority 0; policy drop; }'; exec "$@"`
+nft 'add table inet silence; add chain inet silence input { type filter hook input priority 0; policy drop; }'; exec "$@"`
   const began = performance.now()
   const { exit, output } = await plan([...server.within, 'unshare', '--net', 'sh', '-euc', script, 'sh'])
   figure('the whole plan', (performance.now() - began) / 1000, { atMost: 15 }, 's')
