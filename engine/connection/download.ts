@@ -98,7 +98,8 @@ async function downloadRest(
   report: (fields: object) => void,
 ): Promise<void> {
   const { url, file, authorization, maxBytes = Number.POSITIVE_INFINITY } = download
-  const existingBytes = await sizeOf(file)
+  // Nothing may be awaited between the response and its first read: Node drops unread data when the connection is cut.
+  const [existingBytes, freeBytes] = await Promise.all([sizeOf(file), freeBytesAt(file)])
   const stalled = new AbortController()
   const idleTimer = setTimeout(() => stalled.abort(), silenceSeconds * 1000)
   let response: IncomingMessage | undefined
@@ -110,7 +111,7 @@ async function downloadRest(
     if (existingBytes > 0 && response.statusCode === 416) return
     const start = findStart(download, response, existingBytes)
     const length = Number(response.headers['content-length'] ?? 0)
-    await requireFreeSpace(download, start + length - existingBytes)
+    requireFreeSpace(download, start + length - existingBytes, freeBytes)
     const count = createProgressCounter(start, length, report)
     let size = start
     for await (const chunk of response as AsyncIterable<Buffer>) {
@@ -182,8 +183,7 @@ export const sizeOf = (file: string): Promise<number> =>
     () => 0,
   )
 
-async function requireFreeSpace(download: Download, bytes: number): Promise<void> {
-  const free = await freeBytesAt(download.file)
+function requireFreeSpace(download: Download, bytes: number, free: number): void {
   if (bytes > free) throw diskFull(download, `it needs ${megabytes(bytes)}, and ${megabytes(free)} are free`)
 }
 
