@@ -1,6 +1,15 @@
 /** What this machine remembers of a local step: what it has read, what it has created, and whether it has succeeded. */
 import { createHash, type Hash } from 'node:crypto'
-import { createReadStream, existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, type Stats } from 'node:fs'
+import {
+  createReadStream,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  type Stats,
+} from 'node:fs'
 import { lstat, mkdir, readdir, readFile, realpath, rename, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 
@@ -51,7 +60,7 @@ export async function hashSources({ folder, paths, result, definition }: Sources
     const found = await lstat(target)
     inputs.update(`\0${path}\0${found.mode}\0`)
     portable.update(`\0${relative(folder, path)}\0${found.mode & 0o100}\0`)
-    if (found.isFile()) await addContent(target, inputs, portable)
+    if (found.isFile()) await addContent([target, found], inputs, portable)
     if (!found.isDirectory()) return
     skipped.add(target)
     for (const name of (await readdir(target)).sort()) await add(join(path, name))
@@ -60,8 +69,10 @@ export async function hashSources({ folder, paths, result, definition }: Sources
   return { inputs: inputs.digest('hex'), portable: `sha256:${portable.digest('hex')}` }
 }
 
-async function addContent(file: string, ...hashes: readonly Hash[]): Promise<void> {
-  for await (const chunk of createReadStream(file)) for (const hash of hashes) hash.update(chunk)
+/** For a small file, a stream takes many times as long as the read itself. */
+async function addContent([file, { size }]: Entry, ...hashes: readonly Hash[]): Promise<void> {
+  const chunks = size < 2 ** 20 ? [readFileSync(file)] : createReadStream(file)
+  for await (const chunk of chunks) for (const hash of hashes) hash.update(chunk)
 }
 
 /** Two hashes of a file or folder: of its metadata, and of its content. */
@@ -100,7 +111,7 @@ async function hashContent(entries: readonly Entry[]): Promise<string> {
   const hash = createHash('sha256')
   for (const [path, stats] of entries) {
     hash.update(`\0${path}\0${stats.mode}\0${stats.isSymbolicLink() ? readlinkSync(path) : ''}`)
-    if (stats.isFile()) await addContent(path, hash).catch(() => hash.update('unreadable'))
+    if (stats.isFile()) await addContent([path, stats], hash).catch(() => hash.update('unreadable'))
   }
   return hash.digest('hex')
 }

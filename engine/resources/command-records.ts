@@ -47,12 +47,12 @@ export const readRecordsScript = (key: string): string => sh`for record in ${bas
   case $words in (*began) if ${raw(isLockedScript)}; then echo locked; fi ;; esac
 done`
 
-/** Prints the record of an earlier release in the same form. Needs `$sums` and `$andamio_inputs`. */
-export const readLegacyScript = (id: string): string => sh`record=${baseOf(id)}
+/** Sets `$legacy` to the record of an earlier release, in the same form. Needs `$sums` and `$andamio_inputs`. */
+export const readLegacyScript = (id: string): string => sh`record=${baseOf(id)}; legacy=
 if [ -f "$record" ]; then
   words=; [ ! -f "$record.definition" ] || read -r words <"$record.definition"
-  [ "$sums" = "$(cat "$record")" ] || andamio_inputs=other
-  echo "origin=${raw(legacyOrigin)} definition=$words inputs=$andamio_inputs succeeded"
+  inputs=$andamio_inputs; [ "$sums" = "$(cat "$record")" ] || inputs=other
+  legacy="origin=${raw(legacyOrigin)} definition=$words inputs=$inputs succeeded"
 fi`
 
 export function parseRecord(line: string): CommandRecord {

@@ -135,6 +135,7 @@ interface Guard {
   readonly key: string
   /** Its records belong to this path, whichever role and id the command has. */
   readonly creates?: string
+  /** Shell text that sets `$answer`, or exits. It prints nothing, and so needs no subshell. */
   script(): string
   parse(output: string): Answer<CommandState>
   diff(current: Answer<CommandState>): readonly Change[]
@@ -150,8 +151,9 @@ const parseYes = (output: string): Answer<CommandState> => (output === 'yes' ? p
 
 function guardByPath(options: Common, creates: string): Behaviour {
   // The shell's own test cannot tell a missing path from an I/O error.
-  const script = () => sh`if [ -e ${creates} ] || [ -L ${creates} ]; then echo yes
-else LC_ALL=C stat -- ${creates} 2>&1 | grep -qE 'No such file|Not a directory' || { stat -- ${creates} >&2 && echo yes; }; fi`
+  const script = () => sh`if [ -e ${creates} ] || [ -L ${creates} ]; then answer=yes
+elif LC_ALL=C stat -- ${creates} 2>&1 | grep -qE 'No such file|Not a directory'; then answer=no
+else stat -- ${creates} >&2 || exit; answer=yes; fi`
   const behaviour = recordAttempts(options, {
     key: `creates\0${creates}`,
     creates,
@@ -176,7 +178,7 @@ const guardScriptOf = (options: Common, fragment: string): string =>
 function guardByScript(options: Common, done: string): Behaviour {
   // In a subshell, so that an `exit` in the fragment does not end the script.
   const script = () => `(\n${guardScriptOf(options, done)}\n) >/dev/null
-case $? in (0) echo yes ;; (1) echo no ;; (*) exit 2 ;; esac`
+case $? in (0) answer=yes ;; (1) answer=no ;; (*) exit 2 ;; esac`
   return recordAttempts(options, { key: `guard\0${options.id}`, script, parse: parseYes, diff: diffDone })
 }
 
@@ -190,7 +192,7 @@ function guardByValue(options: Common, get: string, want: Eventual<string | numb
   return recordAttempts(options, {
     key: `guard\0${options.id}`,
     // After a failure, the output is dropped: it may be a secret.
-    script: () => `value=$(\n${guardScriptOf(options, get)}\n) && printf %s "$value"`,
+    script: () => `answer=$(\n${guardScriptOf(options, get)}\n) || exit`,
     // A late value may turn out to be a secret.
     parse: output => (known(want) === undefined ? absent : present(comparable(output))),
     diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
@@ -203,7 +205,7 @@ function guardByInputs(options: Common, freshAfter: Refs): Behaviour {
   const hashInputs = `${hashInputsScript(inputsOf(watches))}
 andamio_inputs=none; [ -z "$sums" ] || andamio_inputs=$(printf %s "$sums" | sha256sum)
 andamio_inputs=\${andamio_inputs%% *}`
-  const script = () => `${hashInputs}\necho "$andamio_inputs"\n${readLegacyScript(options.id)}`
+  const script = () => `${hashInputs}\n${readLegacyScript(options.id)}\nanswer="$andamio_inputs\n$legacy"`
   const guard: Guard = { key: options.id, hashInputs, script, parse: () => absent, diff: diffDone }
   const behaviour = recordAttempts(options, guard)
   return {
@@ -232,7 +234,7 @@ function recordAttempts(options: Common, guard: Guard): Behaviour {
   const { id } = options
   const { creates, hashInputs = '' } = guard
   return {
-    probe: { of: 'host', keys: [], script: guard.script, parse: guard.parse },
+    probe: { of: 'host', keys: [], script: () => `${guard.script()}\nprintf %s "$answer"`, parse: guard.parse },
     probeFor: declarer => probeWithRecords(options, guard, declarer),
     diff(current) {
       const [state, changes] = [verdictOf(current)?.is, guard.diff(current)]
@@ -276,7 +278,7 @@ function recordAttempts(options: Common, guard: Guard): Behaviour {
 }
 
 /** The guard comes first: the output of a failed probe is shown, and a record has hashes of secrets. */
-const probeScript = ({ key, script }: Guard): string => `answer=$(\n${script()}\n) || exit
+const probeScript = ({ key, script }: Guard): string => `${script()}
 ${readRecordsScript(key)}
 printf 'answer\\n%s\\n.' "$answer"`
 
@@ -294,7 +296,7 @@ const probeWithRecords = (options: Common, guard: Guard, declarer: Declarer): Ho
 function judge(options: Common, guard: Guard, { role, listAll }: Declarer, output: string) {
   const lines = output.split('\n')
   const [head, body] = [lines.slice(0, lines.indexOf('answer')), lines.slice(lines.indexOf('answer') + 1, -1)]
-  const [inputs = guard.wanted?.(), ...legacy] = guard.hashInputs ? body : []
+  const [inputs = guard.wanted?.(), ...legacy] = guard.hashInputs ? body.filter(Boolean) : []
   const evidence: Evidence = {
     role,
     file: fileOf(guard, role),

@@ -248,7 +248,8 @@ for path in ${paths}; do if [ -f "$path" ]; then set -- "$@" "$path"; fi; done
 )`
 
 /** Runs before the unit starts, and hashes what it is about to read. The unit has not read any later change. */
-export const hashInputsScript = (inputs: readonly string[]): string => `sums=$( ${checksumScript(inputs)} ) || :`
+export const hashInputsScript = (inputs: readonly string[]): string =>
+  inputs.length === 0 ? 'sums=' : `sums=$( ${checksumScript(inputs)} ) || :`
 
 /** Runs after the unit has started, and writes the marker atomically. */
 export function writeMarker(unit: string): string {
