@@ -1,5 +1,5 @@
 // The command on a stopped lab, whose disks are small files.
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { lockLab } from '../../../engine/play/lab-lock.ts'
@@ -77,6 +77,26 @@ test('a lab that could not be brought back is not saved', async () => {
   expect(await run('checkpoint save two')).toMatch(/^64 .*symbolic link/)
   rmSync(join(state, 'hosts'), { recursive: true })
   expect(await run('checkpoint save two')).toMatch(/^64 .*has no hosts/)
+})
+
+test('checkpoints that were moved and linked are refused, because they may be on another file system', async () => {
+  renameSync(join(state, 'checkpoints'), join(home, 'moved'))
+  symlinkSync(join(home, 'moved'), join(state, 'checkpoints'))
+  for (const args of ['save two', 'revert día-1 --yes'])
+    expect(await run(`checkpoint ${args}`)).toMatch(/^64 .*is a symbolic link/)
+  expectUntouched()
+})
+
+test('a truncated disk is refused before the question and any play', async () => {
+  truncateSync(join(state, 'checkpoints/día-1/state/hosts/b/disk.img'), 1)
+  expect(await run('checkpoint revert día-1')).toMatch(/^70 (?!.*PLAY).*cannot be used.*has 1 bytes instead of 3/)
+  expectUntouched()
+})
+
+test('a disk that was enlarged since gets its size back', async () => {
+  truncateSync(disk, 2 ** 30)
+  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 /)
+  expect(readFileSync(disk, 'utf8')).toBe('old')
 })
 
 test('other providers are told of backup', async () => {

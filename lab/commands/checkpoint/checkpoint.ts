@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, lstatSync, readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { parseDocument } from 'yaml'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
@@ -13,7 +13,7 @@ import { formatNameRanges, megabytes } from '../../../engine/report/text.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
-import { foldersIn, labLayout } from '../../../engine/state/layout.ts'
+import { checkpointsFolder, foldersIn, labLayout } from '../../../engine/state/layout.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
@@ -31,7 +31,7 @@ import { partsOfRun } from '../../steps/parts.ts'
 import { storeProtection } from '../../steps/protect.ts'
 import { describeAge } from '../backup/history.ts'
 import { findBootBlocker, powerOff, requireStartable, shutDown, start } from './power.ts'
-import { awaitWorkingParts, listWorkingParts, requestsPart } from './working-parts.ts'
+import { listWorkingParts, requestsPart } from './working-parts.ts'
 
 type Action = (run: Run, store: CheckpointStore, name: string) => Promise<void>
 
@@ -95,6 +95,7 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
       message: `The lab ${lab.name} already has a checkpoint ${name}`,
       next: `Choose another name, or delete it first: ${commandTo(run, 'delete', name)}`,
     })
+  refuseLinkedStore(run)
   const hosts = await describeHosts(run)
   const running = hosts.filter(({ wasRunning }) => wasRunning)
   const inventory = readFileSync(lab.file, 'utf8')
@@ -113,7 +114,7 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   const draft = await copyDisks(run, copy).catch(async (error: unknown) => {
     await store.removeDrafts()
     // The copy's error is the one to report; the reminder covers hosts that stay stopped.
-    if (!run.signal.aborted) await start(run, running).catch(() => undefined)
+    if (!run.signal.aborted) await start(run, running, working).catch(() => undefined)
     throw error
   })
   const change = { attribute: 'disks', before: null, after: formatNameRanges(hosts.map(host => host.name)) }
@@ -121,13 +122,24 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
     await draft?.commit()
     outcome = `The checkpoint ${name} is saved.`
   }).finally(() => draft && store.removeDrafts())
-  await start(run, running)
+  await start(run, running, working)
   if (options.check) return conclude(run, `The checkpoint would take up to ${megabytes(bytes)}.`)
-  await awaitWorkingParts(run, working)
   conclude(
     run,
     `Saved ${name} (${megabytes(store.measure(name))}). To go back to it: ${commandTo(run, 'revert', name)}`,
   )
+}
+
+/** A revert moves the disks by renaming them. Across file systems it could be neither completed nor undone. */
+function refuseLinkedStore({ stateFolder }: Run): void {
+  const folder = checkpointsFolder(stateFolder)
+  if (!lstatSync(folder, { throwIfNoEntry: false })?.isSymbolicLink()) return
+  throw usageError({
+    code: 'checkpoint-impossible',
+    message: "Checkpoints must be in the lab's state folder",
+    cause: `${folder} is a symbolic link`,
+    next: 'Move its target into its place.',
+  })
 }
 
 /** Throws `checkpoint-impossible` unless all disks can be copied, and their hosts started again. */
@@ -173,6 +185,7 @@ async function recordInferredParts(run: Run): Promise<void> {
 
 async function revert(run: Run, store: CheckpointStore, name: string): Promise<void> {
   const { lab, options } = run
+  refuseLinkedStore(run)
   const manifest = store.read(name)
   const starting = chooseHostsToStart(run, manifest)
   const saved = `the checkpoint ${name}, saved ${ageOf(manifest.time)}`
@@ -206,11 +219,10 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
     if (draft) await store.removeDrafts()
   }
   if (inventoryChange) run.remind(inventoryChange)
-  await start(run, starting)
-  if (options.check) return
   // Requests follow the inventory, so they may ask for what this lab never had.
   const expected = manifest.working.filter(part => !inventoryChange || part !== requestsPart)
-  await awaitWorkingParts(run, expected)
+  await start(run, starting, expected)
+  if (options.check) return
   conclude(run, `The lab is back at ${saved}.${adviseAfterRevert(run, starting, expected)}`)
 }
 

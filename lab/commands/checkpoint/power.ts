@@ -28,6 +28,7 @@ import { pauseForward, resumeForward } from '../../steps/background-forward.ts'
 import type { SavedHost } from '../../steps/checkpoint-store/store.ts'
 import { updateKubeconfig } from '../../steps/kubeconfig.ts'
 import { noSupply } from '../../steps/supply.ts'
+import { awaitWorkingParts } from './working-parts.ts'
 
 type Plans = ProviderPlan['hosts']
 
@@ -85,8 +86,8 @@ export function findBootBlocker(
 
 const startTitle = 'Start the hosts'
 
-/** Boots the hosts from the parts that the state folder records now, and restores the ways in and out. */
-export async function start(run: Run, hosts: readonly SavedHost[]): Promise<void> {
+/** Boots the hosts from the parts that the state folder records now, restores the ways in and out, and awaits `working`. */
+export async function start(run: Run, hosts: readonly SavedHost[], working: readonly string[]): Promise<void> {
   if (hosts.length === 0) return
   const { stateFolder } = run
   const names = hosts.map(({ name }) => name)
@@ -104,11 +105,16 @@ export async function start(run: Run, hosts: readonly SavedHost[]): Promise<void
   const booted = names.filter(host => !run.failures.has(host))
   if (parts?.source === 'mirror') await serveMirror(run)
   await play(run, 'Set clocks and resolvers', [new Map(booted.map(host => [host, clockAndResolver(run, host)]))], true)
-  await resumeForward().perform(run)
-  // A broken admin.conf is part of the lab as it was.
-  const adminConf = await fetchAdminConf(run.reach()).catch(() => undefined)
-  if (adminConf?.is === 'present') await updateKubeconfig().perform(run)
-  stopIfFailed(run)
+  try {
+    // A broken admin.conf is part of the lab as it was.
+    const adminConf = await fetchAdminConf(run.reach()).catch(() => undefined)
+    if (adminConf?.is === 'present') await updateKubeconfig().perform(run)
+    stopIfFailed(run)
+    await awaitWorkingParts(run, working)
+  } finally {
+    // Last, because `forward` ends at once if it cannot list the Services.
+    if (!run.signal.aborted) await resumeForward().perform(run)
+  }
 }
 
 /** The lab with these hosts. Its addresses and hypervisor are those of the state folder, whatever the inventory says. */

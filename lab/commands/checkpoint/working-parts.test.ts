@@ -1,6 +1,10 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { openCa } from '../../../engine/pki/authority.ts'
+import { labOf, runningOnLocalhost } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
-import { judgeObjects } from './working-parts.ts'
+import { awaitWorkingParts, judgeObjects } from './working-parts.ts'
 
 const conditions = (isReady: boolean) => [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
 const node = (name: string, bootID: string) =>
@@ -48,4 +52,15 @@ test('a stale Ready does not count, and pods that cannot come back are left out'
     'Deployment web': '',
     'DaemonSet web': '1 of 3 pods are ready',
   })
+})
+
+test("with an expired certificate of the lab's own, nothing is awaited, and up is advised", async () => {
+  const stateFolder = writeFolder()
+  await (await openCa(stateFolder, 'old')).server('registry', ['registry.test'], 90)
+  const lab = labOf(['cp'], { 'control-plane': ['cp'], registry: ['cp'] })
+  const run = createRun({ lab, stateFolder, signal: AbortSignal.timeout(5000) })
+  run.found = new Map([['cp', runningOnLocalhost]])
+  vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 91 * 86_400_000)
+  await awaitWorkingParts(run, ['Node cp'])
+  expect(run.reminders).toEqual([expect.stringMatching(/certificates have expired.*\bup\b/)])
 })

@@ -14,6 +14,7 @@ import { countReady, nodeReadiness, podReadiness } from '../../../kube/api/readi
 import { type BootInfo, bootScript, findStaleStatus, parseBootInfo } from '../../../kube/nodes/node-reported.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/requests.ts'
+import { readExpiries } from '../status/control-plane.ts'
 
 /** The requests that end `up` and `status`. All other parts are objects. */
 export const requestsPart = 'requests'
@@ -108,12 +109,15 @@ function describeError(error: unknown): string {
   return cause ? `${message}: ${cause}` : message
 }
 
-/** kubeadm's certificates expire together, and the API server then does not even start. */
+/** Those of systems last 90 days. kubeadm's expire together after a year, and the API server then does not even start. */
 async function haveCertificatesExpired(run: Run): Promise<boolean> {
+  if ((await readExpiries(run)).some(({ at }) => at.getTime() < Date.now())) return true
   const access = await fetchAdminConf(run.reach()).catch(() => undefined)
   const certificate = access?.is === 'present' ? parseCertificate(access.state.conf.cert) : undefined
   return certificate !== undefined && Date.parse(certificate.validTo) < Date.now()
 }
+
+const isExpiry = (problem: string): boolean => /certificate (has )?expired/i.test(problem)
 
 const limitSeconds = 600
 
@@ -121,17 +125,18 @@ const limitSeconds = 600
 export async function awaitWorkingParts(run: Run, working: readonly string[]): Promise<void> {
   if (working.length === 0 || !hasControlPlane(run)) return
   const renewal = run.lab.manualCluster ? 'kubeadm certs renew all' : commandFor(run.lab, 'up')
-  if (await haveCertificatesExpired(run))
-    return run.remind(`The cluster's certificates have expired since the checkpoint. To renew them: ${renewal}`)
+  const adviseRenewal = () => run.remind(`The lab's certificates have expired. To renew them: ${renewal}`)
+  if (await haveCertificatesExpired(run)) return adviseRenewal()
   const onChange = (problem: string) =>
     run.reach().waiting(cluster.name, 'what worked before (Ctrl-C is safe)', limitSeconds, problem)
   const problem = await withPlay(run, 'Wait for the cluster', [cluster.name], () =>
     pollUntil({ limitSeconds, everySeconds: 3, signal: run.signal, onChange }, async () => {
       const problem = (await findRegression(run, working).catch(describeError)) ?? ''
-      return problem === '' || /certificate (has )?expired/i.test(problem) ? problem : notYet(problem)
+      return problem === '' || isExpiry(problem) ? problem : notYet(problem)
     }),
   )
   if (!problem) return
+  if (isExpiry(problem)) return adviseRenewal()
   throw new AndamioError({
     code: 'lab-not-ready',
     message: 'The hosts run, but the cluster does not work as it did before the save',

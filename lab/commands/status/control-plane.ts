@@ -167,7 +167,7 @@ export async function readEvidence(run: Run): Promise<Evidence> {
 }
 
 /** The state folder also has certificates of systems that were switched off, which nothing renews. */
-async function readExpiries(run: Run): Promise<readonly Expiry[]> {
+export async function readExpiries(run: Run): Promise<readonly Expiry[]> {
   const systems = systemsIn(run).flatMap(({ system, use }) =>
     use.credentials?.certificate.length ? [system.name] : [],
   )

@@ -1,0 +1,22 @@
+import { expect, test, vi } from 'vitest'
+import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
+import { start } from './power.ts'
+import { awaitWorkingParts } from './working-parts.ts'
+
+const { resume } = vi.hoisted(() => ({ resume: vi.fn() }))
+vi.mock('./working-parts.ts', () => ({ awaitWorkingParts: vi.fn() }))
+vi.mock('../../steps/background-forward.ts', () => ({ resumeForward: () => ({ perform: resume }) }))
+vi.mock('../../../engine/play/play-roles.ts', () => ({ playList: async () => undefined }))
+vi.mock('../../inventory/providers.ts', () => ({
+  providerFor: async () => ({ create: () => ({ shared: [], hosts: new Map() }) }),
+}))
+
+test('forward, which needs the API, starts after the wait for the cluster, even if that fails', async () => {
+  const run = createRun({ lab: labOf(['a']), provider: strictProvider({ a: runningOnLocalhost }) })
+  vi.mocked(awaitWorkingParts).mockRejectedValue(new Error('a pod is not ready'))
+  await expect(start(run, [{ name: 'a', groups: [], size: {}, wasRunning: true }], ['Pod web'])).rejects.toThrow(
+    'a pod',
+  )
+  expect(resume).toHaveBeenCalledAfter(vi.mocked(awaitWorkingParts))
+})
