@@ -35,23 +35,30 @@ export function useLab(): TestLab & { discard(): void } {
   async function build(): Promise<void> {
     say(`the lab was built in ${Math.round((await lab.succeed('up')).seconds)} s`)
     await lab.succeed('checkpoint', 'save', 'clean')
+    await park()
+  }
+
+  /** Moves the checkpoint out of the state folder, where a test's `down` would remove it. */
+  async function park(): Promise<void> {
+    if (existsSync(join(checkpoints, 'clean'))) await rename(checkpoints, parked)
   }
 
   /** Leaves nothing of the lab but its checkpoint, for the next test or file. */
-  async function park(): Promise<void> {
+  async function remove(): Promise<void> {
     await lab.killRuns()
-    if (existsSync(checkpoints)) await rename(checkpoints, parked)
+    await park()
     await lab.down()
   }
 
   async function reset(): Promise<void> {
     const began = performance.now()
     // A revert alone would keep a test's backups and kubectl settings.
-    await park()
+    await remove()
     await rm(lab.env.XDG_DATA_HOME, { recursive: true, force: true })
     await mkdir(lab.stateFolder, { recursive: true, mode: 0o700 })
     await rename(parked, checkpoints)
     await lab.succeed('checkpoint', 'revert', 'clean')
+    await park()
     await lab.succeed('up')
     say(`the lab was reset in ${Math.round((performance.now() - began) / 1000)} s`)
   }
@@ -67,6 +74,6 @@ export function useLab(): TestLab & { discard(): void } {
     isClean = true
   }, firstUp)
   afterEach(({ task }) => task.result?.state === 'fail' && discard())
-  afterAll(() => (KEEP_LAB ? lab.end() : park()))
+  afterAll(() => (KEEP_LAB ? lab.end() : remove()))
   return Object.assign(lab, { discard })
 }
