@@ -75,6 +75,7 @@ step('a revert brings back a wrecked host and a removed one, without the cache, 
   const { stderr } = await succeed('checkpoint', 'revert', 'first')
   expect(stderr).toContain('The inventory has changed')
   expect(await onAll('cat /root/note; grep 127.0.0.9 /etc/resolv.conf || :')).toEqual(['saved', 'saved'])
+  expect(await lab.on('b', 'uname -r')).toMatch(values.qemu ? /-cloud-amd64$/m : /^(?!.*cloud)/)
   expect(readdirSync(labLayout(lab.stateFolder).hosts)).toEqual(hosts)
   expect(statSync(diskOf('a')).size).toBe(statSync(diskOf('b')).size)
   await lab.rewrite()

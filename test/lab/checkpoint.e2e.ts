@@ -1,5 +1,7 @@
 /** Checkpoints of clusters: the default lab is wrecked while it has users, and kubeadm is practised twice. Needs root. */
+import { once } from 'node:events'
 import { readFileSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, describe, expect } from 'vitest'
@@ -34,6 +36,11 @@ describe('the default lab', () => {
   }
   afterAll(stopUsers)
 
+  async function expectForwarding(): Promise<void> {
+    const socket = connect(onNode.nodePort, '127.0.0.1')
+    await once(socket, 'connect').finally(() => socket.destroy())
+  }
+
   async function awaitWrites(): Promise<void> {
     const before = countWrites()
     await expect.poll(() => countWrites().files, patience).toBeGreaterThan(before.files + 1)
@@ -48,6 +55,7 @@ describe('the default lab', () => {
       await writeDatabases(join(lab.folder, 'notes'))
       await lab.extend({ apps: { notes: './notes' } })
       await lab.succeed('up', '--yes')
+      await lab.succeed('forward', '--background')
       database = new DatabaseUser(await addressOf(lab, 'worker3'), onNode)
       uploading = keepUploading()
       await awaitWrites()
@@ -58,6 +66,7 @@ describe('the default lab', () => {
       expect((await save.done).exit).toBe(0)
       await awaitWrites()
       await stopUsers()
+      await expectForwarding()
     },
     firstUp,
   )
@@ -73,9 +82,35 @@ describe('the default lab', () => {
     const ids = await database.readIds()
     expect(database.acknowledged.filter(id => ids.has(id))).toEqual(database.acknowledged.slice(0, saved.rows))
     say(`kept ${JSON.stringify(saved)} of ${JSON.stringify(countWrites())}`)
+    await expectForwarding()
     await lab.succeed('status')
     expect(changedIds(await lab.succeed('up'))).toEqual([])
   })
+
+  step(
+    'has certificates that expire after a save, which up renews after the revert',
+    async () => {
+      // Long enough for the save to see a working cluster.
+      const validSeconds = 180
+      await lab.on(
+        'cp',
+        `sed '/^kind: ClusterConfiguration/a certificateValidityPeriod: ${validSeconds}s' /var/lib/andamio/kubeadm-init.yaml >/run/short.yaml
+kubeadm certs renew all --config /run/short.yaml`,
+      )
+      const expired = sleep(validSeconds * 1000)
+      // The checkpoint is complete by then, and its hosts could not come back before the expiry.
+      const save = lab.start('checkpoint', 'save', 'ageing')
+      expect(await save.until(event => event.type === 'play.end' && event.play === 'Start the hosts')).toBeDefined()
+      save.kill('SIGINT')
+      await Promise.all([save.done, expired])
+      const { stderr } = await lab.succeed('checkpoint', 'revert', 'ageing', '--yes')
+      expect(stderr).toContain('certificates have expired')
+      await lab.succeed('up')
+      expect(await files.findLost(files.acknowledged.slice(0, saved.files))).toEqual([])
+      await lab.succeed('status')
+    },
+    minutes(25),
+  )
 })
 
 describe('the inventory kubeadm', () => {
