@@ -10,6 +10,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { project } from '../test/support/run-playbook.ts'
+import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, type Sample, saveResults } from './results.ts'
 
 const rounds = 5
@@ -32,3 +33,4 @@ for (let round = 0; round < rounds; round++)
 for (const [inventory, runs] of Object.entries(samples))
   console.log(`${inventory}: ${(medianSeconds(runs) / medianSeconds(samples.local)).toFixed(2)} times local`)
 await saveResults({ cells: [{ cell: 'dry-run', title: '`up --check`, offline', commit: currentCommit(), samples }] })
+await writePerformancePage()

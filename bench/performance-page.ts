@@ -29,11 +29,10 @@ export function performancePage(all: readonly Results[]): string {
     firstUpSection(all),
     newLabSection(all),
     labSection(all),
-    daySection(all),
-    rootlessSection(all),
+    commandsSection(all),
     checkpointSection(all),
-    helpSection(all),
-    everydaySection(all),
+    rebuildSection(all),
+    dryRunSection(all),
     manifestsSection(all),
     scaleSection(all),
     rows[0] && methodSection(rows[0].results),
@@ -76,7 +75,6 @@ function timeOf(runs: readonly Sample[], ours: readonly Sample[] | undefined): s
 
 const columns: Readonly<Record<string, readonly ContenderName[]>> = {
   andamio: ['andamio-installed', 'andamio-node'],
-  'last release': ['release-installed', 'release'],
   'by `npx zx`': ['andamio'],
   'bare `ssh`': ['limit', 'limit-blank'],
   pyinfra: ['pyinfra'],
@@ -144,15 +142,11 @@ function uploadSection(row: Row | undefined): string | undefined {
 }
 
 function firstUpSection(all: readonly Results[]): string | undefined {
-  const { first, firstOfRelease, date, machine } = all.find(results => results.first) ?? {}
+  const { first, date, machine } = all.find(results => results.first) ?? {}
   if (!first) return undefined
   const lines = [
     ['the first `up`, which compiles the mirror', `${Math.round(first.seconds / 60)} min`],
-    ...[first, firstOfRelease].flatMap(run =>
-      run?.mirrorCpuSeconds
-        ? [[`CPU time until the mirror of ${run.release} is built`, `${run.mirrorCpuSeconds} s`]]
-        : [],
-    ),
+    ...(first.mirrorCpuSeconds ? [['CPU time until the mirror is built', `${first.mirrorCpuSeconds} s`]] : []),
   ]
   // The time left is shown in whole minutes, so the last ones would only measure the rounding.
   const ratios = first.timeLeft?.flatMap(({ shown, minutes }) => (minutes >= 2 ? shown / minutes : [])) ?? []
@@ -195,35 +189,32 @@ Five User Mode Linux hosts with Kubernetes: \`npm run bench:lab\`, ${date}, on $
 ${table(['', ''], lines)}`
 }
 
-/** A table that compares these scenarios with a release, and when and where they were measured. */
-function compareWithRelease(all: readonly Results[], names: readonly string[], head: readonly string[]) {
-  const found = names.flatMap(name => findCell(all, name) ?? [])
-  if (!found[0]) return undefined
-  const { results, cell } = found[0]
-  const lines = found.map(({ cell: { title, samples } }) => {
-    const { andamio = [], release = [] } = samples
-    return [title, timeOf(andamio, andamio), timeOf(release, andamio)]
+/** The scenarios whose names begin with `prefix` are measured by `bench/SCRIPT.ts`. */
+const commandBenchmarks = [
+  { prefix: 'day-', script: 'day', subject: 'the default lab' },
+  { prefix: 'everyday-', script: 'everyday', subject: 'a lab of three hosts' },
+  { prefix: 'rootless-', script: 'rootless', subject: "an ordinary user's lab of one host" },
+  { prefix: 'steps-', script: 'steps', subject: 'hosts of native speed' },
+  { prefix: 'help-', script: 'help', subject: 'no lab, without npx' },
+]
+
+function commandsSection(all: readonly Results[]): string | undefined {
+  const lines = commandBenchmarks.flatMap(({ prefix, script, subject }) => {
+    const names = new Set(all.flatMap(({ cells }) => cells.map(({ cell }) => cell)))
+    const found = [...names].filter(name => name.startsWith(prefix)).flatMap(name => findCell(all, name) ?? [])
+    return found.map(({ results, cell: { title, samples, processors = results.machine.processors } }) => {
+      const runs = samples.andamio ?? []
+      return [`${title} (${subject})`, timeOf(runs, runs), runs.length, `\`${script}\``, processors, results.date]
+    })
   })
-  const conditions = `${results.date}, on ${cell.processors ?? results.machine.processors}`
-  return { table: table(['', ...head], lines), conditions }
-}
+  if (lines.length === 0) return undefined
+  return `## Everyday commands
+${table(['', 'median', 'runs', 'benchmark', 'CPU', 'date'], lines)}
 
-function daySection(all: readonly Results[]): string | undefined {
-  const day = compareWithRelease(all, ['day-start', 'day-status', 'day-up', 'day-idle'], ['andamio', 'release 0.5.0'])
-  if (!day) return undefined
-  return `## A day of the default lab
-${day.table}
-
-Medians of 3 runs, and one idle period; each version has its own lab: \`npx tsx bench/day.ts\`, ${day.conditions}.`
-}
-
-function helpSection(all: readonly Results[]): string | undefined {
-  const help = compareWithRelease(all, ['help-all', 'help-up'], ['andamio', 'release 0.5.0'])
-  if (!help) return undefined
-  return `## Help
-${help.table}
-
-Medians of 21 pairs, without npx: \`npx tsx bench/help.ts\`, ${help.conditions}.`
+A benchmark is a file \`bench/NAME.ts\`, whose first lines say how to run it. Single runs vary by a fifth. Most of a
+converged run is the start of processes on the hosts. After a changed flag, the API is back in 30 s; \`up\` then waits
+until the kubelet reports the new pod as Ready. Each such run starts with a restarted kubelet. Within two minutes of
+another outage, the back-off of its watches adds up to a minute.`
 }
 
 function checkpointSection(all: readonly Results[]): string | undefined {
@@ -235,35 +226,24 @@ function checkpointSection(all: readonly Results[]): string | undefined {
 ${title} takes ${revert} s until the client is served, and \`up\` after \`stop\` ${up} s. Medians of 3 pairs: \`npx tsx bench/checkpoint.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
 }
 
-function rootlessSection(all: readonly Results[]): string | undefined {
-  const head = ["an ordinary user's lab", "root's lab of release 0.5.0"]
-  const labs = compareWithRelease(all, ['rootless-new', 'rootless-up'], head)
-  if (!labs) return undefined
-  return `## Without root
-${labs.table}
-
-Medians of 3 pairs of labs with one host: \`npx tsx bench/rootless.ts\`, ${labs.conditions}.`
+function rebuildSection(all: readonly Results[]): string | undefined {
+  const found = findCell(all, 'rebuild')
+  if (!found) return undefined
+  const { title, samples } = found.cell
+  const [user, root] = [samples.user, samples.root].map(runs => medianSeconds(runs).toFixed(1))
+  return `## Image builds
+${title} takes ${user} s as an ordinary user, and ${root} s as root. Medians of ${roundsOf(found.cell)} pairs: \`npx tsx bench/rebuild.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
 }
 
-function everydaySection(all: readonly Results[]): string | undefined {
-  const isInSection = ({ cell }: ScenarioResult) => cell.startsWith('everyday-')
-  const results = all.find(({ cells }) => cells.some(isInSection))
-  if (!results) return undefined
-  const lines = results.cells
-    .filter(isInSection)
-    .map(({ title, samples: { andamio = [], release = [] } }) => [
-      title,
-      timeOf(andamio, andamio),
-      release.length > 0 ? timeOf(release, andamio) : '',
-      andamio.length,
-    ])
-  return `## Everyday commands
-${table(['', 'andamio', 'release 0.4.0', 'runs'], lines)}
+function dryRunSection(all: readonly Results[]): string | undefined {
+  const found = findCell(all, 'dry-run')
+  if (!found) return undefined
+  const { title, samples } = found.cell
+  const times = Object.values(samples).map(runs => timeOf(runs, samples.local))
+  return `## Dry runs
+${table(['', ...Object.keys(samples)], [[title, ...times]])}
 
-Medians of alternating runs on a local lab of three hosts: \`npx tsx bench/everyday.ts\`, ${results.date}, on ${results.cells.find(isInSection)?.processors ?? results.machine.processors}.
-Single runs vary by a fifth. Most of a converged run is the start of processes on the hosts. After a changed flag,
-the API is back in 30 s; \`up\` then waits until the kubelet reports the new pod as Ready.
-Each such run starts with a restarted kubelet. Within two minutes of another outage, the back-off of its watches adds up to a minute.`
+Medians of ${roundsOf(found.cell)} rounds, with an empty cache: \`npx tsx bench/dry-run.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
 }
 
 function manifestsSection(all: readonly Results[]): string | undefined {

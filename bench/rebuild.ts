@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { writeFiles } from '../engine/testing/files.ts'
 import { buildAs, publishPythonApp, startRegistry } from '../test/support/builder/loopback-registry.ts'
 import { defineOrdinaryUser } from '../test/support/ordinary-user.ts'
+import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, type Sample, saveResults } from './results.ts'
 
 const rounds = 5
@@ -40,6 +41,7 @@ try {
   await saveResults({
     cells: [{ cell: 'rebuild', title: 'The build after an edit of a Python app', commit: currentCommit(), samples }],
   })
+  await writePerformancePage()
 } finally {
   registry.stop()
   await user.remove()
