@@ -8,6 +8,7 @@ import { labLayout } from '../engine/state/layout.ts'
 import { writeProgram } from '../engine/testing/files.ts'
 import { needs } from '../engine/testing/needs.ts'
 import { writeFolder } from '../engine/testing/scratch.ts'
+import { stubUser } from '../engine/testing/user.ts'
 import { saveImages } from '../kube/images/testing/saved.ts'
 import { configMap, serveFiles, useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
@@ -185,18 +186,18 @@ describe('without --from', () => {
     resources: { requests: { memory: request }, limits: { memory } },
   })
 
-  function runWithDockerAs(uid: number): void {
-    vi.spyOn(process as { getuid(): number }, 'getuid').mockReturnValue(uid)
+  function runWithDockerAs(user: 'root' | 'ordinary'): void {
+    stubUser(user)
     const programs = writeFolder()
     writeProgram(programs, 'docker', `printf %s ${quote(JSON.stringify(recorded.info))}`)
     vi.stubEnv('PATH', `${programs}:${process.env.PATH}`)
   }
 
   it.each([
-    ['more pods than the largest compact lab holds', 0, deployment({}, 15), ['4G', '3G', '3G']],
-    ['the same in Docker', 1000, deployment({}, 9), ['4G', '1G', '2G']],
-    ['limits without requests, as Compose has them', 0, deployment(limited('0', '2Gi'), 3), ['4G', '3G', '3G']],
-  ])('workers grow for %s', async (_, user, text, sizes) => {
+    ['more pods than the largest compact lab holds', 'root', deployment({}, 15), ['4G', '3G', '3G']],
+    ['the same in Docker', 'ordinary', deployment({}, 9), ['4G', '1G', '2G']],
+    ['limits without requests, as Compose has them', 'root', deployment(limited('0', '2Gi'), 3), ['4G', '3G', '3G']],
+  ] as const)('workers grow for %s', async (_, user, text, sizes) => {
     runWithDockerAs(user)
     expect(sizesOf((await init({ 'a.yaml': text }, '')).inventory)).toEqual(sizes)
   })
@@ -226,7 +227,7 @@ describe('without --from', () => {
   })
 
   it('without root, a Docker lab has its storage apart, and keeps these hosts', async () => {
-    runWithDockerAs(1000)
+    runWithDockerAs('ordinary')
     const { file, folder, inventory } = await init({ 'a.yaml': deployment({}, 2) }, '')
     expect(inventory.provider).toBe('docker')
     expect(inventory.hosts).toEqual({

@@ -7,7 +7,7 @@ import { isRoot } from '../../engine/process/identity.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import { removeStore } from './store.ts'
 
-/** Every use reads the list of an entry's files, so one with too many starts anew. */
+/** Every use reads the list of an entry's files, so one with too many is removed. */
 const defaultLimits = { bytes: 10e9, filesPerEntry: 500_000, unusedDays: 30 }
 
 const lockSeconds = 3600
@@ -72,7 +72,7 @@ export class BuildCache {
         continue
       }
       if (bytes > this.#limits.bytes || files > this.#limits.filesPerEntry)
-        warn?.(`${entry} has outgrown the build cache, so the next build on its base images starts anew`)
+        warn?.(`${entry} has outgrown the build cache, so the next build on its base images has no cached layers`)
       const lock = await tryLock(entry, 0)
       try {
         if (lock && (await readSeal(entry)).usedAt === usedAt) await removeStore(entry)

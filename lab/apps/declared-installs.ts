@@ -68,14 +68,14 @@ function listValuesFiles(root: string, chart: string, files: readonly string[]):
 
 type Resolved = Omit<Install, 'alternatives'>
 
-const wordsOf = ({ namespace, valuesFiles = [] }: Install['fields'], root: string): string =>
+const joinNames = ({ namespace, valuesFiles = [] }: Install['fields'], root: string): string =>
   [namespace, ...valuesFiles.map(file => relative(root, file))].join(' ')
 
 const isForProduction = (fields: Install['fields'], root: string): boolean =>
-  forEnvironment.test(wordsOf(fields, root)) && !forLabs.test(wordsOf(fields, root))
+  forEnvironment.test(joinNames(fields, root)) && !forLabs.test(joinNames(fields, root))
 
 function rank({ fields, leftOut }: Resolved, root: string): number {
-  const environment = forLabs.test(wordsOf(fields, root)) ? 0 : isForProduction(fields, root) ? 2 : 1
+  const environment = forLabs.test(joinNames(fields, root)) ? 0 : isForProduction(fields, root) ? 2 : 1
   return environment * 4 + Number(!fields.release) * 2 + Number(leftOut.length > 0)
 }
 

@@ -10,6 +10,7 @@ import { performSteps } from '../../engine/play/testing/runs.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder, useStateHome } from '../../engine/testing/scratch.ts'
+import { stubUser } from '../../engine/testing/user.ts'
 import { writeArchive } from '../../mirror/archive/export.ts'
 import { hostImages } from '../../mirror/host-image.ts'
 import { folderOf } from '../../mirror/step-key.ts'
@@ -95,7 +96,7 @@ describe('an inventory that names a mirror archive', () => {
     // Without root and RootlessKit, a build is refused before it starts.
     writeProgram(folder, 'rootlesskit', 'exit 1')
     vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
-    vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+    stubUser('ordinary')
     return parse('class.tar', (await hashOfFile(file, 'sha256', 'hex')).toUpperCase())
   }
 
