@@ -15,6 +15,9 @@ import { stepOf } from '../testing/fixtures.ts'
 import type { ReleasedPrograms } from './catalog.ts'
 import { describeOrigins, downloadReleases, findOrigins } from './downloads.ts'
 import { releaseLimits } from './fetch.ts'
+import { unpackPrograms } from './unpack.ts'
+
+vi.mock('./unpack.ts', { spy: true })
 
 suiteNeeds('linux')
 const cacheFolder = useEmptyFolder()
@@ -112,6 +115,34 @@ test.each<[string, RequestListener, object?]>([
   ['no response within 0.2 s', () => undefined, { locateSeconds: 0.2 }],
 ])('says beforehand that it will compile: %s', async (reason, respond, limits) => {
   expect(await download(await serve(respond), {}, limits)).toEqual(refused(`^To compile: tool .*${reason}`))
+})
+
+test('asks the server that saves the least time only after another has answered', async () => {
+  const ask = async (respond: RequestListener, locateSeconds: number) => {
+    const third = vi.fn(serving(packTool()))
+    const servers = await Promise.all([third, respond, respond].map(listener => serve(listener)))
+    const release = {
+      product: 'tool',
+      version: '1.2.3',
+      format: 'archive',
+      programs: [],
+      checksum: 'sha256:0',
+    } as const
+    const steps = servers.map((server, coldSeconds) =>
+      stepOf({ coldSeconds, release: { ...release, url: `${server}/tool.tgz` } }),
+    )
+    const origins = await findOrigins(steps, new AbortController().signal, { ...releaseLimits, locateSeconds })
+    return [describeOrigins(origins).join(' '), third.mock.calls.length]
+  }
+  expect(await ask(() => undefined, 0.2)).toEqual([expect.stringMatching(/not asked.*within 0.2 s.*connection/), 0])
+  expect(await ask(servingFiles({}), 60)).toEqual([expect.stringMatching(/^To download.*To compile.*404/), 1])
+})
+
+test('a disk that fills during unpacking is no reason to compile', async () => {
+  const server = await serve(serving(packTool()))
+  vi.mocked(unpackPrograms).mockRejectedValueOnce(Object.assign(new Error('no space left'), { code: 'ENOSPC' }))
+  await expect(download(server)).rejects.toThrow('no space left')
+  expect(await download(server)).toEqual(accepted)
 })
 
 const sendingForever =

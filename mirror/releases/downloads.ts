@@ -3,6 +3,7 @@ import { areDownloadsOff } from '../../engine/connection/downloads-setting.ts'
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { explainRequestError } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
+import { toFileSystemError } from '../../engine/play/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { counted, megabytes } from '../../engine/report/text.ts'
 import { type BuildOptions, buildStep } from '../build-step.ts'
@@ -11,47 +12,61 @@ import { nameOf, type ReleasedPrograms, readPins } from './catalog.ts'
 import { type FetchOptions, fetchRelease, releaseLimits } from './fetch.ts'
 import { locateRelease, type ReleaseFile } from './locate.ts'
 
+type Released = { readonly step: MirrorStep; readonly release: ReleasedPrograms }
+
 /** Where a part that has a release comes from: these files, or the compiler, for this reason. */
-export type Origin = { readonly step: MirrorStep; readonly release: ReleasedPrograms } & (
-  | { readonly files: readonly ReleaseFile[] }
-  | { readonly reason: string; readonly next?: string }
-)
+export type Origin = Released &
+  ({ readonly files: readonly ReleaseFile[] } | { readonly reason: string; readonly next?: string })
 
 /** The announcement and the build share one answer, so a silent network costs its timeout once. */
 const origins = new WeakMap<ReleasedPrograms, Promise<Origin>>()
 
-/** Asks the makers' servers for the releases of these steps. Changes nothing. */
+/** Node resolves two names at a time, and cannot exit before a queued lookup has had its turn. */
+const serversAtOnce = 2
+
+const serverOf = ({ url }: ReleasedPrograms): string => new URL(url).host
+
+/**
+ * Asks the makers' servers for the releases of these steps. Those that save the least time are asked only after
+ * another has answered or failed. Changes nothing.
+ */
 export function findOrigins(
   steps: readonly MirrorStep[],
   signal: AbortSignal,
   limits = releaseLimits,
 ): Promise<readonly Origin[]> {
-  return Promise.all(
-    steps.flatMap(step => {
-      const { release } = step
-      if (!release) return []
-      const origin = origins.get(release) ?? findOrigin(step, release, signal, limits.locateSeconds)
-      origins.set(release, origin)
-      return origin
-    }),
-  )
+  const seconds = limits.locateSeconds
+  const limit = { signal, seconds, deadline: withTimeout(signal, seconds * 1000) }
+  const released = steps.flatMap(step => (step.release ? { step, release: step.release } : []))
+  const longestFirst = released.toSorted((one, other) => other.step.coldSeconds - one.step.coldSeconds)
+  const firstServers = [...new Set(longestFirst.map(({ release }) => serverOf(release)))].slice(0, serversAtOnce)
+  function ask({ step, release }: Released, turn?: Promise<unknown>): Promise<Origin> {
+    const origin = origins.get(release) ?? findOrigin({ step, release }, limit, turn)
+    origins.set(release, origin)
+    return origin
+  }
+  const first = released.filter(({ release }) => firstServers.includes(serverOf(release))).map(one => ask(one))
+  // The caller gets the error of an interrupted run from `Promise.all`.
+  const turn = Promise.race(first).catch(() => undefined)
+  return Promise.all(released.map(one => ask(one, turn)))
 }
 
 async function findOrigin(
-  step: MirrorStep,
-  release: ReleasedPrograms,
-  signal: AbortSignal,
-  seconds: number,
+  { step, release }: Released,
+  { signal, deadline, seconds }: { signal: AbortSignal; deadline: AbortSignal; seconds: number },
+  turn?: Promise<unknown>,
 ): Promise<Origin> {
   if (areDownloadsOff()) return { step, release, reason: 'ANDAMIO_DOWNLOADS is off' }
-  const deadline = withTimeout(signal, seconds * 1000)
+  await turn
+  signal.throwIfAborted()
+  if (deadline.aborted) return { step, release, reason: `${serverOf(release)}: not asked, as no other server responds` }
   try {
     const pin = release.checksum ?? readPins()[nameOf(release)]?.checksum
     return { step, release, files: (await locateRelease(release, pin, deadline)).files }
   } catch (error) {
     signal.throwIfAborted()
     const { cause, next } = explainRequestError(error)
-    const reason = `${new URL(release.url).host}: ${deadline.aborted ? `no response within ${seconds} s` : cause}`
+    const reason = `${serverOf(release)}: ${deadline.aborted ? `no response within ${seconds} s` : cause}`
     return { step, release, reason, next }
   }
 }
@@ -67,7 +82,7 @@ export function describeOrigins(origins: readonly Origin[]): readonly string[] {
   const list = (some: readonly Origin[]) => [...new Set(some.map(({ release }) => release.product))].join(', ')
   const bytes = downloads.flatMap(({ files }) => files).reduce((sum, file) => sum + file.bytes, 0)
   const reasons = [...new Set(compiled.map(({ reason }) => reason))].join('; ')
-  const next = compiled[0]?.next
+  const next = compiled.find(origin => origin.next)?.next
   const advice = next ? ` A download is much quicker. ${next}` : ''
   return [
     ...(downloads.length > 0
@@ -96,7 +111,7 @@ export async function downloadReleases(
       sizes.push(await downloadStep(step, release, files, { ...options, limits }))
     } catch (error) {
       const failure = error instanceof AndamioError ? error.failure : undefined
-      if (signal.aborted || failure?.code === 'disk-full') throw error
+      if (signal.aborted || (failure ?? toFileSystemError(error)?.failure)?.code === 'disk-full') throw error
       // A failed transfer gets a second turn after the others, when the network may be back.
       if (failure && index < firstAttempts) queue.push(origin)
       else

@@ -11,8 +11,8 @@ import type { ReleaseFile } from './locate.ts'
 import { checkPrograms, elfMagic, findMissingPrograms, unpackPrograms } from './unpack.ts'
 
 export const releaseLimits = {
-  /** For the first answer of all servers together. */
-  locateSeconds: 10,
+  /** For the first answer of all servers together. It ends before a silent resolver's 10 s, so no lookup is repeated. */
+  locateSeconds: 8,
   silenceSeconds: 30,
   attempts: 5,
   pauseSeconds: 1,

@@ -83,5 +83,5 @@ nft 'add table inet silence; add chain inet silence input { type filter hook inp
   const began = performance.now()
   const { exit, output } = await plan([...server.within, 'unshare', '--net', 'sh', '-euc', script, 'sh'])
   figure('the whole plan', (performance.now() - began) / 1000, { atMost: 15 }, 's')
-  expect([exit, output]).toEqual([2, expect.stringMatching(/To compile: .*dl.k8s.io: no response within 10 s/)])
+  expect([exit, output]).toEqual([2, expect.stringMatching(/To compile: .*dl.k8s.io: no response within 8 s/)])
 })
