@@ -27,6 +27,7 @@ import { imageBuilder, imageBuilderAfterImport } from '../steps/image-builder.ts
 import { updateKubeconfig } from '../steps/kubeconfig.ts'
 import { mirror } from '../steps/mirror.ts'
 import { repairNetwork } from '../steps/network-repair.ts'
+import { recordUpgrade } from '../steps/parts.ts'
 import { storeProtection } from '../steps/protect.ts'
 import { awaitRequests } from '../steps/requests.ts'
 import { needNoRestore } from '../steps/restore-marker.ts'
@@ -139,6 +140,7 @@ const startControlPlane = ({ init }: ClusterPlays): readonly Step[] => [
 const joinNodes = ({ network, join }: ClusterPlays): readonly Step[] => [
   overlapIfNewAndSingle(network, upgradeControlPlanes(), joinControlPlanes(), join),
   upgradeNodes(),
+  recordUpgrade(),
   removeApiProxy(),
   encryptSecrets(),
   awaitWorkloadStatus(),

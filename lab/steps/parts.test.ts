@@ -1,7 +1,7 @@
 // The parts are folders under their real keys. Nothing can be compiled: the user is not root, and lacks RootlessKit.
 
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
@@ -19,6 +19,7 @@ import { useEmptyFolder, useStateHome } from '../../engine/testing/scratch.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { currentVersions } from '../../kube/lab-versions.ts'
 import { packageOf } from '../../kube/source.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
 import { writeArchive } from '../../mirror/archive/export.ts'
 import { unrecordedSets } from '../../mirror/earlier-parts.ts'
 import { flannelProgram } from '../../mirror/go-modules.ts'
@@ -30,9 +31,10 @@ import { folderOf, pathOfPart } from '../../mirror/step-key.ts'
 import { mirrorSteps, stepsOfAllVersions } from '../../mirror/steps.ts'
 import { buildOptions } from '../../mirror/testing/fixtures.ts'
 import { imageOf } from '../../roles/images/role.ts'
+import { systems } from '../inventory/lab-systems.ts'
 import { remindOfDefects } from './defects.ts'
 import { mirror, planMirror } from './mirror.ts'
-import { keepVersionOfBackup, recordParts, withLabParts } from './parts.ts'
+import { keepVersionOfBackup, recordParts, recordUpgrade, withLabParts } from './parts.ts'
 import { requestUpdate } from './update.ts'
 
 suiteNeeds('linux')
@@ -85,11 +87,15 @@ interface Scene {
   readonly lab?: LabHosts
   readonly host?: Found
   readonly check?: boolean
+  readonly yes?: boolean
+  readonly known?: Readonly<Record<string, unknown>>
   readonly before?: readonly Step[]
   readonly after?: readonly Step[]
 }
 
-async function up({ lab = labWith(), host = { is: 'stopped' }, check = false, before = [], after = [] }: Scene = {}) {
+async function up(scene: Scene = {}) {
+  const { lab = labWith(), host = { is: 'stopped' }, check = false, yes = true, known = {} } = scene
+  const { before = [], after = [] } = scene
   const seen: { kubelet?: unknown; probe?: string } = {}
   const look = stepOf(run => {
     seen.kubelet = packageOf(run.view('cp'), 'kubernetes', 'kubelet').version
@@ -98,11 +104,13 @@ async function up({ lab = labWith(), host = { is: 'stopped' }, check = false, be
   const { exit, events } = await performSteps(withLabParts([...before, mirror(), look, ...after, remindOfDefects()]), {
     lab,
     provider: async () => ({ ...strictProvider({ cp: host }), stop: () => new Map() }),
-    options: { check, yes: true },
+    options: { check, yes },
+    known,
   })
   const changes = events.flatMap(event => (event.type === 'resource.end' ? event.changes : []))
   const text = events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
-  return { exit, text, changed: changes.map(({ attribute }) => attribute), ...seen }
+  const failure = events.flatMap(event => (event.type === 'run.end' && event.failure) || [])[0]
+  return { exit, text, failure, changed: changes.map(({ attribute }) => attribute), ...seen }
 }
 const isNew = { host: { is: 'absent' } } as const
 const noAdvice = expect.not.stringContaining('--update')
@@ -150,6 +158,71 @@ describe('a lab of a release that recorded no parts', () => {
     expect(listKeptParts(state())).not.toContain(oldKernel)
   })
 
+  test('starts on its parts after a killed update, even without the cache', async () => {
+    writeReleasedLab()
+    // A kill leaves the state folder as it is at that moment, and runs no cleanup.
+    const atKill = join(folder, 'at-kill')
+    await up({ before: [update, compile], after: [stepOf(() => cpSync(state(), atKill, { recursive: true }))] })
+    for (const path of [state(), cacheFolder()]) rmSync(path, { recursive: true })
+    cpSync(atKill, state(), { recursive: true })
+    write(`${partsFile(state())}.new`, '{ "release": ')
+    write(join(state(), 'kept/removed/linux'), 'half deleted')
+    expect(await up()).toMatchObject({ exit: 0, kubelet: '1.36.3-*', probe: '85177da6b7b08ca1' })
+    expect([record()?.parts.kernel, existsSync(pathOfPart(cacheFolder(), oldKernel))]).toEqual([oldKernel, true])
+    expect(await up({ before: [update, compile] })).toMatchObject({ exit: 0, probe: currentProbe })
+  })
+
+  test('starts on its parts while the disk that stopped its update is still full', async () => {
+    writeReleasedLab()
+    await up()
+    symlinkSync('/dev/full', `${partsFile(state())}.new`)
+    expect(await up({ before: [update, compile] })).toMatchObject({
+      failure: { code: 'disk-full' },
+      text: expect.stringContaining('not complete'),
+    })
+    expect(await up()).toMatchObject({ exit: 0, changed: [], probe: '85177da6b7b08ca1' })
+    expect([record()?.parts.kernel, listKeptParts(state()).includes(oldKernel)]).toEqual([oldKernel, true])
+  })
+
+  describe('with the file manager', () => {
+    /** Writes a lab with an earlier image of the server, and returns its update. */
+    async function prepareUpdate(variant: string, protect = false): Promise<Scene> {
+      const groups = { 'control-plane': ['cp'], registry: ['cp'], storage: ['cp'], workers: ['cp'], cluster: ['cp'] }
+      const vars = { 'file-manager': { variant } }
+      const base = { ...labWith(), groups: labOf(['cp'], groups).groups, vars, protect }
+      const lab = { ...base, hosts: base.hosts.map(host => ({ ...host, vars })) }
+      const scene = { lab, known: { [systemsFact]: systems } }
+      writeReleasedLab()
+      await up({ ...scene, before: [compile] })
+      const images = { 'file-manager-server linux/amd64': { tag: 'earlier' } }
+      write(partsFile(state()), JSON.stringify({ ...record(), images }))
+      return { ...scene, before: [update, compile] }
+    }
+    const files = /the volume "files" of Deployment \S+\/server-deployment/
+
+    test.each([
+      ['cannot-ask', { yes: false }, false],
+      ['lab-protected', { yes: true }, true],
+    ])('an update that deletes its files stops before the first change: %s', async (code, options, protect) => {
+      const scene = await prepareUpdate('basic', protect)
+      const earlier = record()
+      expect(await up({ ...scene, ...options })).toMatchObject({
+        failure: { code, cause: expect.stringMatching(files) },
+        changed: [],
+        text: expect.not.stringContaining('not complete'),
+      })
+      expect(record()).toEqual(earlier)
+    })
+
+    test.each([
+      ['basic', true],
+      ['advanced2', false],
+    ])('check mode lists a loss for %s: %s', async (variant, isLost) => {
+      const { text } = await up({ ...(await prepareUpdate(variant)), check: true })
+      expect([text.includes('file-manager-server'), files.test(text)]).toEqual([true, isLost])
+    })
+  })
+
   test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
     writeReleasedLab()
     const boot = stepOf(run => recordParts(run, { hasBooted: true }))
@@ -194,6 +267,16 @@ test('a pinned version stays without its pin only if the upgrade has succeeded, 
   expect((await up()).kubelet).toBe('1.36.3-*')
   await up(upgrade)
   expect(await up()).toMatchObject({ kubelet: '1.37.3-*', changed: [] })
+  expect(record()?.parts.kernel).toBe(oldKernel)
+})
+
+test('a version that all nodes have stays, even if an app fails afterwards', async () => {
+  writeReleasedLab()
+  const upgrade = { lab: labWith({ version: '1.37.3' }), before: [compile], after: [recordUpgrade(), fail] }
+  await up({ ...upgrade, check: true })
+  expect(record()).toBeUndefined()
+  expect((await up(upgrade)).exit).not.toBe(0)
+  expect(await up()).toMatchObject({ exit: 0, kubelet: '1.37.3-*', changed: [], probe: '85177da6b7b08ca1' })
   expect(record()?.parts.kernel).toBe(oldKernel)
 })
 

@@ -26,6 +26,8 @@ interface RunParts {
   /** What this run gives it. */
   chosen?: LabParts
   isUpdate?: boolean
+  /** The user has agreed to the update, so the lab may have changed. */
+  hasUpdateBegun?: boolean
   /** The version of Kubernetes in the backup from which a new lab is restored. */
   restoredVersion?: string
 }
@@ -113,9 +115,27 @@ async function listKernels({ parts }: LabParts): Promise<LabParts['parts']> {
   return Object.fromEntries(Object.entries(parts).filter(([name]) => kernelSteps.some(step => step.name === name)))
 }
 
+/**
+ * Follows the upgrade of the last node: the earlier version cannot return, even if an app fails later. Before that, the
+ * earlier record is what refuses a run without the pin.
+ */
+export const recordUpgrade = (): Step =>
+  defineStep({
+    title: "Record the nodes' version",
+    async perform(run: Run): Promise<void> {
+      const { stored, chosen } = partsOfRun(run)
+      if (!stored || !chosen || stored.versions.kubernetes === chosen.versions.kubernetes || !isComplete(run)) return
+      const { release, images, officialImages } = stored
+      await writeLabParts(cacheFolder(), run.stateFolder, { ...chosen, release, images, officialImages })
+    },
+  })
+
+/** Whether the steps so far have been applied to the whole lab. */
+const isComplete = (run: Run): boolean => !run.options.check && !run.isPartial && run.failures.size === 0
+
 async function recordSuccess(run: Run): Promise<void> {
   const { chosen } = partsOfRun(run)
-  if (!chosen || run.options.check || run.isPartial || run.failures.size > 0 || !readLabParts(run.stateFolder)) return
+  if (!chosen || !isComplete(run) || !readLabParts(run.stateFolder)) return
   const view = run.view(sharedTarget)
   // Upstream's patch is known only from the nodes.
   const running = chosen.source === 'upstream' && !pinnedVersion(view) && view.lab.fact(surveyFact).value?.version
