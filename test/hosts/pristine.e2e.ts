@@ -3,13 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { type Answer, present } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import { currentVersions } from '../../kube/lab-versions.ts'
-import { thisRelease, writeLabParts } from '../../mirror/lab-parts.ts'
 import { listedFolders, type RecordedProbes, recordFile } from '../../providers/local/pristine.ts'
 import { insertHostPlaceholder, keyOf } from '../../providers/shared/image-record.ts'
 import { convergePlan } from '../support/converge-plan.ts'
@@ -115,10 +112,7 @@ step('blank hosts answer every probe', async () => {
   const size = ({ memory, cpus }: ScratchSize): ScratchSize => ({ memory, cpus, image })
   const hosts = Object.fromEntries(sorts.map(host => [host, size(builtin.hosts[host])]))
   const stateFolder = join(env.XDG_STATE_HOME, 'andamio', name)
-  lab = await scratchLab({ name, stateFolder, hosts, release })
-  // As `up` does before it creates hosts. Without a record, they would count as those of an earlier release.
-  const software = { versions: currentVersions, createdWith: currentVersions, images: {}, officialImages: {} }
-  await writeLabParts(cacheFolder(), stateFolder, { ...software, release: thisRelease, source: 'mirror', parts: {} })
+  lab = await scratchLab({ name, stateFolder, hosts, release, recordsParts: true })
   await lab.provider.preflight()
   await convergePlan(lab.provider.create(), 'shared-first')
   const inventory = join(scratch, 'lab.yaml')

@@ -6,9 +6,11 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
+import { currentVersions } from '../../kube/lab-versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { hostImages, type ImageFlavour } from '../../mirror/host-image.ts'
 import { kernel } from '../../mirror/kernel.ts'
+import { thisRelease, writeLabParts } from '../../mirror/lab-parts.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { type BootFiles, type HostImage, localProvider } from '../../providers/local/provider.ts'
@@ -35,6 +37,8 @@ export interface ScratchSpec {
   readonly diskImage?: MirrorStep | undefined
   /** Returns a program to boot in place of the kernel. */
   readonly wrapKernel?: (kernel: string) => Promise<string>
+  /** Writes `parts.json`, as `up` does first. Without it, a playbook takes the hosts for those of an earlier release. */
+  readonly recordsParts?: boolean
 }
 
 export interface ScratchSize {
@@ -52,6 +56,7 @@ export interface ScratchSize {
 export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
   await mkdir(spec.stateFolder, { recursive: true, mode: 0o700 })
   recordStarted(spec.name, { name: spec.name, stateFolder: spec.stateFolder })
+  if (spec.recordsParts) await recordCurrentParts(spec.stateFolder)
   const emit: Emit = event => {
     if (event.type === 'progress') say(`${event.task}: ${event.detail ?? event.ended ?? ''}`)
     if (event.type === 'wait') say(`${event.host}: waiting for ${event.what}`)
@@ -74,6 +79,11 @@ export async function scratchLab(spec: ScratchSpec): Promise<ScratchLab> {
   const context = { lab, stateFolder: spec.stateFolder, cacheFolder: cacheFolder(), emit }
   const provider = localProvider(context, await boots(emit, spec))
   return { name: spec.name, stateFolder: spec.stateFolder, provider }
+}
+
+function recordCurrentParts(stateFolder: string): Promise<void> {
+  const software = { versions: currentVersions, createdWith: currentVersions, images: {}, officialImages: {} }
+  return writeLabParts(cacheFolder(), stateFolder, { ...software, release: thisRelease, source: 'mirror', parts: {} })
 }
 
 /** Returns kernel and images from the mirror; `SCRATCH_KERNEL` selects another kernel. */
