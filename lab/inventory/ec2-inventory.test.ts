@@ -123,9 +123,9 @@ test('accepts a valid inventory, and the one that comes with the project', async
   expect(parse(written({ operators: '0.0.0.0/0\n  openToTheWorld: true' })).hosts).toHaveLength(4)
 })
 
-test('the guide names the required vCPU quota, and the highest cost of CPU credits', async () => {
-  const [own, guide] = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/guides/ec2.md'].map(path =>
+test('the manual names the required vCPU quota, and the highest cost of CPU credits', async () => {
+  const [own, guide, reference] = await Promise.all(
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'docs/reference/ec2.md'].map(path =>
       readFile(new URL(`../../${path}`, import.meta.url), 'utf8'),
     ),
   )
@@ -134,7 +134,9 @@ test('the guide names the required vCPU quota, and the highest cost of CPU credi
   expect(types.filter(type => !/^t3\.(micro|small|medium|large)$/.test(type))).toEqual([])
   const processors = types.length * 2
   expect(guide).toContain(`have ${processors} vCPUs`)
-  expect(guide).toMatch(new RegExp(`${processors} of the default lab at most ${(processors * 0.05).toFixed(2)} USD`))
+  expect(reference).toMatch(
+    new RegExp(`${processors} of the default lab at most ${(processors * 0.05).toFixed(2)} USD`),
+  )
 })
 
 test('accepts regions of all AWS partitions, zones of all kinds, and all x86-64 types that the SDK knows', async () => {
