@@ -6,6 +6,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { proxyVariables } from '../engine/connection/testing/http.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { writeFolder } from '../engine/testing/scratch.ts'
+import { deployment } from '../kube/manifest/testing/objects.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { type PlaybookResult, runInProcess } from '../lab/testing/in-process.ts'
 import type { Tool } from '../providers/shared/call-tool.ts'
@@ -60,6 +61,23 @@ test.each(['vagrant', 'multipass', 'docker'])('down of %s says only that there i
   const { exit, stdout } = await check('down', inventory)
   expect(stdout.trim().split('\n').slice(1)).toEqual([expect.stringContaining(`There is no lab ${inventory}`)])
   expect(exit).toBe(0)
+})
+
+test.each(['docker', 'small', 'raft-docker'])('the pods of %s fit on its workers', async inventory => {
+  const { exit, stdout } = await check('up', inventory)
+  expect(stdout).not.toContain('more memory')
+  expect(exit).toBe(3)
+})
+
+test('containers that are too small for their pods are planned, with a warning', async () => {
+  const shipped = readFileSync(new URL('../inventory/small.yaml', import.meta.url), 'utf8')
+  const container = { name: 'big', image: 'nginx:1.29', resources: { requests: { memory: '2Gi' } } }
+  const pods = JSON.stringify(deployment('big', { container }))
+  const folder = writeFolder({ 'lab.yaml': `${shipped}apps: { big: ./big }\n`, 'big/all.yaml': pods })
+  const { exit, stdout, stderr } = await check('up', join(folder, 'lab.yaml'), '--json')
+  expect(stdout).toContain('The pods request more memory than the workers have')
+  expect(stderr).toMatch(wholeJob)
+  expect(exit).toBe(3)
 })
 
 test('ec2 shows hosts, price and plays, but still fails, and saves no plan', async () => {

@@ -65,6 +65,8 @@ export interface Provider {
    * for a new lab. Returns the error with which the run ends after its plan.
    */
   assumeNewIfInaccessible?(): Promise<Error | undefined>
+  /** Hosts that this run creates will report the memory of the machine that they share, and not their own limit. */
+  allowOvercommit?(): void
   /** The one-time setup that this machine still needs, if any; `findBlockers` reports it too. Reads only. */
   findSetup?(): Promise<Setup | undefined>
   /**

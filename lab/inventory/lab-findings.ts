@@ -1,5 +1,6 @@
 /** Reports lint errors and warnings at the points of a run where the user can act on them. */
 import { AndamioError, isError, usageError } from '../../engine/errors.ts'
+import { promptYesNo } from '../../engine/play/confirm.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { hasHosts } from '../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
@@ -109,6 +110,27 @@ function refuseFatal({ options, lab }: Run, findings: readonly Finding[]): void 
   })
 }
 
+/** Containers can run pods that request more than their limits, as in every release. Returns whether they will have to. */
+function overcommitIfNeeded(run: Run, objects: readonly AnyObject[], certainShortage: Failure | undefined): boolean {
+  const { lab, provider } = run
+  if (!provider.allowOvercommit) return false
+  const shortage = certainShortage ?? findResourceShortage(lab, objects, false)
+  if (!shortage) return false
+  provider.allowOvercommit()
+  const message =
+    `The pods ${certainShortage ? 'request' : 'may request'} more memory than the workers have: ${shortage.cause}. ` +
+    'They will be scheduled all the same, and killed if their worker runs out of memory'
+  if (!hasHosts(run)) run.emit(toNotice(lab.file, message, shortage.next ?? ''))
+  return true
+}
+
+/** Asks only on a terminal, because scripts could always build such a lab. */
+async function confirmOvercommit({ options, signal }: Run, shortage: Failure): Promise<void> {
+  if (options.check || options.yes || !process.stdin.isTTY) return
+  if (!(await promptYesNo('Create the hosts with too little memory for their pods? (yes/no) ', signal)))
+    throw usageError(shortage)
+}
+
 const step = (title: string, perform: Step['perform']): Step => defineStep({ title, perform })
 
 /**
@@ -127,16 +149,19 @@ export function reportFindings(
   const first = step('Check the manifests against the inventory', async run => {
     isNew = !hasHosts(run)
     const certainShortage = findResourceShortage(run.lab, objects)
+    const isOvercommitted = overcommitIfNeeded(run, objects, certainShortage)
     const shortage = isNew
-      ? !certainShortage && run.lab.apps && findResourceShortage(run.lab, objects, false)
+      ? !certainShortage && !isOvercommitted && run.lab.apps && findResourceShortage(run.lab, objects, false)
       : certainShortage
     if (shortage) run.emit(toNotice(run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? ''))
     const known = isNew
       ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
       : findings.filter(({ isResolved }) => !isResolved)
     report(run, known, isNew ? unbuilt : undefined)
-    if (isNew) assertNoMistakes([...listInvalid(findings), ...(certainShortage ? [certainShortage] : [])])
+    const fatalShortages = certainShortage && !isOvercommitted ? [certainShortage] : []
+    if (isNew) assertNoMistakes([...listInvalid(findings), ...fatalShortages])
     refuseFatal(run, known)
+    if (isNew && certainShortage) await confirmOvercommit(run, certainShortage)
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {

@@ -230,6 +230,13 @@ describe.runIf(needs('linux'))('behind a Unix socket', () => {
   })
 })
 
+it.each([true, false])('a new host is told whether it may overcommit its memory: %s', async isAllowed => {
+  const lab = await provider()
+  if (isAllowed) lab.allowOvercommit?.()
+  await convergePlan(lab.create())
+  expect(standIn.containers.get('andamio-test-cp')?.seed?.includes('etc/lab-host/overcommit')).toBe(isAllowed)
+})
+
 it("docker does not see the user's default platform", async () => {
   writeProgram(state, 'docker', 'echo "[$DOCKER_DEFAULT_PLATFORM]"')
   vi.stubEnv('PATH', state)

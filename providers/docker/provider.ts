@@ -69,7 +69,9 @@ export async function dockerProvider(
   })
   const proxyVariables = () =>
     client.tool.name === 'docker' ? findProxyVariables(() => client.daemonAddress()) : process.env
+  let mayOvercommit = false
   const files = once(async () => [
+    ...(mayOvercommit ? [overcommitFile] : []),
     ...(lab.source === 'upstream' ? proxyFiles(await proxyVariables(), needs.proxied ?? []) : []),
     ...(settings.image === undefined ? [] : [await resolverFile(client, image)]),
   ])
@@ -90,6 +92,9 @@ export async function dockerProvider(
     name: 'docker',
     ...preflightChecks(stateFolder, () => findBlockers(client, lab, hosts, ownerOf(layout), access)),
     architecture,
+    allowOvercommit() {
+      mayOvercommit = true
+    },
     place: once(async () => `${client.tool.name} at ${await client.daemonAddress()}`),
     async hasResources() {
       const owner = ownerOf(layout)
@@ -193,6 +198,9 @@ export async function dockerProvider(
 }
 
 const defaultAccess: ContainerAccess = { by: 'address-or-port' }
+
+/** See host/init. */
+const overcommitFile = { path: 'etc/lab-host/overcommit', mode: 0o644, content: '' }
 
 const adviseOnMissingPorts = (lab: LabHosts): string =>
   'The containers publish no SSH port, and their network is not on this machine. If they were never reached, ' +

@@ -70,6 +70,7 @@ test('an existing lab is warned only of what its cluster lacks or is about to pr
   const run = partialRun({
     lab,
     options: { playbook: 'up' },
+    provider: { name: 'local' },
     found: new Map([['cp', { is: 'running' }]]),
     api: async () => present({ reader: api }),
     emit: event => event.type === 'notice' && warnings.push(event.text),
