@@ -59,7 +59,9 @@ async function smoke({ inventory, out, yes }: Flags): Promise<number> {
       next: `Fix the error above, then run: ${commandFor({ asked: { inventory: scratch.file } }, 'down', '--yes')}`,
     })
   if (results.some(({ verdict }) => verdict === 'failed')) return exitCode.failed
-  return runner.isInterrupted ? exitCode.interrupted : exitCode.done
+  // Ctrl-C at a stage's own prompt reaches only that stage.
+  const isInterrupted = runner.isInterrupted || results.some(({ verdict }) => verdict === 'interrupted')
+  return isInterrupted ? exitCode.interrupted : exitCode.done
 }
 
 /** Before the test, so that a mistyped path costs neither its result nor an existing file. */
