@@ -4,7 +4,7 @@
  */
 import { writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { afterAll, expect } from 'vitest'
+import { afterAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { cacheFolder } from '../../engine/play/folders.ts'
 import { machineArchives } from '../../engine/provider/apt-sources.ts'
@@ -28,17 +28,19 @@ let upstream: SecondUpstream | undefined
 
 function asStudent(script: string): Promise<string> {
   const profile = `export PATH=/opt/andamio:$PATH NODE_EXTRA_CA_CERTS=/opt/andamio/ca.crt
+export ANDAMIO_DOWNLOADS=off ANDAMIO_NO_REGISTRY_CHECK=1 AWS_EC2_METADATA_DISABLED=true
 andamio() { node /opt/andamio/playbooks/lib/cli.mjs "$@"; }
 client() { node /opt/andamio/images/file-manager/client/clienteFileManager.mjs --lab docker "$(cat address)" "$@"; }`
   return machine.sh(sh`runuser --login student --command ${`set -eu\n${profile}\n${script}`}`, 3600)
 }
 
+/** Keeps the host's runc and drops its tini, because those of sid need a newer C library, and that much of the system. */
 async function installCurrentDocker(): Promise<void> {
   const archive = (await machineArchives()).find(({ uri }) => !uri.includes('security'))
   const script = sh`
 echo ${`deb ${archive?.uri} sid main`} >/etc/apt/sources.list.d/sid.list
 apt-get update -o Acquire::Check-Valid-Until=false
-DEBIAN_FRONTEND=noninteractive apt-get install -y --target-release sid docker.io docker-cli docker-buildx containerd runc
+DEBIAN_FRONTEND=noninteractive apt-get install -y docker.io docker-cli docker-buildx containerd tini-
 mkdir -p /etc/docker
 echo '{ "features": { "containerd-snapshotter": true } }' >/etc/docker/daemon.json`
   await machine.sh(script, 1800)
@@ -94,42 +96,49 @@ step(
   minutes(60),
 )
 
-step('a worker offers pods no more than its limit', async () => {
-  const memory = await asStudent("andamio kubectl get node worker1 -o 'jsonpath={.status.allocatable.memory}'")
-  expect(memory).toMatch(/^(1536Mi|1572864Ki)$/)
+// Each in a block of its own, so that a failure does not skip the others.
+describe('memory', () => {
+  step('a worker offers pods no more than its limit', async () => {
+    const memory = await asStudent("andamio kubectl get node worker1 -o 'jsonpath={.status.allocatable.memory}'")
+    expect(memory).toMatch(/^(1536Mi|1572864Ki)$/)
+  })
 })
 
-step('a pod runs in a user namespace', async () => {
-  const containers = [{ name: 'id', image: imagesOf('upstream').flannel, command: ['cat', '/proc/self/uid_map'] }]
-  const spec = { hostUsers: false, restartPolicy: 'Never', containers }
-  const map = await asStudent(sh`
+describe('/proc', () => {
+  step('a pod runs in a user namespace', async () => {
+    const containers = [{ name: 'id', image: imagesOf('upstream').flannel, command: ['cat', '/proc/self/uid_map'] }]
+    const spec = { hostUsers: false, restartPolicy: 'Never', containers }
+    const map = await asStudent(sh`
 echo ${stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'userns' }, spec })} >pod.yaml
 andamio kubectl apply -f pod.yaml >&2
 andamio kubectl wait pod/userns '--for=jsonpath={.status.phase}=Succeeded' --timeout 5m >&2
 andamio kubectl logs userns`)
-  expect(map).toMatch(/^\s*0\s+[1-9]\d+\s+65536/)
+    expect(map).toMatch(/^\s*0\s+[1-9]\d+\s+65536/)
+  })
 })
 
-step(
-  'after a restart of the daemon during uploads, up passes, and every acknowledged file is whole',
-  async () => {
-    await asStudent('touch acknowledged')
-    const uploads = asStudent(`for n in $(seq 500); do
+describe('shutdown', () => {
+  step(
+    'after a restart of the daemon during uploads, up passes, and every acknowledged file is whole',
+    async () => {
+      await asStudent('touch acknowledged')
+      const uploads = asStudent(`for n in $(seq 500); do
   head -c 4M /dev/urandom >"$n.bin"
   client upload "$n.bin" >&2 || break
   sha256sum "$n.bin" >>acknowledged
 done`)
-    await expect.poll(() => asStudent('cat acknowledged'), { timeout: minutes(5), interval: 2000 }).toContain('3.bin')
-    await machine.sh('systemctl restart docker')
-    await uploads
-    expect(await machine.sh("docker ps --all --format '{{.Status}}'"), 'no host was killed').not.toMatch(/Up|\(137\)/)
-    await asStudent(`andamio up >&2
+      await expect.poll(() => asStudent('cat acknowledged'), { timeout: minutes(5), interval: 2000 }).toContain('3.bin')
+      await machine.sh('systemctl restart docker')
+      await uploads
+      expect(await machine.sh("docker ps --all --format '{{.Status}}'"), 'no host was killed').not.toMatch(/Up|\(137\)/)
+      await asStudent(`andamio up >&2
 rm ./*.bin
 for name in $(cut -d' ' -f3 acknowledged); do client download "$name"; done
 sha256sum --check acknowledged`)
-  },
-  minutes(45),
-)
+    },
+    minutes(45),
+  )
+})
 
 step('down leaves no container and no volume', async () => {
   expect(await asStudent('andamio down --yes >&2; docker ps -aq; docker volume ls -q')).toBe('')

@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { readdir, writeFile } from 'node:fs/promises'
-import { afterAll, expect } from 'vitest'
+import { afterAll, describe, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { docker, podman } from '../../providers/docker/client.ts'
@@ -105,6 +105,16 @@ ip -n pod address add 10.244.0.2/24 dev eth0; ip -n pod link set eth0 up; ip -n 
 iptables -t nat -A POSTROUTING -s 10.244.0.0/24 -j MASQUERADE
 ip netns exec pod getent ahostsv4 andamio-${lab.name}-nfs.`
   assert((await on('cp', script)).length > 0, 'the name of another container has an address')
+})
+
+// In a block of its own, so that a failure does not skip the later steps.
+describe('the image', () => {
+  step('reserves memory, waits for NFS clients, and lets a user namespace mount /proc', async () => {
+    const script = `/usr/lib/lab-host/reserve-memory
+systemctl is-active nfs-clients.service
+unshare --map-root-user --pid --fork --mount-proc readlink /proc/self`
+    expect(await on('cp', script)).toEqual([expect.stringMatching(/ --system-reserved=memory=\d+Ki$/), 'active', '1'])
+  })
 })
 
 const mountShare = 'mount -t nfs nfs:/mnt/nfs-share /media'
