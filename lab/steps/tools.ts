@@ -9,6 +9,7 @@ import { defineStep, type Step } from '../../engine/play/step.ts'
 import { formatNameRanges } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
+import { buildMirror } from '../../mirror/build-mirror.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { partFolder } from '../../mirror/lab-parts.ts'
 import { base } from '../../roles/base/role.ts'
@@ -22,8 +23,10 @@ import {
   type Tool,
   toolsInstalled,
 } from '../../roles/node-tools/tools.ts'
+import { partsOfRun } from './parts.ts'
 
 const title = 'Install tools'
+const notInMirror = 'the mirror does not have it'
 
 interface Skipped {
   readonly host: string
@@ -56,7 +59,7 @@ export const installTools = (): Step =>
     },
   })
 
-export function chooseTools(run: Pick<Run, 'lab' | 'found' | 'stateFolder'>, view: RoleView): readonly Tool[] {
+export function chooseTools(run: Run, view: RoleView): readonly Tool[] {
   const { provider, source, manualCluster } = run.lab
   const { tools: mode } = view.varsOf(base)
   if (mode === 'never' || (mode === 'auto' && provider === 'static')) return []
@@ -70,23 +73,33 @@ export function chooseTools(run: Pick<Run, 'lab' | 'found' | 'stateFolder'>, vie
   return [
     editors,
     nodeSettings,
-    source === 'mirror' ? crictl(() => findCrictl(run)) : crictl(),
+    source === 'mirror' ? crictl(() => provideCrictl(run)) : crictl(),
     ...(isControlPlane || isEtcd ? [etcdTools] : []),
     ...(isControlPlane ? [kubeconfigs([...accounts])] : []),
   ]
 }
 
-async function findCrictl({ lab, stateFolder }: Pick<Run, 'lab' | 'stateFolder'>): Promise<string> {
-  const path = join(await partFolder(cacheFolder(), stateFolder, crictlProgram), 'crictl')
+/** All nodes wait for one build. */
+const crictlBuilds = new WeakMap<Run, Promise<unknown>>()
+
+/** A first `up` builds crictl together with the packages. If they were there before, only `--update` builds it. */
+async function provideCrictl(run: Run): Promise<string> {
+  const path = join(await partFolder(cacheFolder(), run.stateFolder, crictlProgram), 'crictl')
+  if (!existsSync(path) && partsOfRun(run).isUpdate) {
+    const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
+    if (!crictlBuilds.has(run)) crictlBuilds.set(run, buildMirror(options, [crictlProgram]))
+    await crictlBuilds.get(run)
+  }
   if (existsSync(path)) return path
-  throw new Error(`the mirror does not have it; ${commandFor(lab, 'up', '--update')} adds it`)
+  throw new Error(notInMirror)
 }
 
-function describeSkipped({ lab }: Run, skipped: readonly Skipped[]): string {
+export function describeSkipped({ lab }: Run, skipped: readonly Skipped[]): string {
   const lines = [...new Map(skipped.map(({ tool, why }) => [tool, why]))].map(([tool, why]) => {
     const hosts = skipped.filter(one => one.tool === tool).map(({ host }) => host)
     return `Not installed on ${formatNameRanges(hosts.sort())}: ${tool} (${why})`
   })
-  const retry = `${commandFor(lab, 'exec', 'all')} -- rm -f ${skippedFile} && ${commandFor(lab, 'up')}`
+  const up = commandFor(lab, 'up', ...(skipped.some(({ why }) => why === notInMirror) ? ['--update'] : []))
+  const retry = `${commandFor(lab, 'exec', 'all')} -- rm -f ${skippedFile} && ${up}`
   return [...lines, `The lab works without these tools. To try again: ${retry}`].join('\n')
 }
