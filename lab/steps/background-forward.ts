@@ -106,12 +106,15 @@ export const resumeForward = (): Step =>
     title: 'Forward ports again',
     async perform(run: Run): Promise<void> {
       if (run.options.check || run.isPartial || !existsSync(portsFile(run))) return
+      let ports: readonly string[] = []
       try {
-        const { taken } = await startBackgroundForward(run, readJson<string[]>(portsFile(run)) ?? [])
+        ports = readJson<string[]>(portsFile(run)) ?? []
+        const { taken } = await startBackgroundForward(run, ports)
         for (const forward of taken) run.remind(describeTaken(run, forward))
       } catch (error) {
         run.signal.throwIfAborted()
-        run.remind(`No port is forwarded: ${failureOf(error).message}. To try again: ${forwardCommand(run)}`)
+        const [again, giveUp] = [forwardCommand(run, ports), commandFor(run.lab, 'forward', '--stop')]
+        run.remind(`No port is forwarded: ${failureOf(error).message}. To try again: ${again}\nTo give up: ${giveUp}`)
       }
     },
   })
@@ -125,8 +128,8 @@ export const describeTaken = ({ lab }: Run, { localPort, port, description }: Fo
 /** Daemons are identified through /proc. */
 export const hasDaemons = process.platform === 'linux'
 
-export const forwardCommand = ({ lab }: Run): string =>
-  commandFor(lab, 'forward', ...(hasDaemons ? ['--background'] : []))
+export const forwardCommand = ({ lab }: Run, ports: readonly string[] = []): string =>
+  commandFor(lab, 'forward', ...(hasDaemons ? ['--background'] : []), ...ports)
 
 /** Whether the background forward has all ports, so that a printed address needs no further step. */
 export const isForwardingAll = async (run: Run): Promise<boolean> =>

@@ -23,6 +23,7 @@ import {
   listenForBrowsers,
   otherLocalPort,
   removeBackgroundForward,
+  resumeForward,
   startBackgroundForward,
 } from '../../steps/background-forward.ts'
 import { needsForward } from '../../steps/kubeconfig.ts'
@@ -78,7 +79,12 @@ export function forwardInBackground(args: readonly string[] = []): Step {
     async perform(run: Run): Promise<void> {
       if (specs.length > 0) await listForwards(run, specs, [])
       const heading = `Forwarding in the background, also after the next up. To end it: ${commandFor(run.lab, 'forward', '--stop')}`
-      report(run, heading, await startBackgroundForward(run, args), specs.length === 0)
+      const listening = await startBackgroundForward(run, args).catch(async (error: unknown) => {
+        // The previous one was ended, to free its ports.
+        await resumeForward().perform(run)
+        throw error
+      })
+      report(run, heading, listening, specs.length === 0)
     },
   })
 }
