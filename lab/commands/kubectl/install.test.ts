@@ -1,8 +1,13 @@
-import { readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../../engine/connection/testing/http.ts'
-import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { needs } from '../../../engine/testing/needs.ts'
+import { useEmptyFolder, writeFolder } from '../../../engine/testing/scratch.ts'
 import { sha256Of } from '../../../kube/manifest/read/download.ts'
+import { versions } from '../../../kube/versions.ts'
+import { aptPaths } from '../../../mirror/apt.ts'
 import { installKubectl } from './install.ts'
 
 const cache = useEmptyFolder()
@@ -29,4 +34,17 @@ test('only a download with its checksum is kept, and then used again', async () 
 test('downloads can be turned off', async () => {
   vi.stubEnv('ANDAMIO_DOWNLOADS', 'off')
   await expect(install('kubectl')).rejects.toThrow('ANDAMIO_DOWNLOADS')
+})
+
+test.runIf(needs('dpkg-deb'))("the mirror's package needs no download", async () => {
+  vi.stubEnv('ANDAMIO_DOWNLOADS', 'off')
+  const { version } = versions.kubernetes
+  const control = `Package: kubectl\nVersion: ${version}-1.1\nArchitecture: amd64\n`
+  const tree = writeFolder({ 'DEBIAN/control': control, 'usr/bin/kubectl': 'packaged' })
+  const packages = join(cache, 'andamio/mirror/apt/key', aptPaths.kubernetes, 'amd64')
+  mkdirSync(packages, { recursive: true })
+  execFileSync('dpkg-deb', ['--nocheck', '--build', tree, join(packages, `kubectl_${version}-1.1_amd64.deb`)], {
+    stdio: 'pipe',
+  })
+  expect(readFileSync(await installKubectl(version, new AbortController().signal), 'utf8')).toBe('packaged')
 })

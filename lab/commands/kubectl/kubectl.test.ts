@@ -1,9 +1,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { readOptions } from '../../../engine/play/read-options.mjs'
-import { useSharedFolder } from '../../../engine/testing/scratch.ts'
-import { relocateFiles } from './kubectl.ts'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
+import { present } from '../../../engine/resource/resource.ts'
+import { useSharedFolder, writeFolder } from '../../../engine/testing/scratch.ts'
+import { kubectl, relocateFiles } from './kubectl.ts'
 
 const folder = useSharedFolder()
 mkdirSync(join(folder, 'more'))
@@ -36,3 +39,23 @@ test.each([
   'exec web -- tail -f ~/web.yaml',
 ])('`%s` names no local file', async line =>
   expect(await relocateFiles(split(line), '/copy')).toEqual({ args: split(line), files: [] }))
+
+const adminConf = JSON.stringify({
+  clusters: [{ name: 'lab', cluster: { server: 'https://cp:6443', 'certificate-authority-data': 'YQ==' } }],
+  users: [{ user: { 'client-certificate-data': 'YQ==', 'client-key-data': 'YQ==' } }],
+})
+
+test.each([
+  ['a namespace', 'contexts: [{ name: lab, context: { namespace: dev } }]\ncurrent-context: lab'],
+  ['damaged settings', 'contexts: ['],
+])("with %s, the control plane's kubectl deletes nothing in default", async (_, settings) => {
+  const stateFolder = writeFolder({ 'kubectl/config': settings })
+  vi.stubEnv('PATH', '').stubEnv('XDG_CACHE_HOME', stateFolder).stubEnv('ANDAMIO_DOWNLOADS', 'off')
+  const readOn = async (_: string, script: string) => present(script.includes('dpkg') ? 'kubeadm 1.36.8' : adminConf)
+  const reach = () => ({ hostsOf: () => ['cp'], addressOf: () => 'cp', readOn })
+  const run = partialRun({ lab: labOf(['cp']), stateFolder, reach, signal: new AbortController().signal })
+  await expect(kubectl(['delete', 'cm', 'notes']).perform(run)).rejects.toMatchObject({
+    exit: 64,
+    failure: { code: 'kubectl-needed', next: expect.stringContaining('--reset') },
+  })
+})
