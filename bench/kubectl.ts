@@ -1,8 +1,9 @@
 /**
  * Compares `andamio kubectl get nodes` with a release's, in alternating runs. Needs an idle machine with a running lab;
- * half a minute. Both use the kubectl on the PATH, if there is one.
+ * half a minute. Run it as the lab's owner, with `npm ci` done in the release's folder. Both use the kubectl on the PATH,
+ * if there is one. `npm run e2e -- practice COMMIT` runs it without one.
  *
- *   npx tsx bench/kubectl.ts RELEASE_FOLDER INVENTORY >bench/results/kubectl/NAME.json
+ *   npx tsx bench/kubectl.ts RELEASE_FOLDER INVENTORY
  */
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'
