@@ -14,8 +14,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { delimiter, join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
-import { crictlProgram } from '../mirror/go-modules.ts'
-import { mirrorSteps } from '../mirror/steps.ts'
+import { firstLabSteps } from '../mirror/steps.ts'
 import { installRelease, runPlaybookOf } from '../test/support/release.ts'
 import { startReleaseServer } from '../test/support/release-server.ts'
 import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
@@ -148,7 +147,7 @@ const stages = await prepareFolder()
 const findNext = () => order.find(name => !stages.some(stage => stage.name === name && stage.isComplete))
 const name = findNext()
 try {
-  if (name === 'mirror') await server?.publishSteps([...new Set([...mirrorSteps, crictlProgram])])
+  if (name === 'mirror') await server?.publishSteps(firstLabSteps)
   if (name) stages.push(await measure(name))
   await writeFile(stagesFile, JSON.stringify(stages))
   if (name === 'lab') requireSuccess(await runPlaybookOf(checkout, 'verify', [], env))

@@ -28,6 +28,9 @@ export const mirrorSteps: readonly MirrorStep[] = [
   haproxySteps.bookworm,
 ]
 
+/** What a first `up` builds. A later one does not add crictl, so `andamio mirror` must not leave it out. */
+export const firstLabSteps: readonly MirrorStep[] = [...mirrorSteps, go.crictlProgram]
+
 /** Every step for the default versions, including steps that only some labs need. */
 export const everyStep: readonly MirrorStep[] = [
   ...new Set([

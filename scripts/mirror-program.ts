@@ -12,7 +12,7 @@ import { findGoCaches, findStaleParts, removeParts, type StalePart } from '../mi
 import { refreshMirror } from '../mirror/refresh.ts'
 import { describeOrigins, findOrigins, withoutDownloads } from '../mirror/releases/downloads.ts'
 import type { MirrorStep } from '../mirror/step.ts'
-import { mirrorSteps, stepsOfAllVersions } from '../mirror/steps.ts'
+import { firstLabSteps, stepsOfAllVersions } from '../mirror/steps.ts'
 import { runScript, scriptCommand } from './program.ts'
 
 const about = {
@@ -99,10 +99,10 @@ async function printOrigins(missing: readonly MirrorStep[], signal: AbortSignal)
 }
 
 async function reportMissing(): Promise<number> {
-  const missing = await stepsToBuild(cacheFolder())
+  const missing = await stepsToBuild(cacheFolder(), firstLabSteps)
   for (const step of missing) console.log(`would build ${step.name}: ${step.summary}`)
   const toBuild = await printOrigins(missing, new AbortController().signal)
-  const built = `${mirrorSteps.length - missing.length} of ${mirrorSteps.length} parts are built`
+  const built = `${firstLabSteps.length - missing.length} of ${firstLabSteps.length} parts are built`
   console.log(missing.length > 0 ? `${built}; the others take ${expectedTime(toBuild)} on this machine` : built)
   return missing.length > 0 ? exitCode.changesFound : exitCode.done
 }
@@ -135,10 +135,10 @@ async function build(refresh: boolean): Promise<number> {
     const emit = progressPrinter(line => console.log(line))
     const options = { cacheFolder: cacheFolder(), emit, signal: interrupted.signal }
     if (refresh) await refreshMirror(options, stepsOfAllVersions)
-    await printOrigins(await stepsToBuild(cacheFolder()), options.signal)
-    await buildMirror(options)
+    await printOrigins(await stepsToBuild(cacheFolder(), firstLabSteps), options.signal)
+    await buildMirror(options, firstLabSteps)
     const seconds = ((Date.now() - since) / 1000).toFixed(1)
-    console.log(`The mirror is in ${cacheFolder()}/mirror: ${mirrorSteps.length} parts, ${seconds} s.`)
+    console.log(`The mirror is in ${cacheFolder()}/mirror: ${firstLabSteps.length} parts, ${seconds} s.`)
     if (refresh) console.log(`New labs get these parts. For an existing one: ${calledAs('up')} --update`)
     return exitCode.done
   } catch (error) {

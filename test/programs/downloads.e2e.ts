@@ -8,11 +8,11 @@ import { runForText } from '../../engine/process/testing/children.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { crictlProgram, kubernetesPrograms } from '../../mirror/go-modules.ts'
+import { kubernetesPrograms } from '../../mirror/go-modules.ts'
 import { minGoVersion } from '../../mirror/go-toolchain.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 import { folderOf, isBuilt } from '../../mirror/step-key.ts'
-import { mirrorSteps } from '../../mirror/steps.ts'
+import { firstLabSteps } from '../../mirror/steps.ts'
 import { figure, say } from '../support/log.ts'
 import { startReleaseServer } from '../support/release-server.ts'
 
@@ -21,7 +21,7 @@ const server = await startReleaseServer()
 afterAll(server.stop)
 const home = useEmptyFolder()
 const cache = join(home, 'andamio')
-const released = [...new Set([...mirrorSteps, crictlProgram])].filter(step => step.release)
+const released = firstLabSteps.filter(step => step.release)
 
 /** Runs Node with an empty cache, and a Go that compiles nothing. */
 async function runNode(within: readonly string[], ...args: readonly string[]) {
@@ -39,10 +39,9 @@ const plan = (within: readonly string[]) => runNode(within, 'playbooks/lib/cli.m
 
 async function build(steps: readonly MirrorStep[]) {
   const script = `import { buildMirror } from './mirror/build-mirror.ts'
-import { crictlProgram } from './mirror/go-modules.ts'
-import { mirrorSteps } from './mirror/steps.ts'
+import { firstLabSteps } from './mirror/steps.ts'
 const [, cacheFolder, ...names] = process.argv
-const steps = names.map(name => [...mirrorSteps, crictlProgram].find(step => step.name === name))
+const steps = names.map(name => firstLabSteps.find(step => step.name === name))
 const emit = ({ text }) => text && console.log(text)
 await buildMirror({ cacheFolder, emit, signal: new AbortController().signal }, steps).catch(error => console.log(error.message))`
   const args = ['--import=tsx', '--input-type=module', '--eval', script, cache, ...steps.map(({ name }) => name)]

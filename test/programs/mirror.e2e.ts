@@ -16,7 +16,7 @@ import { buildMirror, stepsToBuild } from '../../mirror/build-mirror.ts'
 import { parseImageReference } from '../../mirror/images/image.ts'
 import { mirrorSource, mirrorState, type ServeOptions, startMirror, stopMirror } from '../../mirror/serve.ts'
 import { isBuilt } from '../../mirror/step-key.ts'
-import { mirrorSteps } from '../../mirror/steps.ts'
+import { firstLabSteps, mirrorSteps } from '../../mirror/steps.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { project } from '../support/run-playbook.ts'
@@ -45,8 +45,11 @@ beforeAll(async () => {
 step(
   'missing parts are built, and a second call does nothing',
   async () => {
-    await buildMirror({ cacheFolder: cacheFolder(), signal, emit: event => event.type === 'notice' && say(event.text) })
-    expect(await stepsToBuild(cacheFolder()), 'steps that are still missing').toEqual([])
+    await buildMirror(
+      { cacheFolder: cacheFolder(), signal, emit: event => event.type === 'notice' && say(event.text) },
+      firstLabSteps,
+    )
+    expect(await stepsToBuild(cacheFolder(), firstLabSteps), 'steps that are still missing').toEqual([])
     const begun = performance.now()
     await run('npx', ['zx', 'scripts/mirror.mjs'], { cwd: project })
     figure('second call', (performance.now() - begun) / 1000, { atMost: 3 }, 's')

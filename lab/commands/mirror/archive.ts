@@ -27,7 +27,6 @@ import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
 import { selectParts } from '../../../mirror/lab-parts.ts'
-import { isBuilt } from '../../../mirror/step-key.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
@@ -45,7 +44,7 @@ export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
     const versions = { ...currentVersions, kubernetes: desiredVersion(run.view(sharedTarget)) }
-    const tools = (await isBuilt(options.cacheFolder, crictlProgram)) ? [crictlProgram] : []
+    const tools = run.lab.source === 'mirror' ? [crictlProgram] : []
     const wanted = new Set([
       ...listKernelsToExport(run),
       ...mirrorStepsFor(run),
