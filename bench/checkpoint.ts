@@ -2,7 +2,7 @@
  * Compares a revert of the default lab with `up` after `stop`, in three pairs. Each ends when the client has uploaded a
  * file. Needs root and an idle machine.
  *
- *   npx tsx bench/checkpoint.ts
+ *   npx tsx bench/checkpoint.ts [FOLDER]     goes on with the lab that a test has kept there, and keeps it
  */
 import assert from 'node:assert'
 import { FileUser } from '../test/support/day/student.ts'
@@ -10,7 +10,8 @@ import { TestLab } from '../test/support/lab.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
-const lab = new TestLab({ name: 'bench', from: 'local' })
+process.env.ANDAMIO_DOWNLOADS = 'off'
+const lab = new TestLab({ name: 'bench', from: 'local', folder: process.argv[2] })
 const client = new FileUser(lab)
 const commit = currentCommit()
 const samples = { revert: [] as Sample[], up: [] as Sample[] }
@@ -34,6 +35,7 @@ try {
     await succeed('stop')
     samples.up.push(await measure('up'))
   }
+  await succeed('checkpoint', 'delete', 'clean')
 } finally {
   await lab.end()
 }
