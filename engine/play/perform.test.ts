@@ -293,6 +293,18 @@ describe('the next step', () => {
     const looked = await run([refusing(() => process.emit('SIGINT'))], { check: true })
     expect([looked.exit, looked.end.resume]).toEqual([130, undefined])
   })
+
+  it('is not to resume if the same command would be refused', async () => {
+    const last: Step = {
+      ...refusing(),
+      async perform(run) {
+        run.isRepeatable = false
+        throw refusal
+      },
+    }
+    const { exit, end } = await run([play('p', { on: 'all', roles: [ownFile] }), last])
+    expect([exit, end.hosts.a?.changed, end.resume]).toEqual([70, 1, undefined])
+  })
 })
 
 it('is one at a time on a lab, and the second is refused', async () => {

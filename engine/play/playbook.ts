@@ -297,6 +297,7 @@ class Execution {
 
   #reportEnd(exit: ExitCode, failure?: Failure): void {
     const { command, filesChanged } = this.#context
+    const isRepeatable = !filesChanged && this.#run?.isRepeatable !== false
     const isResumable = exit === exitCode.interrupted || (this.#hasBegun && resumable.includes(exit))
     this.#emit({
       type: 'run.end',
@@ -306,7 +307,7 @@ class Execution {
       memoryBytes: peakMemory(),
       ...(this.#run ? countsOf(this.#run) : { hosts: {} }),
       ...(failure ? { failure } : {}),
-      ...(this.#locks && isResumable && !filesChanged ? { resume: command } : {}),
+      ...(this.#locks && isResumable && isRepeatable ? { resume: command } : {}),
     })
   }
 }

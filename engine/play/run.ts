@@ -63,6 +63,8 @@ export class Run implements RunCore {
   readonly reminders: string[] = []
   /** Reminders for a run that ends early; evaluated only then. */
   readonly earlyExitReminders: (() => Description | undefined)[] = []
+  /** False once the same command would be refused, and so cannot resume this run. */
+  isRepeatable = true
   /** Names of the APIs that were used. */
   readonly apis = new Set<string>()
   readonly ports: Ports = new Ports(this)

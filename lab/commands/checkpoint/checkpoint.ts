@@ -121,6 +121,7 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   await playChange(run, 'Save the checkpoint', name, change, async () => {
     await draft?.commit()
     outcome = `The checkpoint ${name} is saved.`
+    run.isRepeatable = false
   }).finally(() => draft && store.removeDrafts())
   await start(run, running, working)
   if (options.check) return conclude(run, `The checkpoint would take up to ${megabytes(bytes)}.`)
