@@ -17,6 +17,7 @@ import { pinnedVersion } from '../../kube/source.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../kube/versions.ts'
 import { inferParts, unrecordedSets, unrecordedTraefik } from '../../mirror/earlier-parts.ts'
 import { type LabParts, readLabParts, selectParts, thisRelease, writeLabParts } from '../../mirror/lab-parts.ts'
+import { kernelSteps } from '../../mirror/steps.ts'
 import { imagesForLab } from '../../roles/images/role.ts'
 import { registry } from '../../roles/registry/role.ts'
 
@@ -103,16 +104,11 @@ export async function recordParts(run: Run, { hasBooted = false } = {}): Promise
   const { stored, chosen, isUpdate } = partsOfRun(run)
   if (run.options.check || !chosen) return
   const isPending = stored && (isUpdate || stored.versions.kubernetes !== chosen.versions.kubernetes)
-  const record = isPending
-    ? { ...stored, parts: { ...stored.parts, ...(hasBooted && (await listKernels(chosen))) } }
-    : chosen
+  const booted = Object.entries(chosen.parts).filter(
+    ([name]) => hasBooted && kernelSteps.some(step => step.name === name),
+  )
+  const record = isPending ? { ...stored, parts: { ...stored.parts, ...Object.fromEntries(booted) } } : chosen
   await writeLabParts(cacheFolder(), run.stateFolder, record)
-}
-
-async function listKernels({ parts }: LabParts): Promise<LabParts['parts']> {
-  // Every playbook loads this file, and few need the mirror's steps.
-  const { kernelSteps } = await import('../../mirror/steps.ts')
-  return Object.fromEntries(Object.entries(parts).filter(([name]) => kernelSteps.some(step => step.name === name)))
 }
 
 /**
