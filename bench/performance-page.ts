@@ -199,8 +199,8 @@ const commandBenchmarks = [
 ]
 
 function commandsSection(all: readonly Results[]): string | undefined {
+  const names = new Set(all.flatMap(({ cells }) => cells.map(({ cell }) => cell)))
   const lines = commandBenchmarks.flatMap(({ prefix, script, subject }) => {
-    const names = new Set(all.flatMap(({ cells }) => cells.map(({ cell }) => cell)))
     const found = [...names].filter(name => name.startsWith(prefix)).flatMap(name => findCell(all, name) ?? [])
     return found.map(({ results, cell: { title, samples, processors = results.machine.processors } }) => {
       const runs = samples.andamio ?? []

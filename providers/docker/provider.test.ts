@@ -230,7 +230,7 @@ describe.runIf(needs('linux'))('behind a Unix socket', () => {
   })
 })
 
-it.each([true, false])('a new host is told whether it may overcommit its memory: %s', async isAllowed => {
+it.each([true, false])('a new host has the overcommit file only if that is allowed: %s', async isAllowed => {
   const lab = await provider()
   if (isAllowed) lab.allowOvercommit?.()
   await convergePlan(lab.create())
