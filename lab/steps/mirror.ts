@@ -69,7 +69,12 @@ export function mirror(): Step {
 async function provideMirror(run: Run, title: string): Promise<void> {
   const plan = await planMirror(run)
   useParts(run, plan.record)
-  if (plan.steps.length === 0) return confirmUpdate(run, plan.record)
+  if (plan.steps.length === 0) {
+    await confirmUpdate(run, plan.record)
+    // With a backup's files and no record, an interrupted restore would pass for a lab of 0.6.0.
+    if (partsOfRun(run).restoredVersion) await recordParts(run)
+    return
+  }
   const archive = await findArchiveToImport(run)
   if (archive) await announceImport(run, archive)
   else await announceBuild(run, withOptionalSteps(run, plan))

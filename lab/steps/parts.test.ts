@@ -293,6 +293,12 @@ describe('a new lab', () => {
     expect(await up()).toMatchObject({ kubelet: '1.37.3-*', changed: [] })
   })
 
+  test("has its backup's version on record before its hosts exist, also if it needs no part", async () => {
+    const lab: LabHosts = { ...labWith(), provider: 'ec2', source: 'upstream' }
+    await up({ ...isNew, lab, before: [stepOf(run => keepVersionOfBackup(run, '1.37.3'))], after: [fail] })
+    expect(record()?.versions.kubernetes).toBe('1.37.3')
+  })
+
   test("falls back on an earlier release's cache if it cannot build", async () => {
     writeReleasedCache()
     expect((await up({ ...isNew, check: true })).changed).toContain('kernel')
