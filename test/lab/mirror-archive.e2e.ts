@@ -6,7 +6,7 @@
 
 import assert from 'node:assert'
 import { createReadStream } from 'node:fs'
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
@@ -16,6 +16,7 @@ import { runForText } from '../../engine/process/testing/children.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { figure, say } from '../support/log.ts'
+import { linkProgramsWithoutCompilers } from '../support/offline.ts'
 import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
 import { recordStarted } from '../support/started.ts'
 import { step } from '../support/step.ts'
@@ -28,17 +29,6 @@ const teacher = { XDG_STATE_HOME: join(folder, 'state'), XDG_CONFIG_HOME: join(f
 const student = { ...teacher, XDG_CACHE_HOME: join(folder, 'cache'), PATH: join(folder, 'bin') }
 const labName = nameOfThisRun('class')
 recordStarted(labName, { name: labName, stateFolder: join(teacher.XDG_STATE_HOME, 'andamio', labName) })
-const buildTools =
-  /^(.*-)?(go|gcc|g\+\+|cc|c\+\+|clang|ld|make|buildah|podman|docker|mmdebstrap|micromamba|apt-get)(-[\d.]+)?$/
-
-/** Fills the student's PATH with this machine's programs, without those that build or install. */
-async function linkPrograms(): Promise<void> {
-  const programs = new Map([['node', process.execPath]])
-  for (const from of ['/usr/bin', '/usr/sbin'])
-    for (const name of await readdir(from)) if (!programs.has(name)) programs.set(name, join(from, name))
-  await mkdir(student.PATH)
-  for (const [name, path] of programs) if (!buildTools.test(name)) await symlink(path, join(student.PATH, name))
-}
 
 async function mirror(exit: number, env: NodeJS.ProcessEnv, ...args: readonly string[]): Promise<string> {
   const options = { env: { ...process.env, ...env }, onOutput: (chunk: Buffer) => process.stdout.write(chunk) }
@@ -56,9 +46,7 @@ async function run(exit: number, env: NodeJS.ProcessEnv, command: string, ...arg
 
 let hasLab = false
 
-beforeAll(async () => {
-  await linkPrograms()
-})
+beforeAll(() => linkProgramsWithoutCompilers(student.PATH))
 
 step(
   'the mirror is exported with its images',

@@ -14,8 +14,9 @@ import { addressOf } from '../support/day/student.ts'
 import { oneHost } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { mappedWrites } from '../support/mapped-writes.ts'
+import { prepareOffline } from '../support/offline.ts'
 import { installRelease, runPlaybookOf } from '../support/release.ts'
-import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
+import { changedIds, noticesOf, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'update', ownCache: true, inventory: { hosts: { cp: { ...oneHost.cp, cpus: 2 } } } })
@@ -24,8 +25,6 @@ const archive = join(lab.folder, 'class.tar')
 const backup = join(lab.folder, 'backup.tar.age')
 
 const defects = /kernel of cp can lose writes.*probe.*Flannel 0\.28\.4.*--update/s
-const noticesOf = ({ events }: PlaybookResult): string =>
-  events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
 const listBuilds = (result: PlaybookResult) => changedIds(result).filter(id => /^\S+ (mirror|image) /.test(id))
 
 const fileUrl = async () => `http://${await addressOf(lab, 'cp')}:30080/files/note`
@@ -33,6 +32,12 @@ const python = (program: string) => lab.on('cp', sh`python3 -c ${program}`)
 const query = (sql: string) =>
   python(`import sqlite3\nprint(*sqlite3.connect('/mnt/nfs-share/notes.db').execute("${sql}"))`)
 const readBootId = () => lab.on('cp', 'cat /proc/sys/kernel/random/boot_id')
+
+async function succeedOffline(playbook: string, ...args: readonly string[]): Promise<PlaybookResult> {
+  const result = await runPlaybook(playbook, ['-i', lab.inventory, ...args], {}, prepareOffline(lab))
+  expect(result.exit, `exit status of ${playbook}`).toBe(0)
+  return result
+}
 
 async function expectSameLab(): Promise<void> {
   expect(await (await fetch(await fileUrl())).text()).toBe('kept')
@@ -65,10 +70,21 @@ step('keep: status and up name the defects, and nothing is built or restarted', 
   await expectSameLab()
 })
 
-step('start: the stopped lab starts on its own parts', async () => {
+step('start: the stopped lab starts on its own parts, offline and without a compiler', async () => {
   await lab.succeed('stop')
-  expect(listBuilds(await lab.succeed('up'))).toEqual([])
+  const up = await succeedOffline('up')
+  expect([listBuilds(up), noticesOf(up)]).toEqual([[], expect.stringMatching(defects)])
   await expectSameLab()
+})
+
+step('interrupt: after an update without a network, and a killed one, the lab is on its own parts', async () => {
+  const offline = await runPlaybook('up', ['-yi', lab.inventory, '--update'], {}, prepareOffline(lab))
+  expect(offline.exit, 'exit status of the update').not.toBe(0)
+  const update = lab.start('up', '--update', '--yes')
+  expect(await update.until(event => event.type === 'progress' && event.task !== 'mirror')).toBeDefined()
+  await lab.killRuns()
+  const up = await succeedOffline('up')
+  expect([changedIds(up), noticesOf(up)]).toEqual([[], expect.stringMatching(defects)])
 })
 
 step(
@@ -92,7 +108,7 @@ step("restore: with an empty cache, the release's archive and backup give a new 
   await lab.succeed('down', '--yes')
   for (const name of ['mirror', 'images']) await rm(join(lab.cacheHome, 'andamio', name), { recursive: true })
   await lab.extend({ mirror: { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') } })
-  const { events } = await lab.succeed('restore', backup, '--yes')
+  const { events } = await succeedOffline('restore', backup, '--yes')
   expect(events.filter(event => event.type === 'progress' && event.detail === 'built')).toEqual([])
   await expectSameLab()
   expect(noticesOf(await lab.succeed('status'))).toMatch(defects)

@@ -107,6 +107,9 @@ const idsWith = (result: PlaybookResult, ...outcomes: readonly ResourceEnd['outc
 /** Returns all changes, actual or predicted, as `host kind id`. */
 export const changedIds = (result: PlaybookResult): string[] => idsWith(result, 'changed', 'would-change')
 
+export const noticesOf = ({ events }: PlaybookResult): string =>
+  events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
+
 export const unknownIds = (result: PlaybookResult): string[] => idsWith(result, 'unknown')
 
 export const attributes = (result: PlaybookResult): readonly string[] =>
