@@ -1,26 +1,29 @@
 /**
- * Runs the README's first command with empty caches (including Go's) and no Go on the PATH; then `verify`. Measures the
- * CPU time of the whole machine while the mirror is built, so nothing else may run. Needs root.
+ * Runs the README's first command as a new user without Go, with empty caches; then `verify`. Measures the CPU time of
+ * the whole machine while the mirror is built, so nothing else may run. Needs root.
  *
- * A call measures one stage, in less than 30 minutes, and says whether another follows. The caches stay in FOLDER.
+ * A call takes less than 30 minutes, and says whether another follows. The caches stay in FOLDER until the last one.
  *
  *   npm run bench:first-up -- FOLDER                    stages: mirror, lab
- *   npm run bench:first-up -- FOLDER --downloads        the same, with a stand-in for the makers' servers
- *   npm run bench:first-up -- FOLDER --release COMMIT   that release, with this machine's Go; stages: kernel, mirror
+ *   npm run bench:first-up -- FOLDER --downloads        with a stand-in for the makers' servers, in one call
+ *   npm run bench:first-up -- FOLDER --downloads --qemu only the mirror, for QEMU hosts; the trial boot is emulated
+ *   npm run bench:first-up -- FOLDER --release COMMIT   that release as root, with this machine's Go; stages: kernel,
+ *                                                       mirror. The other calls of that day print their ratio to it.
  */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { delimiter, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import type { Event } from '../engine/report/events.ts'
 import { firstLabSteps } from '../mirror/steps.ts'
-import { installRelease, runPlaybookOf } from '../test/support/release.ts'
+import { defineOrdinaryUser } from '../test/support/ordinary-user.ts'
+import { installRelease } from '../test/support/release.ts'
 import { startReleaseServer } from '../test/support/release-server.ts'
-import { type PlaybookResult, project, startPlaybook } from '../test/support/run-playbook.ts'
+import { type PlaybookResult, type RunningPlaybook, startPlaybook } from '../test/support/run-playbook.ts'
 import { systemCpuSeconds } from './cpu-time.ts'
 import { writePerformancePage } from './performance-page.ts'
-import { currentCommit, type FirstUp, saveResults } from './results.ts'
+import { currentCommit, type FirstUp, loadAllResults, saveResults } from './results.ts'
 
 type Progress = Extract<Event, { type: 'progress' }>
 
@@ -36,26 +39,32 @@ interface Stage {
 const limitMinutes = 29
 
 const { values, positionals } = parseArgs({
-  options: { release: { type: 'string' }, downloads: { type: 'boolean' } },
+  options: { release: { type: 'string' }, downloads: { type: 'boolean' }, qemu: { type: 'boolean' } },
   allowPositionals: true,
 })
-const { release } = values
+const { release, downloads, qemu } = values
+if (qemu && !downloads) throw new Error('--qemu needs --downloads')
 if (!positionals[0]) throw new Error('missing cache folder: npm run bench:first-up -- FOLDER')
 const folder = resolve(positionals[0])
 const stagesFile = join(folder, 'stages.json')
-const checkout = release ? join(folder, 'release') : project
-const pathWithoutGo = (process.env.PATH ?? '').split(delimiter).filter(entry => !existsSync(join(entry, 'go')))
-const env = {
+const checkout = join(folder, 'release')
+const releaseEnv = {
   XDG_STATE_HOME: join(folder, 'state'),
   XDG_CONFIG_HOME: join(folder, 'config'),
   XDG_CACHE_HOME: join(folder, 'cache'),
   GOCACHE: join(folder, 'go-build'),
   GOMODCACHE: join(folder, 'go-modules'),
-  ...(!release && { PATH: pathWithoutGo.join(delimiter) }),
 }
 
 process.env.ANDAMIO_DOWNLOADS = 'off'
-const server = values.downloads ? await startReleaseServer() : undefined
+const server = downloads ? await startReleaseServer() : undefined
+const user = release ? undefined : defineOrdinaryUser([], 'first-up', folder)
+
+function start(playbook: string, ...args: readonly string[]): RunningPlaybook {
+  if (!user) return startPlaybook(playbook, args, releaseEnv, ['env', '-C', checkout])
+  const variables = [...(server?.variables ?? []), ...(qemu ? ['ANDAMIO_ACCELERATOR=tcg'] : [])]
+  return startPlaybook(playbook, args, {}, [...(server?.within ?? []), ...user.within, ...variables])
+}
 
 const sum = (numbers: readonly number[]): number => Math.round(numbers.reduce((total, one) => total + one, 0))
 
@@ -69,7 +78,7 @@ async function buildKernel(): Promise<Outcome> {
   const script = `const { buildMirror } = await import('./mirror/build-mirror.ts'); const { kernel } = await import('./mirror/kernel.ts')
 const emit = event => event.ended && console.log(JSON.stringify(event))
 await buildMirror({ cacheFolder: process.env.XDG_CACHE_HOME + '/andamio', emit, signal: new AbortController().signal }, [kernel])`
-  const options = { cwd: checkout, env: { ...process.env, ...env } }
+  const options = { cwd: checkout, env: { ...process.env, ...releaseEnv } }
   const { stdout } = await promisify(execFile)('npx', ['tsx', '--input-type=module', '--eval', script], options)
   return { isComplete: true, progress: JSON.parse(`[${stdout.trim().replaceAll('\n', ',')}]`) }
 }
@@ -77,21 +86,30 @@ await buildMirror({ cacheFolder: process.env.XDG_CACHE_HOME + '/andamio', emit, 
 const isMirrorBuilt = (event: Event): boolean =>
   event.type === 'resource.end' && event.kind === 'mirror' && event.outcome === 'changed'
 
-/** Runs `up`, and presses Ctrl-C when the mirror is built or the time limit is reached. */
+/** The `up` that has built the mirror, if it goes on to create the lab. */
+let ongoing: RunningPlaybook | undefined
+
+/** Runs `up`, and presses Ctrl-C at the time limit, or when the mirror is built and the lab is not for this call. */
 async function buildMirror(): Promise<Outcome> {
-  const running = startPlaybook('up', [], env, [...(server?.within ?? []), 'env', '-C', checkout])
+  const running = start('up')
   const limit = setTimeout(() => running.kill('SIGINT'), limitMinutes * 60_000)
-  const isComplete = Boolean(await running.until(isMirrorBuilt))
+  const progress: Progress[] = []
+  const built = await running.until(event => {
+    if (event.type === 'progress') progress.push(event)
+    return isMirrorBuilt(event)
+  })
   clearTimeout(limit)
-  if (isComplete) running.kill('SIGINT')
-  const up = await running.done
-  for (const event of up.events) if (event.type === 'notice') console.log(event.text)
-  if (!isComplete && up.seconds < limitMinutes * 60) requireSuccess(up)
-  return { isComplete, progress: up.events.filter(event => event.type === 'progress') }
+  if (built && downloads && !qemu) ongoing = running
+  else {
+    if (built) running.kill('SIGINT')
+    const up = await running.done
+    if (!built && up.seconds < limitMinutes * 60) requireSuccess(up)
+  }
+  return { isComplete: Boolean(built), progress }
 }
 
 async function createLab(): Promise<Outcome> {
-  requireSuccess(await runPlaybookOf(checkout, 'up', [], env))
+  requireSuccess(await (ongoing ?? start('up')).done)
   return { isComplete: true, progress: [] }
 }
 
@@ -130,8 +148,11 @@ async function report(stages: readonly Stage[]): Promise<void> {
   console.table(measured.parts)
   console.table(measured.timeLeft ?? [])
   console.log(`${measured.seconds} s; the mirror took ${measured.mirrorCpuSeconds} CPU seconds`)
-  const ours = server ? { firstWithDownloads: measured } : { first: measured }
-  console.log(`saved in ${await saveResults(release ? { firstOfRelease: measured } : ours)}`)
+  const key = release ? 'firstOfRelease' : qemu ? 'firstForQemu' : downloads ? 'firstWithDownloads' : 'first'
+  console.log(`saved in ${await saveResults({ [key]: measured })}`)
+  const [{ firstOfRelease: earlier } = {}] = await loadAllResults()
+  const ratio = Number(measured.mirrorCpuSeconds) / Number(earlier?.mirrorCpuSeconds)
+  if (earlier && !release) console.log(`${ratio.toFixed(2)} times the CPU seconds of ${earlier.release}`)
   await writePerformancePage()
 }
 
@@ -142,19 +163,24 @@ async function prepareFolder(): Promise<Stage[]> {
   return []
 }
 
-const order: readonly Stage['name'][] = release ? ['kernel', 'mirror'] : ['mirror', 'lab']
+const order: readonly Stage['name'][] = release ? ['kernel', 'mirror'] : qemu ? ['mirror'] : ['mirror', 'lab']
 const stages = await prepareFolder()
 const findNext = () => order.find(name => !stages.some(stage => stage.name === name && stage.isComplete))
 const name = findNext()
 try {
+  await user?.create()
   if (name === 'mirror') await server?.publishSteps(firstLabSteps)
   if (name) stages.push(await measure(name))
+  if (ongoing) stages.push(await measure('lab'))
+  if (ongoing || name === 'lab') requireSuccess(await start('verify').done)
   await writeFile(stagesFile, JSON.stringify(stages))
-  if (name === 'lab') requireSuccess(await runPlaybookOf(checkout, 'verify', [], env))
 } finally {
+  await start('down', '--yes').done
   server?.stop()
-  await runPlaybookOf(checkout, 'down', ['--yes'], env)
 }
 console.table(stages, ['name', 'isComplete', 'seconds', 'cpuSeconds'])
 if (findNext()) console.log(`run the same command again for the next stage: ${findNext()}`)
-else await report(stages)
+else {
+  await report(stages)
+  await user?.remove()
+}

@@ -27,6 +27,7 @@ export function performancePage(all: readonly Results[]): string {
     userModeSection(rows.filter(({ kind }) => kind === 'user-mode')),
     uploadSection(rows.find(({ kind }) => kind === 'upload')),
     firstUpSection(all),
+    downloadsSection(all),
     newLabSection(all),
     labSection(all),
     commandsSection(all),
@@ -161,6 +162,13 @@ The default lab, from empty caches: \`npm run bench:first-up\`, one run, ${date}
 ${table(['', ''], lines)}`
 }
 
+function downloadsSection(all: readonly Results[]): string | undefined {
+  const found = all.find(results => results.firstWithDownloads && results.firstForQemu)
+  if (!found) return undefined
+  const [uml, qemu] = [found.firstWithDownloads, found.firstForQemu].map(first => first?.mirrorCpuSeconds)
+  return `With downloads, the mirror takes ${uml} CPU seconds, or ${qemu} for QEMU hosts, which need no compiled kernel. A server on loopback stood in for the makers', and the trial boot was emulated: the time with a real network and KVM has not been measured. One run each, as a new user without Go: \`--downloads\` and \`--qemu\`, ${found.date}, on ${found.machine.processors}.`
+}
+
 /** The newest results that include this scenario, and its entry. */
 function findCell(all: readonly Results[], name: string) {
   return all.flatMap(results => results.cells.filter(({ cell }) => cell === name).map(cell => ({ results, cell })))[0]
@@ -223,7 +231,7 @@ function checkpointSection(all: readonly Results[]): string | undefined {
   const { title, samples } = found.cell
   const [revert, up] = [samples.revert, samples.up].map(runs => Math.round(medianSeconds(runs)))
   return `## Checkpoints
-${title} takes ${revert} s until the client is served, and \`up\` after \`stop\` ${up} s. Medians of 3 pairs: \`npx tsx bench/checkpoint.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
+${title} takes ${revert} s until the client is served, and \`up\` after \`stop\` ${up} s. Medians of 3 pairs: \`npx tsx bench/checkpoint.ts\`, ${found.results.date}, on ${found.cell.processors ?? found.results.machine.processors}.`
 }
 
 function rebuildSection(all: readonly Results[]): string | undefined {
@@ -232,7 +240,7 @@ function rebuildSection(all: readonly Results[]): string | undefined {
   const { title, samples } = found.cell
   const [user, root] = [samples.user, samples.root].map(runs => medianSeconds(runs).toFixed(1))
   return `## Image builds
-${title} takes ${user} s as an ordinary user, and ${root} s as root. Medians of ${roundsOf(found.cell)} pairs: \`npx tsx bench/rebuild.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
+${title} takes ${user} s as an ordinary user, and ${root} s as root. Medians of ${roundsOf(found.cell)} pairs: \`npx tsx bench/rebuild.ts\`, ${found.results.date}, on ${found.cell.processors ?? found.results.machine.processors}.`
 }
 
 function dryRunSection(all: readonly Results[]): string | undefined {
@@ -243,7 +251,7 @@ function dryRunSection(all: readonly Results[]): string | undefined {
   return `## Dry runs
 ${table(['', ...Object.keys(samples)], [[title, ...times]])}
 
-Medians of ${roundsOf(found.cell)} rounds, with an empty cache: \`npx tsx bench/dry-run.ts\`, ${found.results.date}, on ${found.results.machine.processors}.`
+Medians of ${roundsOf(found.cell)} rounds, with an empty cache: \`npx tsx bench/dry-run.ts\`, ${found.results.date}, on ${found.cell.processors ?? found.results.machine.processors}.`
 }
 
 function manifestsSection(all: readonly Results[]): string | undefined {

@@ -92,6 +92,8 @@ export interface Results {
   readonly first?: FirstUp
   readonly firstOfRelease?: FirstUp
   readonly firstWithDownloads?: FirstUp
+  /** With downloads; only the mirror. */
+  readonly firstForQemu?: FirstUp
 }
 
 /** With fewer rounds, one disturbed run moves the median. */
@@ -127,27 +129,16 @@ export function currentCommit(): string {
  * Adds results to those of today in `bench/results/<date>.json`. Each replaces an older one of the same scenario,
  * unless that has more rounds. Returns the path.
  */
-export async function saveResults(part: {
-  readonly cells?: readonly ScenarioResult[]
-  readonly versions?: Results['versions']
-  readonly scale?: Scale
-  readonly labs?: readonly LabMetrics[]
-  readonly first?: FirstUp
-  readonly firstOfRelease?: FirstUp
-  readonly firstWithDownloads?: FirstUp
-}): Promise<string> {
+export async function saveResults(part: Partial<Omit<Results, 'date' | 'machine' | 'delay'>>): Promise<string> {
   const date = new Date().toISOString().slice(0, 10)
   const path = join(resultsFolder, `${date}.json`)
   const before = await readResults(path)
   const { processors } = before?.machine ?? machine()
   const earlier = before?.cells.map(cell => (processors === machine().processors ? cell : { processors, ...cell }))
   const cells = (part.cells ?? []).reduce(mergeResult, earlier ?? [])
-  const scale = part.scale ?? before?.scale
-  const labs = part.labs ?? before?.labs
-  const first = part.first ?? before?.first
-  const firstOfRelease = part.firstOfRelease ?? before?.firstOfRelease
-  const firstWithDownloads = part.firstWithDownloads ?? before?.firstWithDownloads
   const results: Results = {
+    ...before,
+    ...part,
     date,
     machine: machine(),
     versions: {
@@ -158,11 +149,6 @@ export async function saveResults(part: {
     },
     delay: "netem in each host's own kernel, on what it sends",
     cells,
-    ...(scale ? { scale } : {}),
-    ...(labs ? { labs } : {}),
-    ...(firstWithDownloads ? { firstWithDownloads } : {}),
-    ...(first ? { first } : {}),
-    ...(firstOfRelease ? { firstOfRelease } : {}),
   }
   await mkdir(resultsFolder, { recursive: true })
   await writeFile(path, `${JSON.stringify(results, null, 2)}\n`)

@@ -32,9 +32,8 @@ export const wholeMirror: readonly MirrorStep[] = [
 ]
 
 /** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */
-export function defineOrdinaryUser(compiled: readonly MirrorStep[], name = 'user') {
-  const { KEEP_LAB } = process.env
-  const folder = KEEP_LAB ? resolve(KEEP_LAB, name) : mkdtempSync(join(tmpdir(), 'andamio-user-'))
+export function defineOrdinaryUser(compiled: readonly MirrorStep[], name = 'user', parent = process.env.KEEP_LAB) {
+  const folder = parent ? resolve(parent, name) : mkdtempSync(join(tmpdir(), 'andamio-user-'))
   // Each has its own ids, because all processes of a user are ended at once.
   const number = Number.parseInt(hashOf([folder]).slice(0, 3), 16)
   const [uid, firstSubordinate] = [61000 + number, 0x60000000 + number * 65536]
@@ -44,7 +43,7 @@ export function defineOrdinaryUser(compiled: readonly MirrorStep[], name = 'user
 for file in passwd group subuid subgid; do mount --bind $file /etc/$file; done
 mount -t tmpfs none /dev/net
 mknod -m 0666 /dev/net/tun c 10 200
-mount --bind ${project} ${checkout}
+mount --rbind ${project} ${checkout}
 cd ${checkout}
 exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
   const variables = [`HOME=${home}`, `PATH=${dirname(process.execPath)}:/usr/local/bin:/usr/bin:/bin`, 'LANG=C.UTF-8']
@@ -89,12 +88,12 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
 mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
 { cat /etc/passwd; echo ${`andamio-user:x:${uid}:${uid}::${home}:/bin/sh`}; } >passwd
 { cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
-    await runLocalScript('creating the user', [...copies, script].join('\n'))
+    await runLocalScript('creating the user', [sh`mkdir -p ${folder}`, ...copies, script].join('\n'))
     setSubordinateIds(65536)
   }
 
   async function remove(): Promise<void> {
-    if (KEEP_LAB) return
+    if (process.env.KEEP_LAB) return
     await killAll()
     await releaseSysctl(basename(folder), maxMapCount)
     rmSync(folder, { recursive: true })

@@ -2,7 +2,16 @@
 // the layouts of mirror/releases/catalog.ts. Like GitHub and ghcr.io, it redirects downloads and asks for a token.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { copyFileSync, createReadStream, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
+import {
+  chmodSync,
+  copyFileSync,
+  createReadStream,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
 import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
@@ -26,6 +35,8 @@ const names = ['dl.k8s.io', 'github.com', 'ghcr.io', 'files.test']
 /** Needs root. A command behind the prefix `within` reaches this server, and has its pins in place of the shipped ones. */
 export async function startReleaseServer() {
   const folder = mkdtempSync(join(tmpdir(), 'andamio-releases-'))
+  // An ordinary user reads the CA's certificate.
+  chmodSync(folder, 0o755)
   const [files, texts] = [new Map<string, string>(), new Map<string, string>()]
   const pins = { ...readPins() }
 
@@ -81,13 +92,16 @@ export async function startReleaseServer() {
   write(join(folder, 'ca'), `${ca.certificate}\n${readFileSync(process.env.NODE_EXTRA_CA_CERTS ?? '/dev/null')}`)
   write(join(folder, 'hosts'), `${address} ${names.join(' ')}\n${readFileSync('/etc/hosts')}`)
   write(join(folder, 'pins'), JSON.stringify(pins))
-  const enter = sh`mount --bind ${folder}/hosts /etc/hosts; mount --bind ${folder}/pins ${fileURLToPath(pinsFile)}
-ANDAMIO_DOWNLOADS=on NODE_EXTRA_CA_CERTS=${folder}/ca no_proxy=${[...names, process.env.no_proxy].join()} exec "$@"`
+  const enter = sh`mount --bind ${folder}/hosts /etc/hosts; mount --bind ${folder}/pins ${fileURLToPath(pinsFile)}; exec "$@"`
+  const direct = [...names, process.env.no_proxy].join()
+  const variables = ['ANDAMIO_DOWNLOADS=on', `NODE_EXTRA_CA_CERTS=${folder}/ca`, `no_proxy=${direct}`]
   return {
     publish,
     publishSteps,
     pin: (release: ReleasedPrograms): void => void Object.assign(pins, { [nameOf(release)]: {} }),
-    within: ['unshare', '--mount', 'sh', '-euc', enter, 'sh'],
+    within: ['unshare', '--mount', 'sh', '-euc', enter, 'sh', 'env', ...variables],
+    /** To be set again after a prefix that clears the environment. */
+    variables,
     stop(): void {
       server.close().closeAllConnections()
       rmSync(folder, { recursive: true })
