@@ -42,8 +42,17 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
   return [...hostPorts, ...nodePorts]
 }
 
+const findUrls = (hint: string): readonly string[] => hint.match(/https?:\/\/[^\s,]+/g) ?? []
+
+/** The ingress lists all pages, and the systems that follow it say what theirs are for. */
+function addsToLater(hint: string, index: number, hints: readonly string[]): boolean {
+  const [own, later] = [findUrls(hint), hints.slice(index + 1).flatMap(findUrls)]
+  return own.length === 0 || own.some(url => !later.includes(url))
+}
+
 /** How to start using each system at this address. */
 export const usageHints = (run: Run, address: string, web?: WebAccess): readonly string[] =>
   systemsIn(run)
     .flatMap(({ use }) => use.next?.(address, (...words) => commandFor(run.lab, ...words)) ?? [])
+    .filter(addsToLater)
     .map(hint => (web ? withBrowserUrls(hint, web) : hint))
