@@ -202,6 +202,7 @@ const commandBenchmarks = [
   { prefix: 'day-', script: 'day', subject: 'the default lab' },
   { prefix: 'everyday-', script: 'everyday', subject: 'a lab of three hosts' },
   { prefix: 'rootless-', script: 'rootless', subject: "an ordinary user's lab of one host" },
+  { prefix: 'kubectl-', script: 'kubectl', subject: 'the inventory `practice`, without npx or an installed kubectl' },
   { prefix: 'steps-', script: 'steps', subject: 'hosts of native speed' },
   { prefix: 'help-', script: 'help', subject: 'no lab, without npx' },
 ]

@@ -8,6 +8,8 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { beforeAll, describe, expect, onTestFinished } from 'vitest'
+import { writePerformancePage } from '../../bench/performance-page.ts'
+import { currentCommit, saveResults } from '../../bench/results.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { withBuiltImage } from '../../kube/images/build.ts'
@@ -206,7 +208,10 @@ kubectl create rolebinding developer --role=developer --user=myuser; await kubec
     page: 'tasks/configure-pod-container/static-pod',
     lines: `file=/etc/kubernetes/manifests/static-web.yaml
 on worker1 "sudo mkdir -p /etc/kubernetes/manifests && sudo tee $file" <<EOF
-{ apiVersion: v1, kind: Pod, metadata: { name: static-web }, spec: { containers: [{ name: web, image: "$IMAGE" }] } }
+apiVersion: v1
+kind: Pod
+metadata: { name: static-web }
+spec: { containers: [{ name: web, image: "$IMAGE" }] }
 EOF
 await kubectl -n default get pod static-web-worker1
 kubectl -n default wait pod static-web-worker1 --for=condition=Ready --timeout=3m
@@ -280,7 +285,11 @@ if (release)
     await installRelease(release, folder)
     await type(sh`cd "$checkout"; npx tsx bench/kubectl.ts ${folder} ${lab.inventory} >~/kubectl.json`)
     const result = JSON.parse(readFileSync(join(user.home, 'kubectl.json'), 'utf8'))
-    say(JSON.stringify(result))
+    const samplesOf = (name: string) => result.seconds.map((run: Record<string, number>) => ({ seconds: run[name] }))
+    const samples = { andamio: samplesOf('andamio'), [release]: samplesOf('release') }
+    const title = '`andamio kubectl get nodes`'
+    await saveResults({ cells: [{ cell: 'kubectl-get', title, commit: currentCommit(), samples }] })
+    await writePerformancePage()
     figure(`andamio kubectl get nodes, beside ${release}`, result.ratio, { atMost: 0.3 }, 'times that')
   })
 
@@ -293,8 +302,8 @@ trial('the addresses that up prints open in Chromium, and forward follows a new 
   await type('andamio forward --stop; on cp rm .kube/config')
   const notes = closingNotes(await lab.succeed('up'))
   await paste(/npx .* --background/.exec(notes)?.[0])
-  const urls = new Set(notes.match(/https?:\/\/[\w.:-]+/g))
-  expect(urls.size, notes).toBeGreaterThan(0)
+  const urls = notes.match(/https?:\/\/[\w.:-]+/g) ?? expect.unreachable(`no address in: ${notes}`)
+  expect(urls, 'each address is named once').toEqual([...new Set(urls)])
   const flags = ['--headless', '--no-sandbox', '--disable-gpu', '--no-proxy-server', '--disable-background-networking']
   const offline = '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE *.localhost'
   for (const url of urls) {
