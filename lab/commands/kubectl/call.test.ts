@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
@@ -31,6 +31,18 @@ test('the namespace, users and contexts last, also at a new address, and KUBECON
   expect(await kubectl('config view --minify', 2)).toMatch(/127.0.0.1:2\n.*user: ana/s)
   expect(existsSync(join(folder, 'other'))).toBe(false)
   expect(readdirSync(settings.folder)).toEqual(['config'])
+})
+
+test('a terminal is told that KUBECONFIG is ignored', async () => {
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  const { isTTY } = process.stderr
+  onTestFinished(() => void Object.assign(process.stderr, { isTTY }))
+  process.stderr.isTTY = true
+  vi.stubEnv('KUBECONFIG', join(folder, 'other'))
+  await kubectl(`config view --kubeconfig=${join(folder, 'other')}`)
+  expect(stderr).not.toHaveBeenCalled()
+  await kubectl('config view')
+  expect(stderr).toHaveBeenCalledWith(expect.stringContaining('KUBECONFIG is ignored'))
 })
 
 test('a change that cannot last is an error', async () => {

@@ -39,6 +39,9 @@ export const ignoresSettings = ({ adminFlags }: KubectlSettings, args: readonly 
 
 /** Returns kubectl's exit status. The user's own `KUBECONFIG` is neither read nor written. */
 export async function callKubectl({ program, args, api, settings, asked }: Call): Promise<ExitCode> {
+  // `KUBECONFIG=myuser.conf kubectl …` is a common exercise, and would pass as the administrator.
+  if (process.env.KUBECONFIG && process.stderr.isTTY && !args.some(arg => arg.startsWith('--kubeconfig')))
+    process.stderr.write(`KUBECONFIG is ignored: this is the lab ${settings.lab}. To use a file, give --kubeconfig.\n`)
   await settings.create()
   const credentials = join(settings.folder, `credentials.${process.pid}`)
   const text = formatCredentials(settings, api)
