@@ -69,7 +69,8 @@ export type ReportedCause = Readonly<{ part: string; text: string; next: string;
 
 function causeLine({ part, message, next, severity }: Cause): Line {
   const cause: ReportedCause = { part, text: message, next, ...(severity === 'warning' && { isWarning: true }) }
-  return { text: `CAUSE  ${message}\nNEXT   ${next.replaceAll('\n', '\n       ')}`, data: { cause } }
+  const label = cause.isWarning ? 'WARN ' : 'CAUSE'
+  return { text: `${label}  ${message}\nNEXT   ${next.replaceAll('\n', '\n       ')}`, data: { cause } }
 }
 
 interface Line {
