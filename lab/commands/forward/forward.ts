@@ -12,7 +12,7 @@ import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts
 import type { Service } from '../../../kube/api/objects.ts'
 import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
 import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
-import type { WebAccess } from '../../inventory/web-names.ts'
+import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
 import {
   describeTaken,
   type Forward,
@@ -101,11 +101,18 @@ export function stopForward({ hasOtherArguments = false } = {}): Step {
   })
 }
 
+const formatPort = (port: number, destination: string): string =>
+  `${`${loopback}:${port}`.padEnd(15)} -> ${destination}`
+
+const describeWeb = (web: WebAccess): string =>
+  `every Ingress: NAME.${web.domain} is at ${toBrowserUrl(`NAME.${web.domain}`, web)}`
+
 function report(run: Run, heading: string, listening: Listening, withHints: boolean): void {
   const { forwards, taken, web } = listening
   const lines = [
     heading,
-    ...forwards.map(each => `${`${loopback}:${each.localPort}`.padEnd(15)} -> ${describe(each)}`),
+    ...forwards.map(each => formatPort(each.localPort, describe(each))),
+    ...(web ? [formatPort(web.port, describeWeb(web))] : []),
     ...(withHints ? usageHints(run, loopback, web) : []),
   ]
   run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), data: JSON.parse(JSON.stringify(listening)) })
