@@ -71,8 +71,9 @@ step('restore: new hosts get the backup, with its version', async () => {
 
 step("import: with an empty cache, the release's archive builds a new lab", async () => {
   await lab.succeed('down', '--yes')
-  await rm(join(user.home, '.cache/andamio'), { recursive: true })
-  await lab.rewrite({ hosts: oneHost, mirror: { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') } })
+  await rm(join(user.home, '.cache/andamio'), { recursive: true, force: true })
+  const mirror = { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') }
+  await lab.rewrite({ hosts: { cp: { ...oneHost.cp, cpus: 2 } }, mirror })
   await succeed(prepareOffline(lab), 'up')
   expect(await listVersions()).toBe('v1.36.3\n')
 })

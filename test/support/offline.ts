@@ -1,5 +1,7 @@
 /** A laptop without a network, compilers or image builders. */
+import assert from 'node:assert'
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { sh } from '../../engine/shell/sh.ts'
 import type { TestLab } from './lab.ts'
@@ -23,7 +25,12 @@ export function linkProgramsWithoutCompilers(folder: string): void {
 export function prepareOffline(lab: TestLab): readonly string[] {
   const [programs, resolver] = [join(lab.folder, 'bin'), join(lab.folder, 'resolv.conf')]
   if (!existsSync(programs)) linkProgramsWithoutCompilers(programs)
-  writeFileSync(resolver, 'nameserver 127.96.0.53\n')
+  // This machine has no DNS server. With a loopback address, the hosts would get public ones.
+  const own = Object.values(networkInterfaces())
+    .flat()
+    .find(each => each?.family === 'IPv4' && !each.internal)
+  assert(own, 'this machine has an IPv4 address')
+  writeFileSync(resolver, `nameserver ${own.address}\n`)
   const script = sh`mount --make-slave "$(findmnt -no TARGET -T /etc/resolv.conf)"
 mount --bind ${resolver} /etc/resolv.conf; exec "$@"`
   return [
