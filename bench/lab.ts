@@ -19,6 +19,9 @@ const [commit = 'f7dc5fe'] = process.argv.slice(2)
 /** The time of a converged run varies by about 20 %. */
 const rounds = 7
 
+// Earlier releases have only User Mode Linux.
+process.env.ANDAMIO_ACCELERATOR = 'none'
+
 async function measure(release: string, name: string, scratch: string): Promise<LabMetrics> {
   const lab = nameOfThisRun('bench')
   const env = { XDG_STATE_HOME: join(scratch, 'state'), XDG_CONFIG_HOME: join(scratch, 'config') }
