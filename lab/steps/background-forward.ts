@@ -86,10 +86,13 @@ export async function startBackgroundForward(run: Run, ports: readonly string[])
   return (await readListening(run)) as Listening
 }
 
-/** Ends it for good. */
-export async function removeBackgroundForward(run: Run): Promise<void> {
+/** Ends it for good, and returns whether there was one. */
+export async function removeBackgroundForward(run: Run): Promise<boolean> {
+  const { folder } = daemonId(run)
+  const existed = existsSync(folder)
   await stopDaemon(daemonId(run))
-  await rm(daemonId(run).folder, { recursive: true, force: true })
+  await rm(folder, { recursive: true, force: true })
+  return existed
 }
 
 export const pauseForward = (): Step =>

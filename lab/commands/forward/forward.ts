@@ -95,8 +95,10 @@ export function stopForward({ hasOtherArguments = false } = {}): Step {
   return defineStep({
     title: 'Stop forwarding ports',
     async perform(run: Run): Promise<void> {
-      await removeBackgroundForward(run)
-      run.emit({ type: 'notice', level: 'info', text: 'No port is forwarded in the background' })
+      const text = (await removeBackgroundForward(run))
+        ? 'Stopped forwarding in the background'
+        : 'No port was forwarded in the background'
+      run.emit({ type: 'notice', level: 'info', text })
     },
   })
 }
