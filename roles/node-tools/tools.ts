@@ -61,10 +61,14 @@ export function toolsInstalled(
 const hasPrograms = (...names: readonly string[]): string =>
   names.map(name => sh`command -v ${name} >/dev/null`).join(' && ')
 
-/** Unlike `aptPackages`, gives up soon without a network. dpkg itself is never interrupted. */
+/**
+ * Unlike `aptPackages`, gives up soon without a network: apt asks a silent DNS server again for every package. dpkg
+ * itself is never interrupted.
+ */
 function installPackages(on: HostShell, names: readonly string[]): Promise<string> {
   const script = sh`export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-set -- -q -y -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o DPkg::Lock::Timeout=60
+export RES_OPTIONS='timeout:2 attempts:2'
+set -- -q -y -o Acquire::Retries=0 -o Acquire::EnableSrvRecords=false -o Acquire::http::Timeout=10 -o DPkg::Lock::Timeout=60
 timeout 120 apt-get "$@" update || :
 set -- "$@" -o Dpkg::Options::=--force-confold --no-install-recommends --no-upgrade --no-remove install ${names}
 timeout 300 apt-get --download-only "$@"
