@@ -23,6 +23,14 @@ test("finds programs in sbin, which a user's PATH lacks", async () => {
   expect(await run('command -v ldconfig', { env: { PATH: '/usr/bin:/bin' } })).toMatch(/sbin\/ldconfig\n$/)
 })
 
+test('a full disk is named, whether the log or the program meets it', async () => {
+  const place = { step: 'sample', logFile: '/dev/full', signal: new AbortController().signal }
+  await expect(runCommand('echo', ['out'], place)).rejects.toMatchObject({ failure: { code: 'disk-full' } })
+  await expect(run('echo out | cat >/dev/full')).rejects.toMatchObject({
+    failure: { next: expect.stringContaining('Free some disk space') },
+  })
+})
+
 test('ignores EPIPE if a program ends without reading its input', async () => {
   expect(await run('echo done', { stdin: 'x'.repeat(1e6) })).toBe('done\n')
 })

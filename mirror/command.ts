@@ -1,5 +1,7 @@
 import { createWriteStream } from 'node:fs'
+import { finished } from 'node:stream/promises'
 import { AndamioError } from '../engine/errors.ts'
+import { toFileSystemError } from '../engine/play/stop.ts'
 import { runProgram, withSbin } from '../engine/process/run.ts'
 
 export interface CommandOptions {
@@ -47,6 +49,7 @@ export async function runCommand(
 ): Promise<string> {
   place.signal.throwIfAborted()
   const log = createWriteStream(place.logFile, { flags: 'a' })
+  const logged = finished(log).catch((error: Error) => toFileSystemError(error) ?? error)
   log.write(`\n$ ${[program, ...args].join(' ')}\n`)
   const [file = '', ...rest] = options.letFinish
     ? [program, ...args]
@@ -54,35 +57,36 @@ export async function runCommand(
   const limit = options.silenceSeconds ?? defaultSilenceSeconds
   const env: NodeJS.ProcessEnv = { ...process.env, LC_ALL: 'C', ...place.env, ...options.env }
   const tail: string[] = []
-  try {
-    const { code, signal, stdout, stopped, startError } = await runProgram(file, rest, {
-      cwd: options.cwd,
-      env: { ...env, PATH: withSbin(env.PATH) },
-      stdin: options.stdin,
-      ownGroup: true,
-      descriptors: place.lock === undefined ? [] : [place.lock],
-      signal: options.letFinish ? undefined : place.signal,
-      silenceSeconds: limit,
-      onOutput: chunk => log.write(chunk),
-      onLine: line => {
-        if (tail.push(line) > lastLines) tail.shift()
-        options.onLine?.(line)
-      },
-    })
-    if (startError) throw startError
-    place.signal.throwIfAborted()
-    if (code === 0 && !stopped) return stdout.toString()
-    const silent = stopped === 'silence'
-    throw new AndamioError({
-      code: 'mirror-step-failed',
-      message: `Building the mirror's ${place.step} failed: ${program} ${args[0] ?? ''}`.trimEnd(),
-      place: place.logFile,
-      cause: silent ? `no output for ${limit} s` : code === null ? `ended by ${signal}` : `exit status ${code}`,
-      stderr: [...tail],
-      next: options.next ?? 'See the log above; the same command resumes where this one stopped.',
-    })
-  } finally {
-    // Flush the log first: the error tells the user to read it.
-    await new Promise(resolve => log.end(resolve))
-  }
+  const { code, signal, stdout, stopped, startError } = await runProgram(file, rest, {
+    cwd: options.cwd,
+    env: { ...env, PATH: withSbin(env.PATH) },
+    stdin: options.stdin,
+    ownGroup: true,
+    descriptors: place.lock === undefined ? [] : [place.lock],
+    signal: options.letFinish ? undefined : place.signal,
+    silenceSeconds: limit,
+    onOutput: chunk => log.write(chunk),
+    onLine: line => {
+      if (tail.push(line) > lastLines) tail.shift()
+      options.onLine?.(line)
+    },
+  }).finally(() => log.end())
+  // Flush the log first: the error tells the user to read it.
+  const logError = await logged
+  if (startError) throw startError
+  place.signal.throwIfAborted()
+  if (logError) throw logError
+  if (code === 0 && !stopped) return stdout.toString()
+  const silent = stopped === 'silence'
+  const isFull = tail.some(line => /no space left on device|disk quota exceeded/i.test(line))
+  throw new AndamioError({
+    code: 'mirror-step-failed',
+    message: `Building the mirror's ${place.step} failed: ${program} ${args[0] ?? ''}`.trimEnd(),
+    place: place.logFile,
+    cause: silent ? `no output for ${limit} s` : code === null ? `ended by ${signal}` : `exit status ${code}`,
+    stderr: [...tail],
+    next: isFull
+      ? 'Free some disk space; the same command resumes where this one stopped.'
+      : (options.next ?? 'See the log above; the same command resumes where this one stopped.'),
+  })
 }
