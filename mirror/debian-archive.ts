@@ -112,7 +112,7 @@ export async function fetchPinned(
       return file
     } catch (error) {
       work.signal.throwIfAborted()
-      if (!(error instanceof AndamioError)) throw error
+      if (!(error instanceof AndamioError) || error.failure.code === 'disk-full') throw error
       const [, reason] = /^E: Failed to fetch \S+\s+(.+)$/m.exec(error.failure.stderr?.join('\n') ?? '') ?? []
       reasons.push(`${host}: ${reason ?? error.failure.cause}`)
     }
