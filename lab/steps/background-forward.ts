@@ -88,10 +88,9 @@ export async function startBackgroundForward(run: Run, ports: readonly string[])
 
 /** Ends it for good, and returns whether there was one. */
 export async function removeBackgroundForward(run: Run): Promise<boolean> {
-  const { folder } = daemonId(run)
-  const existed = existsSync(folder)
+  const existed = existsSync(portsFile(run))
   await stopDaemon(daemonId(run))
-  await rm(folder, { recursive: true, force: true })
+  await rm(daemonId(run).folder, { recursive: true, force: true })
   return existed
 }
 
