@@ -53,7 +53,8 @@ step(
 step(
   "an AppArmor profile denies a pod's write",
   async () => {
-    const profile = 'profile no-write flags=(attach_disconnected) { file, network, signal, deny /data/** w, }'
+    // The probe is ready only while it can write another file of that folder.
+    const profile = 'profile no-write flags=(attach_disconnected) { file, network, signal, deny /data/note w, }'
     await lab.on(
       'cp',
       `apt-get install -qq apparmor </dev/null; systemctl restart containerd kubelet; echo '${profile}' | apparmor_parser -r`,
