@@ -33,7 +33,7 @@ test('the namespace, users and contexts last, also at a new address, and KUBECON
   expect(readdirSync(settings.folder)).toEqual(['config'])
 })
 
-test('a terminal is told that KUBECONFIG is ignored', async () => {
+test('warns on a terminal that KUBECONFIG is ignored', async () => {
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   const { isTTY } = process.stderr
   onTestFinished(() => void Object.assign(process.stderr, { isTTY }))
