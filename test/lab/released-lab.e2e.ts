@@ -11,7 +11,7 @@ import { DatabaseUser, onNode, writeDatabases } from '../support/day/database.ts
 import { addressOf } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { checkOut, runPlaybookOf } from '../support/release.ts'
-import { changedIds } from '../support/run-playbook.ts'
+import { listBuilds } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
 const { host } = onNode
@@ -55,7 +55,7 @@ step("up makes the predicted changes, builds nothing, and restarts no container 
   const listContainers = () => lab.kubectl(`get pods -A ${others} -o jsonpath='{..containerID}'`, host)
   const before = await listContainers()
   const up = await lab.converge('the first up of this release', { exact: true })
-  expect(changedIds(up).filter(id => /^\S+ (mirror|image) /.test(id))).toEqual([])
+  expect(listBuilds(up)).toEqual([])
   expect(await listContainers()).toBe(before)
   await expectSameData()
 })

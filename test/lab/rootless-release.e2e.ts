@@ -16,7 +16,7 @@ import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { prepareOffline } from '../support/offline.ts'
 import { runScript, useOrdinaryUser } from '../support/ordinary-user.ts'
 import { installRelease } from '../support/release.ts'
-import { changedIds, noticesOf, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
+import { changedIds, listBuilds, noticesOf, runPlaybook } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const user = useOrdinaryUser([], 'released')
@@ -33,7 +33,6 @@ async function succeed(within: readonly string[], playbook: string, ...args: rea
 }
 
 const inRelease = [...lab.within, 'env', '-C', release]
-const listBuilds = (result: PlaybookResult) => changedIds(result).filter(id => /^\S+ (mirror|image) /.test(id))
 const listVersions = () => lab.kubectl("get nodes -o jsonpath='{..kubeletVersion}' | xargs -n1 | sort -u")
 const listBoots = () =>
   Promise.all(['cp', 'worker1', 'nfs'].map(host => lab.on(host, 'cat /proc/sys/kernel/random/boot_id')))

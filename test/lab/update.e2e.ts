@@ -16,7 +16,7 @@ import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { mappedWrites } from '../support/mapped-writes.ts'
 import { prepareOffline } from '../support/offline.ts'
 import { installRelease, runPlaybookOf } from '../support/release.ts'
-import { changedIds, noticesOf, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
+import { changedIds, listBuilds, noticesOf, type PlaybookResult, runPlaybook } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const lab = useNewLab({ name: 'update', ownCache: true, inventory: { hosts: { cp: { ...oneHost.cp, cpus: 2 } } } })
@@ -25,7 +25,6 @@ const archive = join(lab.folder, 'class.tar')
 const backup = join(lab.folder, 'backup.tar.age')
 
 const defects = /kernel of cp can lose writes.*probe.*Flannel 0\.28\.4.*--update/s
-const listBuilds = (result: PlaybookResult) => changedIds(result).filter(id => /^\S+ (mirror|image) /.test(id))
 
 const fileUrl = async () => `http://${await addressOf(lab, 'cp')}:30080/files/note`
 const python = (program: string) => lab.on('cp', sh`python3 -c ${program}`)

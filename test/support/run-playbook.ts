@@ -107,6 +107,10 @@ const idsWith = (result: PlaybookResult, ...outcomes: readonly ResourceEnd['outc
 /** Returns all changes, actual or predicted, as `host kind id`. */
 export const changedIds = (result: PlaybookResult): string[] => idsWith(result, 'changed', 'would-change')
 
+/** The changes that build or import a part of the mirror, or an image. */
+export const listBuilds = (result: PlaybookResult): string[] =>
+  changedIds(result).filter(id => /^\S+ (mirror|image) /.test(id))
+
 export const noticesOf = ({ events }: PlaybookResult): string =>
   events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
 
