@@ -75,6 +75,22 @@ test('estimates the time to build, and suggests something faster', () => {
   expect(describeBuildTime(upstream, mirrorStepsOf(upstream), 2)).not.toContain('Quicker')
 })
 
+describe('a dry run with an empty cache', () => {
+  suiteNeeds('linux')
+  useStateHome()
+  const folder = useEmptyFolder()
+
+  test('ends with the cost of the build', async () => {
+    vi.stubEnv('XDG_CACHE_HOME', folder)
+    const provider = async () => strictProvider({ cp: { is: 'absent' } })
+    const options = { check: true, traits: { buildsLab: true } }
+    const { events } = await performSteps([mirror()], { lab: labWith({ cp: {} }), provider, options })
+    expect(events.filter(event => event.type === 'notice' && event.text.includes('must be built'))).toEqual([
+      expect.objectContaining({ closing: true, text: expect.stringMatching(/This takes .*To compile: /) }),
+    ])
+  })
+})
+
 describe('an inventory that names a mirror archive', () => {
   suiteNeeds('linux')
   useStateHome()

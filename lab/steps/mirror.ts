@@ -150,7 +150,10 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
   const origins = await findOrigins(missing, run.signal)
   const toBuild = withoutDownloads(missing, origins)
   const time = toBuild.length > 0 ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run))] : []
-  run.emit({ type: 'notice', level: 'info', text: [...time, ...describeOrigins(origins)].join(' ') })
+  const text = [...time, ...describeOrigins(origins)].join(' ')
+  // A plan is long, and people read its end.
+  if (run.options.check) run.remind(text)
+  else run.emit({ type: 'notice', level: 'info', text })
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
@@ -215,7 +218,7 @@ export function describeBuildTime(lab: LabHosts, missing: readonly MirrorStep[],
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const missingWithUpstream = missing.filter(step => needed.includes(step))
   const time = `${expectedTime(missing, cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
-  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}, and is done once. ${interruptHint}.`
+  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}. It needs the internet, and is done once. ${interruptHint}.`
   const saved = expectedSeconds(missing, cpus) - expectedSeconds(missingWithUpstream, cpus)
   if (!isNew || saved < minSecondsSaved) return estimate
   const builds =
