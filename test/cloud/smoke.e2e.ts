@@ -6,6 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeEach, expect, test } from 'vitest'
+import { sh } from '../../engine/shell/sh.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { readTree, TestMachine } from '../../lab/testing/machine.ts'
 import { realClock } from '../../providers/ec2/retry.ts'
@@ -45,23 +46,32 @@ beforeEach(async () => {
   expectUntouched = async () => expect(await look()).toEqual(before)
 })
 
+const args = [join(project, 'playbooks/lib/cli.mjs'), 'smoke', '-i', 'lab.yaml', '--out', 'report.md']
+const env = { ...process.env, ...environmentAt(proxy.url) }
+
 /** `refuses` is asked about each call after the launch of the instance. */
-async function smoke(flags: readonly string[], refuses: (action: string, interrupt: () => void) => boolean) {
-  const args = [join(project, 'playbooks/lib/cli.mjs'), 'smoke', '-i', 'lab.yaml', '--out', 'report.md', ...flags]
-  const env = { ...process.env, ...environmentAt(proxy.url) }
-  const child = spawn(process.execPath, args, { cwd: folder, env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] })
-  // As a terminal does: to the whole group.
-  const interrupt = () => process.kill(-Number(child.pid), 'SIGINT')
+function watchCalls(refuses: (action: string) => boolean): void {
   let isLaunched = false
   proxy.reset({
     clock: realClock,
     moveSeconds: 5,
     refuses(action, request) {
-      if (isLaunched) return refuses(action, interrupt) ? errorResponse('UnauthorizedOperation') : undefined
+      if (isLaunched) return refuses(action) ? errorResponse('UnauthorizedOperation') : undefined
       isLaunched = action === 'RunInstances' && !request.has('DryRun')
       return undefined
     },
   })
+}
+
+async function smoke(flags: readonly string[], refuses: (action: string, interrupt: () => void) => boolean) {
+  const child = spawn(process.execPath, [...args, ...flags], {
+    cwd: folder,
+    env,
+    detached: true,
+    stdio: ['ignore', 'ignore', 'pipe'],
+  })
+  // As a terminal does: to the whole group.
+  watchCalls(action => refuses(action, () => process.kill(-Number(child.pid), 'SIGINT')))
   const [stderr, [exit]] = await Promise.all([text(child.stderr), once(child, 'close')])
   return { exit, stderr, files: readdirSync(folder).sort() }
 }
@@ -90,6 +100,20 @@ test('Ctrl-C ends up, but not down', async () => {
   })
   expect([exit, stderr]).toEqual([130, expect.stringContaining('The hosts are being removed')])
   expect(readReport()).toMatch(/ec2: interrupted.*\| up \| interrupted .*The lab was removed/s)
+  await expectUntouched()
+})
+
+test('a closed terminal ends up, and the report says that the lab was removed', async () => {
+  const command = sh`exec ${process.execPath} ${args} --yes`
+  const terminal = spawn('script', ['-qec', command, '/dev/null'], { cwd: folder, env })
+  terminal.stdout.resume()
+  watchCalls(() => {
+    terminal.kill('SIGKILL')
+    return false
+  })
+  await once(terminal, 'exit')
+  await expect.poll(readReport, { timeout: 60_000 }).toMatch(/ec2: interrupted.*The lab was removed/s)
+  expect(readdirSync(folder).sort()).toEqual(['lab.yaml', 'report.md'])
   await expectUntouched()
 })
 

@@ -38,7 +38,9 @@ export class PlaybookRunner implements Runner {
     })
     const [exit] = await once(child, 'close').catch(() => [])
     this.#current = undefined
-    return { exit: exit ?? (this.isInterrupted ? exitCode.interrupted : exitCode.failed), events }
+    // After the terminal has closed, a playbook exits with 70 for its lost output, though its work is done.
+    const reported = events.find(event => event.type === 'run.end')?.exit
+    return { exit: reported ?? exit ?? (this.isInterrupted ? exitCode.interrupted : exitCode.failed), events }
   }
 
   close(): void {
