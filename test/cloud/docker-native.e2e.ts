@@ -106,7 +106,9 @@ describe('memory', () => {
 
 describe('/proc', () => {
   step('a pod runs in a user namespace', async () => {
-    const containers = [{ name: 'id', image: imagesOf('upstream').flannel, command: ['cat', '/proc/self/uid_map'] }]
+    // The stand-in's image has cp, but no cat.
+    const command = ['cp', '/proc/self/uid_map', '/dev/stdout']
+    const containers = [{ name: 'id', image: imagesOf('upstream').flannel, command }]
     const spec = { hostUsers: false, restartPolicy: 'Never', containers }
     const map = await asStudent(sh`
 echo ${stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'userns' }, spec })} >pod.yaml
