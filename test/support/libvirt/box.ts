@@ -12,7 +12,7 @@ const boxStep = (flavour: 'box' | 'cloud'): MirrorStep => ({
   name: `stand-in-libvirt-${flavour}`,
   summary: "Vagrant box for libvirt, with Debian's kernel and AppArmor",
   needs: [hostImages.bookworm.lab],
-  debianPackages: ['qemu-utils', 'vagrant'],
+  debianPackages: ['apt-utils', 'qemu-utils', 'vagrant'],
   coldSeconds: 45,
   inputs: async () => [await readFile(script, 'utf8')],
   async build({ run, outputOf, scratch, out }) {

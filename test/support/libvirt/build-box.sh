@@ -1,7 +1,7 @@
 #!/bin/sh
 # Turns the disk image of local hosts into a box for vagrant-libvirt. Needs a mount namespace of its own.
 #   build-box.sh DISK_IMAGE SCRATCH_FOLDER BOX [cloud] <APT_SOURCES
-# With `cloud`, its disk is like a cloud image: it has cloud-init, and no user for Vagrant.
+# With `cloud`, its disk is like a cloud image: it has cloud-init, but no Kubernetes, NFS server or user for Vagrant.
 set -eu
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C
 cd "$2"
@@ -22,7 +22,15 @@ printf '%s\n' virtio_pci virtio_blk virtio_net crc32c_generic ext4 >usr/share/in
 chroot . dpkg --force-hold --purge containerd.io
 chroot . apt-get update
 INITRD=No chroot . apt-get install -y -o Dpkg::Options::=--force-unsafe-io apparmor linux-image-amd64 systemd-timesyncd
-[ "${4:-}" != cloud ] || INITRD=No chroot . apt-get install -y cloud-init netplan.io
+if [ "${4:-}" = cloud ]; then
+  INITRD=No chroot . apt-get install -y cloud-init netplan.io
+  # The plan for the default box takes these for absent. A folder stands in for Debian's archive.
+  chroot . dpkg --force-hold --purge kubeadm kubelet kubectl kubernetes-cni nfs-kernel-server
+  mkdir var/local/archive
+  chroot . env -C /var/local/archive apt-get download nfs-kernel-server
+  env -C var/local/archive apt-ftparchive packages . >var/local/archive/Packages
+  echo 'deb [trusted=yes] file:/var/local/archive ./' >etc/apt/sources.list.d/archive.list
+fi
 chroot . update-initramfs -c -k all
 chroot . apt-get clean
 # The machine does not reach Debian's archive.
