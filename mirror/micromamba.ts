@@ -1,13 +1,16 @@
-import { readFile, writeFile } from 'node:fs/promises'
+import { chmod, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
+import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
 import { sha256 } from '../engine/resources/content.ts'
+import { sh } from '../engine/shell/sh.ts'
 import type { StepWork } from './step.ts'
 
+/** From conda-forge, which the build needs anyway. `digest` is that of the program in the package. */
 const release = {
-  url: 'https://github.com/mamba-org/micromamba-releases/releases/download/2.9.0-0/micromamba-linux-64',
+  url: 'https://conda.anaconda.org/conda-forge/linux-64/micromamba-2.9.0-0.tar.bz2',
   digest: 'sha256:366cd9cd8be14df1ab8ed50352a82111082a36686b2d389fdb79a92c3fafb3e3',
 }
 
@@ -18,26 +21,38 @@ export async function findMicromamba(work: DownloadContext, { url, digest } = re
   const installed = (await work.run('sh', ['-c', 'command -v micromamba || :'])).trim()
   if (installed !== '') return installed
   const file = join(work.cacheFolder, 'micromamba')
-  if (sha256(await readFile(file).catch(() => '')) === digest) return file
+  const isPinned = async () => sha256(await readFile(file).catch(() => '')) === digest
+  if (await isPinned()) return file
   work.progress('downloading micromamba')
-  const fail = (code: string, cause: string) =>
-    new AndamioError({
-      code,
-      message: 'micromamba is not installed, and could not be downloaded',
-      place: url,
-      cause,
-      next: 'Check the network, or put micromamba into your PATH, and run the command again.',
-    })
-  const program = await download(url, work.signal).catch((error: Error) => {
-    throw fail('tool-missing', error.cause instanceof Error ? error.cause.message : error.message)
+  const message = "Cannot download micromamba, which installs conda-forge's Node.js into the lab's images"
+  const archive = await download(url, work.signal).catch((error: unknown) => {
+    work.signal.throwIfAborted()
+    throw new AndamioError({ code: 'tool-missing', message, place: url, ...explainRequestError(error) })
   })
-  if (sha256(program) !== digest) throw fail('package-altered', `${sha256(program)} instead of ${digest}`)
-  await writeFile(file, program, { mode: 0o755 })
-  return file
+  await unpack(archive, file, work)
+  if (await isPinned()) {
+    await chmod(file, 0o755)
+    return file
+  }
+  await rm(file, { force: true })
+  throw new AndamioError({
+    code: 'package-altered',
+    message,
+    place: url,
+    cause: `the download has no program with the checksum ${digest}`,
+    next: 'Log in to this network in a browser if it asks for that, and run the command again.',
+  })
 }
 
 async function download(url: string, signal: AbortSignal): Promise<Buffer> {
   const response = await httpGet(url, withTimeout(signal, 300_000))
   if (!response.ok) throw new Error(`HTTP status ${response.status}`)
   return response.body
+}
+
+/** Leaves a wrong `file` if the archive is damaged. apt decompresses it, because bzip2 may not be installed. */
+async function unpack(archive: Buffer, file: string, { run }: DownloadContext): Promise<void> {
+  const path = `${file}.tar.bz2`
+  await writeFile(path, archive)
+  await run('sh', ['-c', sh`/usr/lib/apt/apt-helper cat-file ${path} | tar -xO bin/micromamba >${file}; rm ${path}`])
 }
