@@ -27,10 +27,10 @@ async function noticesOf(variant: string, changed: number, check = false): Promi
 
 it("suggests commands with the lab's inventory and the address of a node", async () => {
   expect(await noticesOf('advanced2', 1)).toEqual([
-    "Next:\nnpx zx playbooks/status.mjs --inventory 'my lab.yaml' for what is there\n" +
-      "npx zx playbooks/kubectl.mjs --inventory 'my lab.yaml' get pods for kubectl\n" +
-      "npx zx playbooks/kubeconfig.mjs --inventory 'my lab.yaml' --merge for your own kubectl and Helm\n" +
-      'npx clienteFileManager 192.0.2.10, or any other node, for the file manager',
+    "Next:\n`npx zx playbooks/status.mjs --inventory 'my lab.yaml'` for what is there\n" +
+      "`npx zx playbooks/kubectl.mjs --inventory 'my lab.yaml' get pods` for kubectl\n" +
+      "`npx zx playbooks/kubeconfig.mjs --inventory 'my lab.yaml' --merge` for your own kubectl and Helm\n" +
+      '`npx clienteFileManager 192.0.2.10`, or any other node, for the file manager',
   ])
 })
 

@@ -26,19 +26,22 @@ export const whatNow = (): Step =>
       const lines = [
         'Next:',
         ...(run.lab.manualCluster
-          ? [`${commandFor(run.lab, 'ssh', pickControlPlane(run))} for kubeadm, which you run`]
+          ? [hint(commandFor(run.lab, 'ssh', pickControlPlane(run)), 'for kubeadm, which you run')]
           : []),
-        `${commandFor(run.lab, 'status')} for what is there`,
+        hint(commandFor(run.lab, 'status'), 'for what is there'),
         ...(run.lab.manualCluster ? [] : await clusterHints(run)),
-        ...(run.lab.provider === 'local' ? [`${commandFor(run.lab, 'stop')} before you log out or shut down`] : []),
+        ...(run.lab.provider === 'local' ? [hint(commandFor(run.lab, 'stop'), 'before you log out or shut down')] : []),
       ]
       run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
     },
   })
 
+/** The quotes show where the command ends, as in the systems' hints. */
+const hint = (command: string, purpose: string): string => `\`${command}\` ${purpose}`
+
 const clusterHints = async (run: Run): Promise<readonly string[]> => [
-  `${commandFor(run.lab, 'kubectl', 'get', 'pods')} for kubectl`,
-  `${commandFor(run.lab, 'kubeconfig', '--merge')} for your own kubectl and Helm`,
+  hint(commandFor(run.lab, 'kubectl', 'get', 'pods'), 'for kubectl'),
+  hint(commandFor(run.lab, 'kubeconfig', '--merge'), 'for your own kubectl and Helm'),
   ...(await reachableHints(run)),
 ]
 
@@ -56,5 +59,5 @@ async function reachableHints(run: Run): Promise<readonly string[]> {
   const [isDirect, web] = [direct.every(Boolean), await findWebAccess(run)]
   const hints = usageHints(run, isDirect ? address : loopback, web)
   if ((isDirect && !web) || (await isForwardingAll(run))) return hints
-  return [`${forwardCommand(run)} first, for the addresses on this machine`, ...hints]
+  return [hint(forwardCommand(run), 'first, for the addresses on this machine'), ...hints]
 }

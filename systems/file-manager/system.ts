@@ -29,8 +29,8 @@ export default defineSystem({
         }),
         next: node =>
           node === loopback
-            ? `npx clienteFileManager --lab ${labKey(view.lab)} ${node} for the file manager`
-            : `npx clienteFileManager ${node}, or any other node, for the file manager`,
+            ? `\`npx clienteFileManager --lab ${labKey(view.lab)} ${node}\` for the file manager`
+            : `\`npx clienteFileManager ${node}\`, or any other node, for the file manager`,
       }
     )
   },
