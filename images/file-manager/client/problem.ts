@@ -34,7 +34,10 @@ const serverLogHint = 'See the server log for details.'
 const hintsByCode: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]>> = {
   'not-trusted': [`Is this a node of this lab? If it is: ${lowerFirst(renewHint)}`, exits.refused],
   unauthorized: [renewHint, exits.refused],
-  unreachable: ['Check the address; any node of the lab will do.', exits.unreachable],
+  unreachable: [
+    'Check the address: any node of the lab, or 127.0.0.1 while `npx andamio forward` runs.',
+    exits.unreachable,
+  ],
   lost: [retryHint, exits.unreachable],
   idle: [retryHint, exits.unreachable],
   slow: ['Try again when the network is faster; partial transfers are kept.', exits.unreachable],
