@@ -75,7 +75,7 @@ function createReport(file: string): void {
 }
 
 async function askToStart({ lab, provider }: ScratchInventory, price: string | undefined): Promise<void> {
-  const question = `${price ?? `Provider ${provider} has no running costs.`}\nCreate the lab ${lab}, test it and remove it? (yes/no) `
+  const question = `${price ?? `The test creates hosts with the provider ${provider}, at no cost.`}\nCreate the lab ${lab}, test it and remove it? (yes/no) `
   const failure = { code: 'not-confirmed', message: 'No host was created', next: 'Answer yes, or give --yes.' }
   const isConfirmed = await promptYesNo(question, new AbortController().signal).catch(error => {
     throw error instanceof RunStopped ? new AndamioError(failure, error.exit) : error
