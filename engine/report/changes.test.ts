@@ -48,7 +48,8 @@ describe('text', () => {
     ['NEXT   npx andamio kubectl get pods', ['NEXT   npx andamio kubectl get pods']],
     ['Inject one: npx andamio drill random', ['Inject one:', 'npx andamio drill random']],
     ['Run: npx andamio up, then look again', ['Run: npx andamio', 'up, then look', 'again']],
-  ])('keeps a command whole if it ends the line: %s', (line, lines) => {
+    ['`npx andamio kubeconfig --merge`, for Helm', ['`npx andamio kubeconfig --merge`,', 'for Helm']],
+  ])('keeps a command whole if it begins or ends the line: %s', (line, lines) => {
     expect(wrap(line, 16)).toEqual(lines)
   })
 

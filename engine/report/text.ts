@@ -56,15 +56,20 @@ export function clipMiddle(text: string, width: number): string {
 /** A command that ends a line: alone, after a colon, or with its label in a table. */
 const finalCommand = /(^|(?<!\S)\S+ {2,}|(?<=: ))npx (?!.*[.,;]( |$)).*$|^(sudo|echo|rm) .*$/
 
+/** A command in backticks that begins a line, as in the hints at the end of a run. */
+const leadingCommand = /^`npx [^`]*`\S*/
+
 function splitWords(line: string): readonly string[] {
+  const [leading] = leadingCommand.exec(line) ?? []
+  if (leading) return [leading, ...line.slice(leading.length).split(' ').slice(1)]
   const command = finalCommand.exec(line)
   if (!command) return line.split(' ')
   return [...line.slice(0, command.index).split(' ').slice(0, -1), command[0]]
 }
 
 /**
- * Breaks at spaces and keeps the indentation. A word longer than `width` stays whole, and so does a command at the end
- * of a line, so that both can be copied.
+ * Breaks at spaces and keeps the indentation. A word longer than `width` stays whole, and so does a command at either
+ * end of a line, so that both can be copied.
  */
 export function wrap(text: string, width: number): string[] {
   return text.split('\n').flatMap(line => {
