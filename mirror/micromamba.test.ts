@@ -14,9 +14,7 @@ const pack = (text: string) => execFileSync('tar', ['-cj', '-C', writeFolder({ '
 
 /** On a machine without micromamba. */
 async function download(status: number, body: Buffer | string, cacheFolder = writeFolder()) {
-  const run = async (name: string, args: readonly string[]) =>
-    args[1]?.startsWith('command -v') ? '' : execFileSync(name, args, { stdio: 'pipe' }).toString()
-  const work = { cacheFolder, run, progress: () => undefined, signal: new AbortController().signal }
+  const work = { cacheFolder, run: async () => '', progress: () => undefined, signal: new AbortController().signal }
   const url = await serve((_, response) => response.writeHead(status).end(body))
   return findMicromamba(work, { url, digest: sha256(program) })
 }

@@ -1,9 +1,10 @@
-import { chmod, readFile, rm, writeFile } from 'node:fs/promises'
+import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTimeout } from '../engine/connection/failures.ts'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
+import { runProgram } from '../engine/process/run.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { sh } from '../engine/shell/sh.ts'
 import type { StepWork } from './step.ts'
@@ -21,27 +22,24 @@ export async function findMicromamba(work: DownloadContext, { url, digest } = re
   const installed = (await work.run('sh', ['-c', 'command -v micromamba || :'])).trim()
   if (installed !== '') return installed
   const file = join(work.cacheFolder, 'micromamba')
-  const isPinned = async () => sha256(await readFile(file).catch(() => '')) === digest
-  if (await isPinned()) return file
+  if (sha256(await readFile(file).catch(() => '')) === digest) return file
   work.progress('downloading micromamba')
   const message = "Cannot download micromamba, which installs conda-forge's Node.js into the lab's images"
   const archive = await download(url, work.signal).catch((error: unknown) => {
     work.signal.throwIfAborted()
     throw new AndamioError({ code: 'tool-missing', message, place: url, ...explainRequestError(error) })
   })
-  await unpack(archive, file, work)
-  if (await isPinned()) {
-    await chmod(file, 0o755)
-    return file
-  }
-  await rm(file, { force: true })
-  throw new AndamioError({
-    code: 'package-altered',
-    message,
-    place: url,
-    cause: `the download has no program with the checksum ${digest}`,
-    next: 'Log in to this network in a browser if it asks for that, and run the command again.',
-  })
+  const program = await unpack(archive, `${file}.${process.pid}.tar.bz2`)
+  if (sha256(program) !== digest)
+    throw new AndamioError({
+      code: 'package-altered',
+      message,
+      place: url,
+      cause: `the download has no program with the checksum ${digest}`,
+      next: 'Log in to this network in a browser if it asks for that, and run the command again.',
+    })
+  await writeFile(file, program, { mode: 0o755 })
+  return file
 }
 
 async function download(url: string, signal: AbortSignal): Promise<Buffer> {
@@ -50,9 +48,13 @@ async function download(url: string, signal: AbortSignal): Promise<Buffer> {
   return response.body
 }
 
-/** Leaves a wrong `file` if the archive is damaged. apt decompresses it, because bzip2 may not be installed. */
-async function unpack(archive: Buffer, file: string, { run }: DownloadContext): Promise<void> {
-  const path = `${file}.tar.bz2`
-  await writeFile(path, archive)
-  await run('sh', ['-c', sh`/usr/lib/apt/apt-helper cat-file ${path} | tar -xO bin/micromamba >${file}; rm ${path}`])
+/** Returns no whole program if the archive is damaged. apt decompresses it, because bzip2 may not be installed. */
+async function unpack(archive: Buffer, path: string): Promise<Buffer> {
+  try {
+    await writeFile(path, archive)
+    return (await runProgram('sh', ['-c', sh`/usr/lib/apt/apt-helper cat-file ${path} | tar -xO bin/micromamba`]))
+      .stdout
+  } finally {
+    await rm(path, { force: true })
+  }
 }
