@@ -152,8 +152,7 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
   const time = toBuild.length > 0 ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run))] : []
   const text = [...time, ...describeOrigins(origins)].join(' ')
   // A plan is long, and people read its end.
-  if (run.options.check) run.remind(text)
-  else run.emit({ type: 'notice', level: 'info', text })
+  run.emit({ type: 'notice', level: 'info', text, ...(run.options.check && { closing: true }) })
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
