@@ -128,7 +128,7 @@ export async function chooseInventory(
       })
     if (isInstalled(found.docker)) await confirmLocalHosts(found.docker, announce, yes)
     else announce('Docker is not installed. ')
-    announce("This lab has local hosts. A lab that you made with sudo is root's, and needs sudo.\n")
+    announce('This lab has local hosts, which need no Docker. If you made a lab with sudo, it still needs sudo.\n')
     return defaultInventory
   }
   const { inventory } = found
