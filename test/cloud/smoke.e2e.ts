@@ -47,7 +47,8 @@ beforeEach(async () => {
 })
 
 const args = [join(project, 'playbooks/lib/cli.mjs'), 'smoke', '-i', 'lab.yaml', '--out', 'report.md']
-const env = { ...process.env, ...environmentAt(proxy.url) }
+/** Each test has a state folder of its own. */
+const readEnv = () => ({ ...process.env, ...environmentAt(proxy.url) })
 
 /** `refuses` is asked about each call after the launch of the instance. */
 function watchCalls(refuses: (action: string) => boolean): void {
@@ -66,7 +67,7 @@ function watchCalls(refuses: (action: string) => boolean): void {
 async function smoke(flags: readonly string[], refuses: (action: string, interrupt: () => void) => boolean) {
   const child = spawn(process.execPath, [...args, ...flags], {
     cwd: folder,
-    env,
+    env: readEnv(),
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
   })
@@ -105,7 +106,7 @@ test('Ctrl-C ends up, but not down', async () => {
 
 test('a closed terminal ends up, and the report says that the lab was removed', async () => {
   const command = sh`exec ${process.execPath} ${args} --yes`
-  const terminal = spawn('script', ['-qec', command, '/dev/null'], { cwd: folder, env })
+  const terminal = spawn('script', ['-qec', command, '/dev/null'], { cwd: folder, env: readEnv() })
   terminal.stdout.resume()
   watchCalls(() => {
     terminal.kill('SIGKILL')
