@@ -114,12 +114,7 @@ export async function downloadReleases(
       if (signal.aborted || (failure ?? toFileSystemError(error)?.failure)?.code === 'disk-full') throw error
       // A failed transfer gets a second turn after the others, when the network may be back.
       if (failure && index < firstAttempts) queue.push(origin)
-      else
-        emit({
-          type: 'notice',
-          level: 'warning',
-          text: describeFallback(release, failure?.cause ?? (error as Error).message),
-        })
+      else reportFallback(emit, release, failure?.cause ?? (error as Error).message)
     }
   }
   const bytes = sizes.reduce((sum, size) => sum + size, 0)
@@ -127,8 +122,12 @@ export async function downloadReleases(
   if (sizes.length > 0) emit({ type: 'notice', level: 'info', text, data: { downloadedBytes: bytes } })
 }
 
-const describeFallback = (release: ReleasedPrograms, cause: string): string =>
-  `${release.url} is not used: ${cause}. ${nameOf(release)} is compiled instead. To try the download again, press Ctrl-C and repeat the command.`
+/** The advice is no part of the warning, which is repeated after the run. */
+function reportFallback(emit: Emit, release: ReleasedPrograms, cause: string): void {
+  const text = `${release.url} is not used: ${cause}. ${nameOf(release)} is compiled instead.`
+  emit({ type: 'notice', level: 'warning', text })
+  emit({ type: 'notice', level: 'info', text: 'To try the download again, press Ctrl-C and repeat the command.' })
+}
 
 /** Returns the size of its files. */
 async function downloadStep(
