@@ -96,7 +96,9 @@ step('change', async () => {
 })
 
 step('in-place', async () => {
-  succeeded(await restore('--yes').done)
+  const { events } = succeeded(await restore('--yes').done)
+  const closing = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : []))
+  expect(closing).toContainEqual(expect.stringMatching(/^Restored the cluster's objects .* nfs:\/mnt\/nfs-share\.$/))
   await expectBackup()
 })
 

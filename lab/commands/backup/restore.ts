@@ -90,9 +90,17 @@ export function restore(options: RestoreOptions): RestoreSteps {
       await adaptCluster(run, plan, initHost)
       if (run.options.check) return run.emit({ type: 'notice', level: 'info', text: notInPlan })
       await rm(restoreMarker(run))
+      run.emit({ type: 'notice', level: 'info', closing: true, text: describeRestored(plan) })
       if (plan.volumes.length === 0) await remindOfMismatches(run)
     }),
   }
+}
+
+function describeRestored({ time, volumes }: RestorePlan): string {
+  const objects = `Restored the cluster's objects of ${time.toISOString()}`
+  return volumes.length === 0
+    ? `${objects}, without volumes.`
+    : `${objects}, and the files of ${volumes.map(showFolder).join(', ')}.`
 }
 
 /** A restore without volumes relies on the volumes that are still on the hosts. */

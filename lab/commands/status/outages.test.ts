@@ -119,6 +119,19 @@ test('a pod that is ending is no fault, until it is overdue', async () => {
   expect([await exitOf(lab), lab.text]).toEqual([70, expect.stringContaining('describe pod web-1')])
 })
 
+test('ends with its verdict, which points to the warnings', async () => {
+  const lab = new FakeLab()
+  lab.edit('Node', 'worker1', {
+    status: {
+      conditions: [
+        { type: 'Ready', status: 'True' },
+        { type: 'MemoryPressure', status: 'True' },
+      ],
+    },
+  })
+  expect([await exitOf(lab), lab.text]).toEqual([0, expect.stringMatching(/The lab works, with 1 warning above\.$/)])
+})
+
 test('a claim that is being deleted is named while its files can be saved', async () => {
   const lab = new FakeLab()
   const metadata = { namespace: 'default', name: 'db', deletionTimestamp: new Date().toISOString() }

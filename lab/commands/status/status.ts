@@ -36,17 +36,24 @@ export function status(playsOfUp?: PlaysOfUp): Step {
         const unavailable = unavailableHosts(run)
         const unready = causes.filter(isError).map(({ message }) => message)
         if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
-        return
+        return conclude(run, causes)
       }
       const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
       for (const line of stateLines(run, state)) print(line)
-      if ('nodes' in state.seen) for (const cause of await findUnserved(run)) print(causeLine(cause))
+      const unserved = 'nodes' in state.seen ? await findUnserved(run) : []
+      for (const cause of unserved) print(causeLine(cause))
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
       requireReady(run, state)
+      conclude(run, [...state.causes, ...unserved])
     },
   })
+}
+
+function conclude(run: Run, warnings: readonly Cause[]): void {
+  const caveat = warnings.length > 0 ? `, with ${counted(warnings.length, 'warning')} above` : ''
+  run.emit({ type: 'notice', level: 'info', closing: true, text: `The lab works${caveat}.` })
 }
 
 const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
