@@ -93,7 +93,7 @@ const isIntended = (text: string): boolean =>
 async function takeOverShipped(cluster: Cluster, commit: string, names: readonly string[]): Promise<void> {
   const { load, play } = await openRelease(cluster, commit)
   const [{ resourcesOf }, { manifests }, { Secret }] = await Promise.all(
-    ['roles/testing/role-fixture.ts', 'roles/manifests/role.ts', 'engine/shell/secret.ts'].map(load),
+    ['roles/role-fixture.ts', 'roles/manifests/role.ts', 'engine/shell/secret.ts'].map(load),
   )
   const oldCredentials = new Proxy(credentials, {
     get: (all, name) => (name === 'ca' || name === 'certificate' ? all[name] : new Secret(all[name])),
