@@ -26,6 +26,7 @@ import { platformFact } from '../../kube/images/platform.ts'
 import { softwareFact } from '../../kube/lab-versions.ts'
 import { gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
+import { uploadRemovalFact } from '../../kube/registry/builds.ts'
 import { registryFact } from '../../kube/registry/identity.ts'
 import { sourceFact } from '../../kube/source.ts'
 import { selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
@@ -56,6 +57,7 @@ import type { WatchRound } from './watch.ts'
 const labFacts = [
   sourceFact,
   registryFact,
+  uploadRemovalFact,
   platformFact,
   builderFact,
   leavingNodesFact,
