@@ -44,7 +44,9 @@ export async function assertResourceContract(
   await resource.apply(host.writer, once)
   const twice = await probeState(host, resource)
   assertConverged(resource, twice)
-  deepStrictEqual(twice, once, `${name(resource)}: applying twice is not the same as once`)
+  // A command's answer also has the number of its next attempt.
+  const [first, second] = [once, twice].map(answer => (answer.is === 'present' ? answer.state : answer.is))
+  deepStrictEqual(second, first, `${name(resource)}: applying twice is not the same as once`)
 
   const converged = await host.written()
   deepStrictEqual(await probeState(host, resource), twice, `${name(resource)}: two probes in a row disagree`)
