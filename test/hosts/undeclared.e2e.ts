@@ -32,7 +32,8 @@ await writeFile(join(folder, 'site/f'), 'new\n')
 const subjects = Object.entries(await subjectsOn(host, join(folder, 'site'), makeKey(folder, 'bob').publicLine))
 
 test('every resource that can change this host takes part', () => {
-  const changeNoHost = /^(assertion|attempt|operatorFile|read|render|sh|template|text|unitRef|waitFor)(Absent)?$/
+  const changeNoHost =
+    /^(around|assertion|attempt|fetchFile|operatorFile|read|readFrom|render|sh|template|text|unitRef|waitFor)(Absent)?$/
   const needAMachine = /^(composeProject|kernelModules|nfsExport|reboot|swapOff)/
   const names = Object.keys(resources).filter(name => !changeNoHost.test(name) && !needAMachine.test(name))
   expect(subjects.map(([name]) => name)).toEqual(expect.arrayContaining(names))
