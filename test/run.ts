@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { Command } from 'commander'
 import { labLayout } from '../engine/state/layout.ts'
 import { didYouMean } from '../engine/suggest.ts'
@@ -37,6 +37,11 @@ const command = new Command('npm run e2e --')
   .parse()
 const [names = command.help(), ...args] = command.args
 const { title } = command.opts<{ title?: string }>()
+/** A path would mean nothing on another machine. */
+const recordedArgs = args
+  .filter(arg => arg !== '--pause')
+  .map(arg => (isAbsolute(arg) ? 'FOLDER' : arg))
+  .filter((arg, index, all) => arg !== 'FOLDER' || all[index - 1] !== arg)
 
 function select(name: string): readonly TestFile[] {
   const found = testFiles.filter(file => name === file.name || name === `${file.level}/`)
@@ -115,7 +120,7 @@ async function run(file: TestFile, sharedFolder: string): Promise<Result> {
   const isSuccess = status === 0 && passed > 0 && (skipped === 0 || title !== undefined)
   return {
     commit,
-    args: [...args.filter(arg => arg !== '--pause'), ...filter],
+    args: [...recordedArgs, ...filter],
     isSuccess,
     passed,
     failed,
