@@ -95,7 +95,12 @@ const draws: readonly Draw[] = [
   withoutPackages(['demo-app']),
   otherVersion('demo-app', '9', false, 'fixed'),
   withoutPackages(['demo-port']),
-  repaired('index', 'ls /var/lib/andamio/ran; cat /home/app/index', 'rm -r /var/lib/andamio/ran /home/app/index'),
+  repaired(
+    'index',
+    // A command has a record for each role that has run it, and the laws run it without one.
+    'ls /var/lib/andamio/ran | cut -d. -f1 | uniq; cat /home/app/index',
+    'rm -r /var/lib/andamio/ran /home/app/index',
+  ),
   modifiedFile(['/etc/app/machine']),
   modifiedFile(['/etc/app/boot.conf']),
   repaired('reboot', 'ls /run/reboot-required', 'touch /run/reboot-required'),
