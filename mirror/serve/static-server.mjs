@@ -53,5 +53,10 @@ const server = createServer((request, response) => {
   answer(request, response).catch(() => response.destroy())
 })
 server.requestTimeout = 30_000
+// Left uncaught so soon after the start, the error would end Node 24.16 silently, with status 0.
+server.on('error', error => {
+  console.error(error.message)
+  process.exit(1)
+})
 server.listen(Number(port), address)
 for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => process.exit(0))
