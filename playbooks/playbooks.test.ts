@@ -1,5 +1,5 @@
-import { appendFile, readdir, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { appendFile, readdir, symlink, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunEnd } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
@@ -11,17 +11,21 @@ import { writeUniqueInventory } from '../lab/testing/own-inventory.ts'
 suiteNeeds('linux')
 
 const home = useSharedFolder()
+// Not Node's own folder, which may be /usr/bin or have nothing else.
+const bin = useSharedFolder()
+await symlink(process.execPath, join(bin, 'node'))
+await symlink('/bin/sh', join(bin, 'sh'))
 
 /** The same with an inventory whose lab does not exist. */
 const bareOf = async (playbook: string, ...args: readonly string[]) =>
   bare(playbook, '--inventory', (await writeUniqueInventory()).file, ...args)
 
-/** Runs a playbook as on a bare machine: no root, no programs in the PATH, no cache, no state. */
+/** Runs a playbook as on a bare machine: no root, only Node and sh in the PATH, no cache, no state. */
 async function bare(playbook: string, ...args: readonly string[]): Promise<PlaybookResult> {
   const user = vi.spyOn(process, 'getuid').mockReturnValue(65534)
   try {
     return await runInProcess(playbook, args, {
-      PATH: dirname(process.execPath),
+      PATH: bin,
       HOME: home,
       XDG_CACHE_HOME: join(home, 'cache'),
       XDG_STATE_HOME: join(home, 'state'),
