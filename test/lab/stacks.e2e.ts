@@ -2,11 +2,11 @@
  * The application stacks on the default lab, one after the other: a line in the inventory, `up`, and all checks, including
  * the disruptive ones. Needs root. About 50 minutes for all.
  */
-import { beforeAll, describe, expect } from 'vitest'
+import { beforeAll, describe, expect, vi } from 'vitest'
 import { defineFaultSteps, faults, type Round } from '../support/broken-checks.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure } from '../support/log.ts'
-import { step } from '../support/step.ts'
+import { minutes, step } from '../support/step.ts'
 
 interface Stack {
   readonly vars: Readonly<Record<string, object>>
@@ -31,9 +31,12 @@ const platform = { volumes: installed, ingress: installed, metrics: installed, p
 
 const lab = useNewLab({ name: 'stacks', from: 'local' })
 
-/** MiB that the pods of a namespace use. */
+/** MiB that the pods of a namespace use. Those of a restarted node have no metrics at first. */
 async function memoryOf(namespace: string): Promise<number> {
-  const top = await lab.kubectl(`-n ${namespace} top pods --no-headers`)
+  const top = await vi.waitFor(() => lab.kubectl(`-n ${namespace} top pods --no-headers`), {
+    timeout: minutes(3),
+    interval: 5000,
+  })
   return [...top.matchAll(/(\d+)Mi/g)].reduce((sum, [, size]) => sum + Number(size), 0)
 }
 
