@@ -78,7 +78,8 @@ export class Catalog {
   readonly #bindings: ReadonlyMap<string, readonly Declared[]>
   /** By storage class. */
   readonly #volumes: ReadonlyMap<string, readonly Declared[]>
-  readonly #autoscaled: ReadonlySet<string | undefined>
+  /** By the workload that they scale. */
+  readonly #autoscalers: ReadonlyMap<string | undefined, AnyObject>
 
   constructor(lab: string, bundles: readonly Bundle[], inventory?: string) {
     this.lab = lab
@@ -95,7 +96,7 @@ export class Catalog {
     this.objects = [...this.#byKey.values()]
     this.#bindings = indexBy(this.objects, ({ object }) => subjectsOf(object).map(keyOf))
     this.#volumes = indexBy(this.ofKind('PersistentVolume'), ({ object }) => [storageClassOf(object)])
-    this.#autoscaled = new Set(this.objects.map(({ object }) => scaleTargetOf(object)))
+    this.#autoscalers = new Map(this.objects.map(({ object }) => [scaleTargetOf(object), object]))
     this.mistakes.push(...findPortClashes(this.ofKind('Service')))
   }
 
@@ -112,8 +113,8 @@ export class Catalog {
     return crd && this.find({ apiVersion: crd.apiVersion, kind: crd.kind, name: crd.metadata.name })
   }
 
-  isAutoscaled(ref: ObjectRef): boolean {
-    return this.#autoscaled.has(showRef(ref))
+  autoscalerOf(ref: ObjectRef): AnyObject | undefined {
+    return this.#autoscalers.get(showRef(ref))
   }
 
   /** The declared objects that must exist before this one can be applied and become ready. */

@@ -8,7 +8,7 @@ import { withField } from './normalize.ts'
 import { appliedKeys, fieldSetPath, isManagedByLab, managersOf, wasApplied } from './ownership.ts'
 import { keepGenerated } from './read/generated.ts'
 import { fieldAt } from './read/parsed.ts'
-import { configsOf, podTemplatePath, scaleTargetOf } from './references.ts'
+import { configsOf, minReplicasOf, podTemplatePath, scaleTargetOf } from './references.ts'
 
 /**
  * On a ConfigMap or Secret: how often we have changed its content. Unlike a hash, the number reveals nothing, and an
@@ -37,7 +37,9 @@ export async function readDesired(
   if (revisions instanceof Late) return [live, revisions]
   const path = [...(podTemplatePath(content) ?? []), 'metadata', 'annotations', configAnnotation]
   const object = revisions === '' ? content : withField(content, path, revisions)
-  return [live, live ? await resolveReplicas(reader, catalog, object, live) : { object, formerAutoscalers: [] }]
+  const raised = raiseToMinReplicas(catalog, object, live)
+  if (raised || !live) return [live, { object: raised ?? object, formerAutoscalers: [] }]
+  return [live, await resolveReplicas(reader, catalog, object, live)]
 }
 
 function contentOf(declared: Declared, live: AnyObject | undefined): AnyObject | Late<unknown> {
@@ -85,6 +87,20 @@ async function readRevisions(
 const replicas = ['spec', 'replicas']
 const autoscalerKind = { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' }
 
+/**
+ * Undefined unless the workload would have fewer replicas than its autoscaler's minimum. The autoscaler adds them only
+ * after up to 15 s, so the run would end without them, and the next one would have to wait.
+ */
+function raiseToMinReplicas(catalog: Catalog, object: AnyObject, live: AnyObject | undefined): AnyObject | undefined {
+  const autoscaler = catalog.autoscalerOf(refOf(object))
+  // A custom resource may keep its count in another field.
+  if (!autoscaler || !['Deployment', 'StatefulSet', 'ReplicaSet'].includes(kindOf(object))) return undefined
+  const written = Number(fieldAt(object, replicas) ?? 1)
+  const count = Number(fieldAt(live, replicas)) || written
+  const minimum = minReplicasOf(autoscaler)
+  return written > 0 && count < minimum ? withField(object, replicas, minimum) : undefined
+}
+
 /** An autoscaler controls the replica count. Once it is removed, the manifest's count applies again. */
 async function resolveReplicas(
   reader: ClusterReader,
@@ -97,7 +113,7 @@ async function resolveReplicas(
   // Server-side apply would reset `replicas` to 1 if we omitted it while no other field manager owns it.
   const unchanged = () => withField(object, replicas, wasApplied(live, fieldSetPath(...replicas)) ? current : undefined)
   // Zero replicas switch an autoscaler off.
-  if (catalog.isAutoscaled(ref)) {
+  if (catalog.autoscalerOf(ref)) {
     const scaled = written === 0 || current === 0 ? object : unchanged()
     return { object: scaled, formerAutoscalers: [] }
   }

@@ -213,6 +213,9 @@ export const configsOf = (object: AnyObject): readonly ObjectRef[] =>
 export const subjectsOf = (binding: AnyObject): readonly ObjectRef[] =>
   binding.subjects ? selectRefs(binding, ({ ref }) => ref.kind === 'ServiceAccount') : []
 
+export const minReplicasOf = (autoscaler: AnyObject): number =>
+  Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1)
+
 /** The workload that a HorizontalPodAutoscaler scales, as `showRef` names it; undefined for any other object. */
 export function scaleTargetOf(object: AnyObject): string | undefined {
   if (kindOf(object) !== 'HorizontalPodAutoscaler') return undefined

@@ -33,7 +33,7 @@ async function snapshot(lab: Lab): Promise<ReadonlyMap<string, AnyObject>> {
   const found = (await cluster.listObjects()).filter(({ metadata }) => /^seed\d+-n\d+$/.test(metadata.name))
   const entries = found.map(refOf).map(async ref => {
     const live = (await cluster.api.find(ref)) as AnyObject
-    return [showRef(ref), catalog.isAutoscaled(ref) ? withField(live, ['spec', 'replicas'], undefined) : live] as const
+    return [showRef(ref), catalog.autoscalerOf(ref) ? withField(live, ['spec', 'replicas'], undefined) : live] as const
   })
   return new Map(await Promise.all(entries))
 }

@@ -7,7 +7,16 @@ import type { ClusterReader } from '../../api/reader.ts'
 import type { Catalog, Declared } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
 import { fieldAt, type Mapping } from '../read/parsed.ts'
-import { containerFields, fieldsAt, podFields, podSpecOf, scaleTargetOf, stringsAt, valuesAt } from '../references.ts'
+import {
+  containerFields,
+  fieldsAt,
+  minReplicasOf,
+  podFields,
+  podSpecOf,
+  scaleTargetOf,
+  stringsAt,
+  valuesAt,
+} from '../references.ts'
 import { isAwaited } from '../status.ts'
 import type { Finding } from './finding.ts'
 import { mappingAt, matches, showSelector } from './selectors.ts'
@@ -208,12 +217,8 @@ export function listDemands(objects: readonly AnyObject[]): readonly Demand[] {
     if (!startsPods(workload) || !isAwaited(workload)) return []
     const requests = { memory: requestOf(pod, 'memory'), cpu: Math.round(requestOf(pod, 'cpu') * 1000) }
     const autoscaler = autoscalers.get(showRef(refOf(workload)))
-    const minReplicas = autoscaler
-      ? Number(fieldAt(autoscaler, ['spec', 'minReplicas']) ?? 1)
-      : Number.POSITIVE_INFINITY
-    return requests.memory + requests.cpu > 0
-      ? { workload, requests, replicas: Math.min(replicasOf(workload), minReplicas) }
-      : []
+    const replicas = autoscaler ? minReplicasOf(autoscaler) : replicasOf(workload)
+    return requests.memory + requests.cpu > 0 ? { workload, requests, replicas } : []
   })
 }
 

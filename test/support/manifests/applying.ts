@@ -189,10 +189,12 @@ export const changing: Cases = {
     const web = (image: string, spec = {}) => deployment('web', { spec, container: { image } })
     const replicas = () => liveField(cluster, web(''), 'status.readyReplicas')
     await cluster.up(shop(web('web:1', { replicas: 1 }), autoscaler('web', 3)))
-    await cluster.api.until('the autoscaler', 60, async () => (await replicas()) === 3 || 'it has not scaled')
+    expect(await replicas(), 'replicas when the first run ends').toBe(3)
+    await cluster.converge(shop(web('web:1', { replicas: 1 }), autoscaler('web', 4)))
+    expect(await replicas(), 'replicas when a run has raised the minimum').toBe(4)
     const changes = await cluster.converge(shop(web('web:2', { replicas: 1 }), autoscaler('web', 3)))
     expect([await replicas(), changes.filter(line => line.includes('replicas'))], 'replicas and their changes').toEqual(
-      [3, []],
+      [4, []],
     )
     await cluster.converge(shop(web('web:2')))
     expect(await replicas(), 'replicas').toBe(1)
