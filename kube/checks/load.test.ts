@@ -60,6 +60,14 @@ it('keeps to its concurrency when the server is slower than the rate', async () 
   expect(most).toBe(2)
 })
 
+it('multiplies its rate by the factor', async () => {
+  const { listener, got } = counting((_, answer) => answer.end())
+  const url = `${await serve(listener)}/`
+  // Without the factor, the first request would come after 17 minutes.
+  const load = await underLoad(run, { url, rate: 0.001, rateFactor: () => 100_000 }, () => got(3))
+  expect(load.requests).toBeGreaterThanOrEqual(3)
+})
+
 it('counts failures by kind and measures the longest time without a good answer', async () => {
   let broken = false
   const { listener } = counting((_, answer) => answer.writeHead(broken ? 503 : 200).end('version 1'))

@@ -1,4 +1,4 @@
-import { setInterval } from 'node:timers/promises'
+import { setTimeout } from 'node:timers/promises'
 import { expect } from '../../engine/play/checks.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { until } from './cluster-reader.ts'
@@ -11,6 +11,8 @@ interface Request extends ConnectOptions {
   readonly body?: string
   /** Requests a second. Default: 10. */
   readonly rate?: number
+  /** Multiplies the rate. It is called before each request. */
+  rateFactor?(): number
   /** No request is sent while this many are in flight. By default the rate holds however long responses take. */
   readonly concurrency?: number
   /** Milliseconds after which a request has failed. Default: 10,000. */
@@ -34,7 +36,7 @@ export interface Load {
  * `https://name.lab.test` needs `ca`, and a worker's IP address as `address`.
  */
 export async function underLoad(run: Run, request: Request, action: () => Promise<unknown>): Promise<Load> {
-  const { rate = 10, concurrency = Infinity } = request
+  const { rate = 10, rateFactor = () => 1, concurrency = Infinity } = request
   const failures = new Map<string, number>()
   const sent: Promise<void>[] = []
   let lastGood = performance.now()
@@ -55,7 +57,8 @@ export async function underLoad(run: Run, request: Request, action: () => Promis
 
   const stop = new AbortController()
   const sending = (async () => {
-    for await (const _ of setInterval(1000 / rate, undefined, { signal: stop.signal })) {
+    for (;;) {
+      await setTimeout(1000 / (rate * rateFactor()), undefined, { signal: stop.signal })
       if (inFlight < concurrency) sent.push(send())
     }
   })().catch(() => undefined)

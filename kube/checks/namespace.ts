@@ -20,6 +20,7 @@ import { runKubectl } from './scene.ts'
 
 /** Seconds until new pods run, on a lab of small hosts. */
 export const limitSeconds = 300
+const doublingSeconds = 45
 
 /** Looks up a built-in kind by its name. */
 export function kindOf(kind: string): KindRef {
@@ -115,10 +116,16 @@ export class Namespace {
       before = status.desiredReplicas
       return before > 0 && before < spec.maxReplicas ? true : `${before} of ${spec.maxReplicas} replicas desired`
     })
-    // An autoscaler needs busy pods. A fixed rate beyond what the hosts can serve would only pile up timeouts.
-    const load = await underLoad(run, { concurrency: 4, ...request }, async () => {
+    // Fast hosts need more requests to be busy, so the rate doubles until there is a new pod. On slow ones, requests
+    // beyond the concurrency would only pile up timeouts.
+    const began = performance.now()
+    let hasNewPod = false
+    const rateFactor = (): number => (hasNewPod ? 1 : 2 ** ((performance.now() - began) / 1000 / doublingSeconds))
+    const load = await underLoad(run, { concurrency: 4, rateFactor, ...request }, async () => {
       seconds = await until(run, 'more replicas', timeoutSeconds, async () => {
-        after = (await this.pods(run, app)).filter(pod => podReadiness(pod).ready).length
+        const pods = await this.pods(run, app)
+        hasNewPod = pods.length > before
+        after = pods.filter(pod => podReadiness(pod).ready).length
         return after > before ? true : `${after} replicas`
       })
     })
