@@ -43,6 +43,7 @@ test.each<[string, () => unknown]>([
   ['1.0.0 is released already', () => commit(versioned('1.0.0'))],
   ['has failed', () => commit(result({ isSuccess: false }))],
   ['has no result', () => commit(result({ call: 'lab root -t one' }))],
+  ['quick has no result', () => commit({ 'release/tests.txt': 'lab root,quick' })],
   ['no commit of this release', () => commit(result({ commit: released }))],
   ['with edits', () => commit(result({ commit: `${tested} with edits` }))],
 ])('refuses: %s', (reason, spoil) => {

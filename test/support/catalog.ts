@@ -75,7 +75,7 @@ export function recordResult(file: TestFile, { commit, args, seconds, ...counts 
   updateReleaseSet(latest)
 }
 
-/** The page has a row for each test of the release set, and none for other tests. */
+/** The page has a row for each long test of the release set, and none for other tests. */
 function updateReleaseSet({ call, commit, isSuccess, passed, failed, skipped, minutes, cpus }: RecordedRun): void {
   const notRun = skipped > 0 ? `, ${skipped} not run` : ''
   const result = `${isSuccess ? '' : '**failed**: '}${passed} of ${passed + failed} passed${notRun}`
