@@ -5,6 +5,7 @@ import { converge } from '../../resource/converge.ts'
 import type { HostWriter } from '../../resource/host.ts'
 import { probeResources } from '../../resource/probe-runner.ts'
 import type { Absent, Answer, AnyResource, Present, Resource } from '../../resource/resource.ts'
+import type { Verdict } from '../command-verdict.ts'
 
 /** A host to test resources on, with a way to detect writes. */
 export interface ContractHost {
@@ -22,6 +23,12 @@ export interface ContractCase {
 }
 
 const noEarlierChanges = { change: () => false }
+
+/** A command's answer has the number of its next attempt, which every apply raises. */
+function withoutSequence(answer: object): object {
+  const { verdict } = answer as { verdict?: Verdict }
+  return verdict ? { ...answer, verdict: { ...verdict, header: { ...verdict.header, sequence: 0 } } } : answer
+}
 
 /**
  * Checks on a real host that a resource meets the resource contract: probing changes nothing, check mode never
@@ -44,9 +51,11 @@ export async function assertResourceContract(
   await resource.apply(host.writer, once)
   const twice = await probeState(host, resource)
   assertConverged(resource, twice)
-  // A command's answer also has the number of its next attempt.
-  const [first, second] = [once, twice].map(answer => (answer.is === 'present' ? answer.state : answer.is))
-  deepStrictEqual(second, first, `${name(resource)}: applying twice is not the same as once`)
+  deepStrictEqual(
+    withoutSequence(twice),
+    withoutSequence(once),
+    `${name(resource)}: applying twice is not the same as once`,
+  )
 
   const converged = await host.written()
   deepStrictEqual(await probeState(host, resource), twice, `${name(resource)}: two probes in a row disagree`)
