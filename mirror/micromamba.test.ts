@@ -35,3 +35,8 @@ test.each([
   await expect(download(status, body(), cacheFolder)).rejects.toMatchObject({ failure: { code } })
   expect(await readdir(cacheFolder)).toEqual([])
 })
+
+test('a file that the server lacks is not blamed on the connection', async () => {
+  const failure = { cause: 'HTTP status 404', next: expect.stringContaining('does not have this file') }
+  await expect(download(404, '', writeFolder())).rejects.toMatchObject({ failure })
+})

@@ -145,6 +145,8 @@ export function explainRequestError(error: unknown): { readonly cause: string; r
   // After a timeout the message only says `aborted`. With several addresses, there is only a code.
   const text = cause instanceof Error ? cause.message : message || code
   if (error instanceof ProxyRefused) return { cause: text, next: proxyAdvice }
+  if (/^HTTP status (404|410)$/.test(text))
+    return { cause: text, next: 'The server does not have this file: check its address, or try a newer andamio.' }
   return {
     cause: text,
     next: isUntrusted(error)
