@@ -1,14 +1,15 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
-import type { Duplex } from 'node:stream'
+import { type Duplex, PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
+import type { Connection } from '../connection/connection.ts'
 import { sshEndpoint } from '../connection/testing/endpoint.ts'
 import { listen } from '../connection/testing/http.ts'
 import { findFreePort } from '../connection/testing/port.ts'
 import { needs, suiteNeeds } from '../testing/needs.ts'
-import { loopback } from './ports.ts'
+import { loopback, Ports } from './ports.ts'
 import { directPorts, firewalledHost } from './testing/ports.ts'
 
 suiteNeeds('ssh-keygen')
@@ -21,6 +22,18 @@ test('a port that answers directly needs no SSH', async () => {
   const [ports, port] = [directPorts(new Map([['node', loopback]])), await startEcho()]
   expect(String(await exchange(await ports.connect('node', port), 'hello'))).toBe('hello')
   expect(await ports.expose('node', port)).toEqual({ host: loopback, port })
+})
+
+test('a port that opens only after the direct attempt has failed is direct all the same', async () => {
+  const port = await findFreePort()
+  const forward = async () => {
+    await listen(createServer(), port)
+    return new PassThrough()
+  }
+  const node = { is: 'running', address: loopback, endpoint: sshEndpoint({ address: loopback }) } as const
+  const connection = { forward } as unknown as Connection
+  const ports = new Ports({ found: new Map([['node', node]]), session: async () => ({ connection }) })
+  expect(await ports.isDirect('node', port)).toBe(true)
 })
 
 describe.runIf(needs('root', '/usr/sbin/sshd'))('a host of which only SSH is reachable', () => {

@@ -72,7 +72,12 @@ export class Ports {
     const { direct, ssh } = this.#route(target, port)
     if (!direct) return false
     const key = `${ssh?.address} ${port}`
-    if (!this.#chosen.has(key)) (await this.connect(target, port).catch(() => undefined))?.destroy()
+    if (!this.#chosen.has(key)) {
+      const stream = await this.connect(target, port).catch(() => undefined)
+      stream?.destroy()
+      // SSH also wins if the port opens between the two attempts, as a NodePort does after a rollout.
+      if (this.#chosen.get(key) === 'ssh' && (await acceptsPromptly(direct))) this.#chosen.set(key, 'direct')
+    }
     return this.#chosen.get(key) !== 'ssh'
   }
 
@@ -156,6 +161,12 @@ async function connectDirectly(address: SocketAddress, signal?: AbortSignal): Pr
     socket.destroy()
     throw error
   }
+}
+
+async function acceptsPromptly(address: SocketAddress): Promise<boolean> {
+  const stream = await connectDirectly(address, AbortSignal.timeout(directHeadStartMs)).catch(() => undefined)
+  stream?.destroy()
+  return stream !== undefined
 }
 
 /** The first connection that opens; the other attempt is cancelled. */
