@@ -1,5 +1,4 @@
 import type { TestLab } from '../lab.ts'
-import { say } from '../log.ts'
 import { leaveCluster } from '../undo.ts'
 
 /**
@@ -34,9 +33,7 @@ gone() { for try in $(seq 300); do api GET "$1" || return 0; sleep 0.2; done; re
  */
 const notReady = `export KUBECONFIG=/etc/kubernetes/admin.conf
 kubectl wait --for=condition=Ready=Unknown node/worker1 --timeout=150s >/dev/null
-since=$(date +%s%3N)
-kubectl -n probe wait --for=jsonpath='{.status.unavailableReplicas}'=1 deployment/probe --timeout=30s >/dev/null
-echo "the probe's Deployment became unavailable $(($(date +%s%3N) - since)) ms after its node"`
+kubectl -n probe wait --for=jsonpath='{.status.unavailableReplicas}'=1 deployment/probe --timeout=30s >/dev/null`
 /** Waits until the node's pods are deleted: they remain up to a minute after the node, and still appear ready. */
 const podsGone = `for try in $(seq 600); do
   [ -n "$(kubectl --kubeconfig /etc/kubernetes/admin.conf get pods -A --field-selector spec.nodeName=worker1 -o name)" ] || exit 0
@@ -163,6 +160,5 @@ export function someOfCluster(count: number, random: () => number): readonly Clu
 
 export async function inject(lab: TestLab, { host, script, until }: ClusterInjection): Promise<void> {
   await lab.on(host, script)
-  const noticed = until && (await lab.on('cp', until)).trim()
-  if (noticed) say(noticed)
+  if (until !== undefined) await lab.on('cp', until)
 }
