@@ -184,6 +184,8 @@ export async function playList(
           // This is a placeholder for resources that are not known yet, which may create or change anything.
           if (verdict.outcome === 'unknown' && (resource.kind === 'role' || resource.readsFrom))
             run.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
+          if (resource.probe.of === 'both' && verdict.changes.length > 0)
+            run.changedOn(resource.probe.api.target.name).add(keyOf(resource))
           run.values.record(target, resource, verdict.outcome)
           if (resource.kind === 'fetch' && run.options.check && verdict.outcome !== 'ok')
             run.skippedFetch ??= 'this play'

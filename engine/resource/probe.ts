@@ -68,7 +68,10 @@ export interface ApiProbe<S extends Json, R = unknown> {
   readonly read: (reader: R) => Promise<Answer<S>>
 }
 
-/** Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. */
+/**
+ * Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. A change of its
+ * resource counts as an earlier change on both targets.
+ */
 export interface JointProbe<S extends Json> {
   readonly of: 'both'
   // biome-ignore lint/suspicious/noExplicitAny: the two parts answer with states of their own, joined by `combine`.

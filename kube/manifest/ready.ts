@@ -1,6 +1,6 @@
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import { present, type Resource } from '../../engine/resource/resource.ts'
+import { present, type Resource, type WillChange } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import { gatewayKindOf } from '../api/kinds.ts'
 import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
@@ -25,21 +25,26 @@ import { readGatewayStatus } from './gateway/status.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isObserved, isPausedByHand, type Status, statusOf, waitsOnlyForSchedulableNodes } from './status.ts'
 
-/** Objects that are not ready, with the reason. */
+/** Objects that are not ready, with the reason; also those that are `shortOfNodes`. */
 type Reasons = { readonly [object: string]: string }
 
-interface Unready {
+/** Ready, until a join gives it another node: a new Node has neither the cordon nor the taints of the old one. */
+const shortOfNodes: Status = { ready: true, why: 'it has a pod on each schedulable node' }
+
+const joinsNode = (will: WillChange): boolean => will.earlier?.().some(({ kind }) => kind === 'kubeadm-join') ?? false
+
+interface Found {
   readonly declared: Declared
   readonly live: AnyObject | undefined
   readonly status: Status
 }
 
-async function findUnready(reader: ClusterReader, objects: readonly Declared[]): Promise<readonly Unready[]> {
-  const all = objects.map(async (declared): Promise<Unready> => {
+function readAll(reader: ClusterReader, objects: readonly Declared[]): Promise<readonly Found[]> {
+  const all = objects.map(async (declared): Promise<Found> => {
     const live = await reader.find(declared.ref)
     return { declared, live, status: live ? await readStatus(reader, live) : { ready: false, why: 'it is missing' } }
   })
-  return (await Promise.all(all)).filter(({ status }) => !status.ready)
+  return Promise.all(all)
 }
 
 const listNodes = (reader: ClusterReader) => reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })
@@ -50,7 +55,7 @@ async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Statu
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
   const schedulable = (await listNodes(reader)).filter(isSchedulable).length
   return schedulable < count('spec', 'replicas') && count('status', 'availableReplicas') >= schedulable
-    ? { ready: true, why: '' }
+    ? shortOfNodes
     : status
 }
 
@@ -78,16 +83,21 @@ export function manifestReady(
       of: 'api',
       target: cluster,
       async read(reader: ClusterReader) {
-        const unready = await findUnready(reader, objects)
-        return present(Object.fromEntries(unready.map(({ declared, status }) => [declared.id, status.why])))
+        const notable = (await readAll(reader, objects)).filter(
+          ({ status }) => !status.ready || status === shortOfNodes,
+        )
+        return present(Object.fromEntries(notable.map(({ declared, status }) => [declared.id, status.why])))
       },
     },
     // An object that was ready at the start of the play may be unready after it is applied.
     after: objects.map(({ id }) => ({ kind: 'manifest', id })),
-    diff: (current, will) =>
-      objects
-        .filter(({ id }) => current.is === 'absent' || id in current.state || will.change({ kind: 'manifest', id }))
-        .map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' })),
+    diff(current, will) {
+      function needsWait({ id }: Declared): boolean {
+        if (current.is === 'absent' || will.change({ kind: 'manifest', id })) return true
+        return current.state[id] === shortOfNodes.why ? joinsNode(will) : id in current.state
+      }
+      return objects.filter(needsWait).map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' }))
+    },
     async apply(on) {
       const rollout = new Rollout(on, objects, wait)
       await on.until(`${stage} to be ready`, wait.limitSeconds, () => rollout.poll())
@@ -135,7 +145,7 @@ class Rollout {
   }
 
   async poll(): Promise<ConditionResult> {
-    const unready = await findUnready(this.#on, this.#objects)
+    const unready = (await readAll(this.#on, this.#objects)).filter(({ status }) => !status.ready)
     if (unready.length === 0) return true
     this.#checkRejections(unready)
     if (performance.now() >= this.#examineFrom) await this.#wait.unblock?.(this.#on)
@@ -147,7 +157,7 @@ class Rollout {
     return reasons.join(' | ')
   }
 
-  async #examine({ declared, live, status }: Unready): Promise<string> {
+  async #examine({ declared, live, status }: Found): Promise<string> {
     if (!live || (!status.failed && performance.now() < this.#examineFrom)) return `${declared.id}: ${status.why}`
     const { current, outdated } = await readPods(this.#on, live)
     if (status.failed) {
@@ -171,7 +181,7 @@ class Rollout {
     return reason
   }
 
-  #checkRejections(unready: readonly Unready[]): void {
+  #checkRejections(unready: readonly Found[]): void {
     const [first, ...others] = unready.filter(({ status }) => status.rejected)
     if (!first || !unready.every(({ declared }) => gatewayKindOf(declared.ref))) {
       this.#rejectedSince = undefined
