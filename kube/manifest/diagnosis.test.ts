@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Pod } from '../api/objects.ts'
-import { blockingEventPattern, faultOf } from './diagnosis.ts'
+import { adviseUndo, blockingEventPattern, faultOf } from './diagnosis.ts'
 
 // Recorded in the first `up` of the default lab, whose servers were ready 25 s later.
 const early = `persistentvolumeclaims "nfs-pvc" is forbidden: User "system:node:worker2" cannot get resource "persistentvolumeclaims" in API group "" in the namespace "default": no relationship found between node 'worker2' and this object`
@@ -28,4 +28,21 @@ test("a build of ours outlasts the kubelet's longest back-off", () => {
 
 test.each(['registry.lab.internal/notes:typo', `notes@sha256:${'a'.repeat(64)}`])('%s ends the wait early', image => {
   expect(secondsForMissing(image)).toBeLessThan(60)
+})
+
+// The conditions are those of syncRolloutStatus in Kubernetes' Deployment controller.
+test.each([
+  ['is under way', 'ReplicaSetUpdated', 'ReplicaSet "web-b" is progressing.', true],
+  ['repeats an earlier one', 'NewReplicaSetAvailable', 'ReplicaSet "web-a" has successfully progressed.', true],
+  ['has completed', 'NewReplicaSetAvailable', 'ReplicaSet "web-b" has successfully progressed.', false],
+])('rollout undo, if the rollout of the failing pod %s', (_, reason, message, isAdvised) => {
+  const managedFields = [{ manager: 'kubectl-set', fieldsV1: { 'f:spec': { 'f:template': { 'f:spec': {} } } } }]
+  const deployment = {
+    kind: 'Deployment',
+    metadata: { namespace: 'default', name: 'web', managedFields },
+    status: { conditions: [{ type: 'Progressing', status: 'True', reason, message }] },
+  }
+  const pod = { metadata: { ownerReferences: [{ kind: 'ReplicaSet', name: 'web-b' }] } }
+  const advice = adviseUndo({ asked: {} }, deployment as never, pod as Pod)
+  expect(advice.includes('rollout undo deployment/web')).toBe(isAdvised)
 })

@@ -140,18 +140,25 @@ const faults: readonly Fault[] = [
 ]
 
 /** Suggests `rollout undo`, or returns ''. An apply keeps undeclared fields, so `up` cannot undo every edit. */
-export function adviseUndo(lab: Parameters<typeof commandFor>[0], workload: AnyObject | undefined): string {
-  if (!workload || !isRollingOut(workload) || !isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
+export function adviseUndo(
+  lab: Parameters<typeof commandFor>[0],
+  workload: AnyObject | undefined,
+  failing: Pod,
+): string {
+  if (!workload || !isRollingOut(workload, failing) || !isSetByKubectl(workload, 'spec', 'template', 'spec')) return ''
   const { namespace = '', name } = workload.metadata
   const undo = commandFor(lab, 'kubectl', '-n', namespace, 'rollout', 'undo', `${workload.kind.toLowerCase()}/${name}`)
   return `\nIf your last edit with kubectl is the cause: ${undo} && ${commandFor(lab, 'up')}`
 }
 
 /** Once a rollout has completed, its template is not the cause, and the one before it may be broken. */
-const isRollingOut = (workload: AnyObject): boolean =>
-  workload.kind === 'Deployment'
-    ? !stringsAt(workload, 'status.conditions.reason').includes('NewReplicaSetAvailable')
-    : fieldAt(workload, ['status', 'currentRevision']) !== fieldAt(workload, ['status', 'updateRevision'])
+function isRollingOut(workload: AnyObject, { metadata }: Pod): boolean {
+  if (workload.kind !== 'Deployment')
+    return fieldAt(workload, ['status', 'currentRevision']) !== fieldAt(workload, ['status', 'updateRevision'])
+  // The condition of the last completed rollout stays if `Recreate` returns to an earlier ReplicaSet.
+  const completed = `ReplicaSet "${metadata.ownerReferences?.[0]?.name}" has successfully progressed.`
+  return !stringsAt(workload, 'status.conditions.message').includes(completed)
+}
 
 export function faultOf(pod: Pod): Fault | undefined {
   const { ready, reason, message = '' } = podState(pod)

@@ -214,7 +214,13 @@ class Rollout {
     const since = known?.fault === fault ? known.since : performance.now()
     this.#faults.set(declared, { fault, since })
     if (await this.#isFinal(declared, fault, since))
-      throw failure(declared, why, await readPodDiagnostics(this.#on, pod), fault.next, adviseUndo(this.#lab, live))
+      throw failure(
+        declared,
+        why,
+        await readPodDiagnostics(this.#on, pod),
+        fault.next,
+        adviseUndo(this.#lab, live, pod),
+      )
     if (fault.needsCapacity && !this.#hasFreedCapacity) {
       this.#hasFreedCapacity = true
       await this.#wait.freeCapacity(this.#on)

@@ -337,7 +337,7 @@ function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[
     const cause = {
       part,
       message: `${part}: ${clip(podReadiness(pod).why, 300)}`,
-      next: kubectl(lab, `-n ${namespace} ${subcommand}`) + adviseUndo(lab, failing.get(pod)),
+      next: kubectl(lab, `-n ${namespace} ${subcommand}`) + adviseUndo(lab, failing.get(pod), pod),
     }
     return [failing.has(pod) ? cause : { ...cause, severity: 'warning' }]
   })
