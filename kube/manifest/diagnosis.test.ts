@@ -43,6 +43,6 @@ test.each([
     status: { conditions: [{ type: 'Progressing', status: 'True', reason, message }] },
   }
   const pod = { metadata: { ownerReferences: [{ kind: 'ReplicaSet', name: 'web-b' }] } }
-  const advice = adviseUndo({ asked: {} }, deployment as never, pod as Pod)
+  const advice = adviseUndo({ asked: {} }, deployment as never, pod as never)
   expect(advice.includes('rollout undo deployment/web')).toBe(isAdvised)
 })
